@@ -57,7 +57,7 @@ import {
 import { type AppPromise, onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { Callbacks } from "./callbacks.ts";
 import { declareApp, definitionsOf, reviewForWorker } from "./declare-app.ts";
-import { DEFAULT_STORE, fallbackWarning } from "./default-store.ts";
+import { DEFAULT_STORE, fallbackWarning, unreadEnvWarning } from "./default-store.ts";
 import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { ERASURE } from "./erase/on-demand.ts";
 import type { EraseOptions, EraseReport } from "./erase/report.ts";
@@ -458,8 +458,8 @@ export class App implements AsyncDisposable {
 /**
  * Opens the store and creates an app on it, as soon as it is awaited or one of its tasks is used.
  * After a failure the next use tries again. So a module can export it without `await`: building or
- * loading the program then needs no store. With `schedules`, it opens at once; without `await` it
- * then logs a failure, and tries again until the store can be opened.
+ * loading the program then needs no store. With `schedules`, it opens at once, except during
+ * `next build`; without `await` it then logs a failure, and tries again until the store opens.
  *
  * Exported from the app module, it is also the definition for `etask --app` and `testApp({ app })`.
  *
@@ -515,11 +515,10 @@ function promiseOf(plan: AppPlan): AppPromise<App> {
   };
   const enqueuer = enqueuerOnFirstUse(open, plan);
   const unbinds = plan.registry.served.map((task) => bindComing(task, enqueuer));
-  const hasSchedules = plan.schedules.length > 0;
-  return promiseOnFirstUse(
-    hasSchedules ? openForSchedules(open, plan, closed.signal) : open,
-    close,
-  );
+  // `next build` imports every route, and its schedules are not deployed yet.
+  const isBuild = process.env.NEXT_PHASE === "phase-production-build";
+  const opensNow = plan.schedules.length > 0 && !isBuild;
+  return promiseOnFirstUse(opensNow ? openForSchedules(open, plan, closed.signal) : open, close);
 }
 
 /** Connects the tasks to their app. Returns the functions that disconnect them. */
@@ -551,7 +550,8 @@ async function openApp(plan: AppPlan): Promise<App> {
   const { given, registry, schedules } = plan;
   const { clock, random, logger, telemetry } = plan;
   if (logger && !plan.definition.store && given === DEFAULT_STORE) {
-    const warning = fallbackWarning(given, process.env);
+    const { env } = process;
+    const warning = unreadEnvWarning(plan.definition, env) ?? fallbackWarning(given, env);
     if (warning !== undefined) logger.warn?.(warning, {});
   }
   const stopLogging = logger ? logEvents(logger) : () => {};

@@ -1,11 +1,16 @@
 /** Which store an app uses. */
 
-import { existsSync, realpathSync } from "node:fs";
-import { dirname, isAbsolute, resolve, sep } from "node:path";
+import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
+import { dirname, isAbsolute, join, resolve, sep } from "node:path";
 import { messageOf } from "../base/errors.ts";
 import { processWide } from "../base/process/process-wide.ts";
 import { shellWord } from "../base/text/shell-word.ts";
-import { projectRoot, projectStoreUrl } from "../store/project-store.ts";
+import {
+  projectFolders,
+  projectRoot,
+  projectStoreUrl,
+  USUAL_ENV_FILES,
+} from "../store/project-store.ts";
 import { parseStoreUrl, StoreUrlError } from "../store/store-url.ts";
 
 /**
@@ -79,9 +84,8 @@ export function shareStore(url: string): void {
  * and looks like a deployment. It is returned once in a process.
  */
 export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
-  const isChosen = env.ETASK_STORE && env.ETASK_STORE !== FALLBACK.shared;
   const isProduction = env.NODE_ENV === "production";
-  if (isChosen || FALLBACK.hasWarned || !(isProduction || env.DATABASE_URL)) return undefined;
+  if (!mayWarn(env) || !(isProduction || env.DATABASE_URL)) return undefined;
   FALLBACK.hasWarned = true;
   // The value of DATABASE_URL is not shown, because it may hold a password.
   const isPostgres = /^postgres(ql)?:/.test(env.DATABASE_URL ?? "");
@@ -92,6 +96,45 @@ export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string |
     `ETASK_STORE=${isPostgres ? '"$DATABASE_URL"' : "postgres://HOST:PORT/DATABASE"}. ` +
     `To keep the folder, set ETASK_STORE=${shellWord(url)}`
   );
+}
+
+/**
+ * A warning for `store: undefined` beside an env file that nobody has loaded, which probably has
+ * the missing URL. It takes the place of {@link fallbackWarning}.
+ */
+export function unreadEnvWarning(
+  options: { readonly store?: unknown },
+  env: NodeJS.Dict<string>,
+): string | undefined {
+  if (!("store" in options) || options.store !== undefined || !mayWarn(env)) return undefined;
+  const unread = unreadEnvFile(env);
+  if (unread === undefined) return undefined;
+  FALLBACK.hasWarned = true;
+  return (
+    `createApp() got store: undefined and uses the folder .etask, while ${unread} is not loaded. ` +
+    `Add "envFiles": ${JSON.stringify(USUAL_ENV_FILES)} to "etask" in package.json, and begin ` +
+    'the app module with: import "etask/env";'
+  );
+}
+
+function mayWarn({ ETASK_STORE }: NodeJS.Dict<string>): boolean {
+  return !FALLBACK.hasWarned && (!ETASK_STORE || ETASK_STORE === FALLBACK.shared);
+}
+
+/** A file counts as unread if one of its variables is not set. */
+function unreadEnvFile(env: NodeJS.Dict<string>): string | undefined {
+  try {
+    const paths = (projectFolders(".") ?? [resolve()])
+      .flatMap((folder) => USUAL_ENV_FILES.map((name) => join(folder, name)))
+      .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+    return paths.find((path) => {
+      const lines = readFileSync(path, "utf8").matchAll(/^\s*(?:export +)?(\w+) *=/gm);
+      return [...lines].some(([, name = ""]) => env[name] === undefined);
+    });
+  } catch {
+    // A hint must not keep an app from opening.
+    return undefined;
+  }
 }
 
 /** `undefined` if the module is missing, or has neither a project nor a store around it. */

@@ -2,6 +2,7 @@
 import { dirname, resolve } from "node:path";
 import { InvalidOptionsError, isEtaskError, messageOf } from "../base/errors.ts";
 import { expandHome } from "../base/process/home-path.ts";
+import { decodeText } from "../base/text/decode-text.ts";
 import {
   requireBoolean,
   requireInteger,
@@ -16,7 +17,7 @@ import { requireLabels, requireTaskName } from "../task/keys/names.ts";
 import { readFlagFile } from "./arguments.ts";
 import { ConfigFile, ConfigFileError, type FieldPath } from "./config-file.ts";
 import { impliedDuration } from "./implied-units.ts";
-import { decodeText, parseJson } from "./json-text.ts";
+import { parseJson } from "./json-text.ts";
 
 /** A method, as a flag or the file defines it. */
 export interface MethodSetting {

@@ -11,7 +11,7 @@ import { readFile, stat } from "node:fs/promises";
 import { dirname, isAbsolute, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { App, AppOptions, Telemetry } from "../app/app.ts";
-import { DEFAULT_STORE, defaultStoreFor } from "../app/default-store.ts";
+import { DEFAULT_STORE, defaultStoreFor, unreadEnvWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shown } from "../base/values/options.ts";
@@ -30,6 +30,8 @@ export interface AppModule {
   readonly app?: App | Promise<App> | undefined;
   /** Whether no other export adds to the options of `app`. */
   readonly isWhole?: boolean;
+  /** Says that the module's store is probably not the intended one. */
+  readonly warning?: string | undefined;
 }
 
 /** Applies the flags of a command, other than `--store`, to the options of an app. */
@@ -68,9 +70,13 @@ export async function loadApp(
   const path = resolve(file);
   await requireFile(path, recordedIn);
   const usual = () => usualStore({ app: file }, env);
-  // The command logs events itself, so the default logger would repeat them.
-  const change: AppFlags = (own) =>
-    flags({ logger: false, ...own, store: store ?? inPackage(own.store, recordedIn) ?? usual() });
+  let warning: string | undefined;
+  const change: AppFlags = (own) => {
+    if (store === undefined) warning ??= unreadEnvWarning(own, env);
+    const used = store ?? inPackage(own.store, recordedIn) ?? usual();
+    // The command logs events itself, so the default logger would repeat them.
+    return flags({ logger: false, ...own, store: used });
+  };
   APP_OVERRIDE.change = change;
   const exported = await loadModule(path);
   const app = appIn(exported);
@@ -100,7 +106,7 @@ export async function loadApp(
     tasks.every((task) => own.tasks?.includes(task)) &&
     schedules.every((schedule) => own.schedules?.includes(schedule)) &&
     Object.keys(surroundingsIn(exported)).every((option) => option in own);
-  return { options, app, isWhole };
+  return { options, app, isWhole, warning };
 }
 
 /** A recorded app is found from any subfolder, so its relative store must not depend on that. */

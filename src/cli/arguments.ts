@@ -2,9 +2,10 @@ import { open, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { expandHome } from "../base/process/home-path.ts";
+import { decodeText } from "../base/text/decode-text.ts";
 import { shown } from "../base/values/options.ts";
 import { wholeNumber } from "../base/values/whole-number.ts";
-import { decodeText, parseJson } from "./json-text.ts";
+import { parseJson } from "./json-text.ts";
 
 /** Most bytes read of an input; the largest payload that can be stored is smaller. */
 const INPUT_BYTES_MAX = 32 * 1_048_576;

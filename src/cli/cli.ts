@@ -41,7 +41,7 @@ const NOTED_EVENTS = [
 export interface Cli {
   readonly stdin: AsyncIterable<Uint8Array | string> & { readonly isTTY?: boolean };
   readonly output: Output;
-  /** `--env-file` adds to it. */
+  /** Env files add to it. */
   readonly env: NodeJS.Dict<string>;
   readonly clock: Clock;
   readonly random: Random;
@@ -88,7 +88,8 @@ async function loadForCommand(
   flags: AppFlags,
 ): Promise<AppModule> {
   using _noting = noteTsconfigConflict(cli);
-  if (choice.recordedIn === undefined) return await loadApp(file, choice, flags, cli.env);
+  const note = (text: string) => cli.output.note(text);
+  if (choice.recordedIn === undefined) return await loadAndWarn(cli, file, choice, flags, note);
   const definitions: AppOptions[] = [];
   const collecting: AppFlags = (own) => {
     definitions.push(own);
@@ -97,7 +98,7 @@ async function loadForCommand(
   const { stdout, stderr } = process;
   const { write } = stdout;
   stdout.write = stderr.write.bind(stderr);
-  const module = await loadApp(file, choice, collecting, cli.env).finally(() => {
+  const module = await loadAndWarn(cli, file, choice, collecting, note).finally(() => {
     stdout.write = write;
   });
   cli.recordedApp = { file, definitions: [...definitions, module.options] };
@@ -110,6 +111,18 @@ async function loadForCommand(
         '--store "$ETASK_STORE"',
     );
   }
+  return module;
+}
+
+async function loadAndWarn(
+  { env }: Cli,
+  file: string,
+  choice: StoreChoice,
+  flags: AppFlags,
+  warn: (text: string) => void,
+): Promise<AppModule> {
+  const module = await loadApp(file, choice, flags, env);
+  if (module.warning !== undefined) warn(module.warning);
   return module;
 }
 
@@ -204,7 +217,7 @@ export async function openApp(
   const module =
     choice.app === undefined
       ? { options: flags({ logger: false }) }
-      : await loadApp(choice.app, choice, flags, cli.env);
+      : await loadAndWarn(cli, choice.app, choice, flags, warn);
   return openLoaded(cli, choice, module, warn);
 }
 

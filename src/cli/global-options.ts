@@ -1,23 +1,24 @@
-/** What happens before every command: `--env-file` is loaded, and `--app` gets its default. */
+/** What happens before every command: env files are loaded, and `--app` gets its default. */
 import type { Command } from "commander";
+import { loadEnvFiles } from "../env/env-file.ts";
+import { loadRecordedEnv } from "../env/recorded-env.ts";
 import type { Cli, GlobalOptions } from "./cli.ts";
-import { loadEnvFiles } from "./env-file.ts";
-import { findRecordedApp } from "./recorded-app.ts";
+import { envFilesFor, findRecordedApp } from "./recorded-app.ts";
 
 const WITHOUT_APP = ["init", "completion"];
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the file that is wrong. */
-export async function applyGlobalOptions(
-  cli: Cli,
-  program: Command,
-  command: Command,
-): Promise<void> {
-  const { envFile = [], store, app } = program.opts<GlobalOptions>();
+export function applyGlobalOptions(cli: Cli, program: Command, command: Command): void {
+  const options = program.opts<GlobalOptions>();
+  const { envFile = [], store, app } = options;
+  const usesProject = !WITHOUT_APP.includes(command.name());
   // Under `--watch` the child loads them. Inherited values would hide an edit of the files.
   if (!command.opts().watch) {
-    for (const warning of await loadEnvFiles(envFile, cli.env)) cli.output.note(warning);
+    const warnings = loadEnvFiles(envFile, cli.env);
+    if (usesProject) warnings.push(...loadRecordedEnv(envFilesFor(options), cli.env));
+    for (const warning of warnings) cli.output.note(warning);
   }
-  if (store !== undefined || app !== undefined || WITHOUT_APP.includes(command.name())) return;
+  if (store !== undefined || app !== undefined || !usesProject) return;
   for (const [name, value] of Object.entries(findRecordedApp() ?? {})) {
     program.setOptionValue(name, value);
   }

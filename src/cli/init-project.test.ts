@@ -36,12 +36,12 @@ test("init: a folder without code becomes a package of ES modules in TypeScript"
     "package.json": "changed",
     ".gitignore": "created",
   });
-  expect(next).toEqual(["npm install", "npx etask worker", "npx tsx producer.ts"]);
+  expect(next).toEqual(["npm install", "npm run worker", "npm run producer"]);
   expect(JSON.parse(await place.read("package.json"))).toMatchObject({
     name: "shop",
     type: "module",
-    etask: { app: "tasks.ts" },
-    scripts: { worker: "etask worker", producer: "tsx producer.ts" },
+    etask: { app: "tasks.ts", envFiles: [".env.local", ".env"] },
+    scripts: { worker: "etask worker", producer: "tsx --import etask/env producer.ts" },
     dependencies: { etask: `file:${relative(place.folder, ROOT)}` },
     devDependencies: { tsx: expect.stringMatching(/^\^\d/) },
   });
@@ -80,12 +80,14 @@ test("init: a project keeps its files, its format, its language and its kind of 
     "package.json": "changed",
     ".gitignore": "changed",
   });
-  expect(next).toEqual(["npx etask worker", "node etask-producer.mjs"]);
+  expect(next).toEqual(["npm run etask:worker", "npm run producer"]);
   expect(await place.read("package.json")).toBe(
     manifest.replace(
       '{ "worker": "mine" }',
-      '{\r\n\t\t"worker": "mine",\r\n\t\t"producer": "node etask-producer.mjs"\r\n\t},' +
-        '\r\n\t"etask": {\r\n\t\t"app": "etask-tasks.mjs"\r\n\t}',
+      '{\r\n\t\t"worker": "mine",\r\n\t\t"etask:worker": "etask worker",' +
+        '\r\n\t\t"producer": "node --import etask/env etask-producer.mjs"\r\n\t},' +
+        '\r\n\t"etask": {\r\n\t\t"app": "etask-tasks.mjs",' +
+        '\r\n\t\t"envFiles": [\r\n\t\t\t".env.local",\r\n\t\t\t".env"\r\n\t\t]\r\n\t}',
     ),
   );
   expect(await place.read(".gitignore")).toBe("dist\n.etask/\n");
@@ -102,11 +104,11 @@ test("init: in a CommonJS project in TypeScript, files are ES modules that any c
   });
   const { files, next } = await initProject(place.folder);
   expect(files["tsconfig.json"]).toBe("kept");
-  expect(next).toEqual(["npx etask worker", "npx tsx src/producer.mts"]);
+  expect(next).toEqual(["npm run worker", "npm run producer"]);
   const producer = await place.read("src/producer.mts");
   expect(producer).toContain('from "./tasks.mjs"');
   expect(producer).not.toMatch(/^(await|const)/m);
-  expect((await initProject(place.folder, "js")).next[1]).toBe("node src/producer.mjs");
+  expect((await initProject(place.folder, "js")).files["src/producer.mjs"]).toBe("created");
 });
 
 test("init: in the other language it mends the scripts that it wrote, and no others", async () => {
@@ -115,20 +117,22 @@ test("init: in the other language it mends the scripts that it wrote, and no oth
   const scripts = async () => JSON.parse(await place.read("package.json")).scripts;
   expect(await scripts()).toEqual({
     worker: "etask worker",
-    producer: "node producer.js",
+    producer: "node --import etask/env producer.js",
   });
   await initProject(place.folder, "ts");
   expect(await scripts()).toEqual({
     worker: "etask worker",
-    producer: "tsx producer.ts",
+    producer: "tsx --import etask/env producer.ts",
   });
-  expect(JSON.parse(await place.read("package.json")).etask).toEqual({ app: "tasks.ts" });
+  expect(JSON.parse(await place.read("package.json")).etask.app).toBe("tasks.ts");
 });
 
-test("init: another recorded module stays", async () => {
+test("init: another recorded module stays, and gets no env files", async () => {
   await using place = await makeFolder({ "package.json": '{ "etask": { "app": "queue.ts" } }' });
-  expect((await initProject(place.folder)).next).toContain("npx etask worker --app tasks.ts");
-  expect(JSON.parse(await place.read("package.json")).etask).toEqual({ app: "queue.ts" });
+  await initProject(place.folder);
+  const { scripts, etask } = JSON.parse(await place.read("package.json"));
+  expect(scripts.worker).toBe("etask worker --app tasks.ts");
+  expect(etask).toEqual({ app: "queue.ts" });
 });
 
 test("init: a project that depends on typescript gets TypeScript", async () => {
@@ -144,4 +148,40 @@ test("init: a package.json that is not JSON is refused before anything is writte
   await expect(place.read("tasks.ts")).rejects.toMatchObject({ code: "ENOENT" });
   const file = join(place.folder, "package.json");
   await expect(initProject(file)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+});
+
+const BUNDLER = '{ "compilerOptions": { "moduleResolution": "Bundler" } /* as in Next */ }';
+
+test.each([
+  ["tasks.ts", { "tsconfig.json": BUNDLER }],
+  ["tasks.ts", { "tsconfig.json": '{ "extends": "./base.json" }', "base.json": BUNDLER }],
+  ["tasks.ts", { "tsconfig.json": BUNDLER.replace("{", '{ "extends": "./generated.json",') }],
+  ["tasks.mts", { "tsconfig.json": BUNDLER, "package.json": '{"etask":{"app":"tasks.mts"}}' }],
+])("init: a CommonJS project with a bundler gets %s, case %#", async (app, files) => {
+  await using place = await makeFolder({ "package.json": "{}", ...files });
+  await initProject(place.folder);
+  expect(JSON.parse(await place.read("package.json")).etask.app).toBe(app);
+  expect(await place.read(app.replace("tasks", "producer"))).not.toMatch(/^(await|const)/m);
+});
+
+test.each([
+  ["npm", { "web/package-lock.json": "" }],
+  ["pnpm", { "web/pnpm-lock.yaml": "", "web/package-lock.json": "" }],
+  ["pnpm", { "pnpm-workspace.yaml": "" }],
+  ["yarn", { "package.json": '{ "workspaces": ["web"] }', "yarn.lock": "" }],
+  ["yarn", { "web/package.json": '{ "packageManager": "yarn@4.9.0" }' }],
+  ["bun", { "web/bun.lock": "" }],
+  ["bun", { "web/bun.lockb": "", "web/yarn.lock": "" }],
+  ["npm", { "yarn.lock": "" }],
+])("init: advises %s beside %j", async (manager, files) => {
+  await using place = await makeFolder({ "web/package.json": "{}", ...files });
+  const { next } = await initProject(join(place.folder, "web"));
+  expect(next).toEqual(["install", "run worker", "run producer"].map((to) => `${manager} ${to}`));
+});
+
+test("init: under Plug'n'Play, what is declared counts as installed", async () => {
+  const manifest = '{ "dependencies": { "etask": "1" } }';
+  await using place = await makeFolder({ "package.json": manifest, ".pnp.cjs": "", "a.js": "" });
+  expect((await initProject(place.folder)).next).toEqual(["yarn run worker", "yarn run producer"]);
+  expect((await initProject(place.folder, "ts")).next[0]).toBe("yarn install");
 });

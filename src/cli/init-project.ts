@@ -8,12 +8,17 @@
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import type { TsConfigJson } from "get-tsconfig";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { decodeText, parseJson } from "./json-text.ts";
+import { decodeText } from "../base/text/decode-text.ts";
+import { USUAL_ENV_FILES } from "../store/project-store.ts";
+import { parseJson } from "./json-text.ts";
 import {
   isInstalled,
+  looseJsonAt,
   type Manifest,
   type Member,
+  packageManagerOf,
   rangeOf,
   sourceOfThis,
   withMember,
@@ -35,11 +40,11 @@ type Wanted = (before: string | undefined) => string;
 
 /** Files that npm, git and users put into a folder before there is code. */
 const NO_CODE =
-  /^(\..*|node_modules|package(-lock)?\.json|(pnpm-|yarn\.)lock.*|(readme|license)(\..*)?)$/i;
+  /^(\..*|node_modules|package(-lock)?\.json|(pnpm-|yarn\.|bun\.)lock.*|(readme|license)(\..*)?)$/i;
 const TYPESCRIPT = /^tsconfig.*\.json$|\.[cm]?tsx?$/;
 /** Scripts that an earlier `etask init` wrote, perhaps for the other language. */
 const OWN_SCRIPT =
-  /^etask worker$|^(etask worker --app|node|tsx) (src\/)?(etask-)?(tasks|producer)\.m?[jt]s$/;
+  /^etask worker$|^(etask worker --app|node|tsx) (--import etask\/env )?(src\/)?(etask-)?(tasks|producer)\.m?[jt]s$/;
 
 /**
  * Writes a task, a program that enqueues it, and what they need.
@@ -55,24 +60,24 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   const manifest = parseJson("package.json", packageText) as Manifest;
   const fresh = names.every((name) => NO_CODE.test(name));
   const typescript = given ? given === "ts" : fresh || usesTypeScript(names, manifest);
-  const style = styleOf(
-    typescript,
-    fresh || manifest.type === "module",
-    names.includes("tsconfig.json"),
-  );
+  const recorded = recordedModuleOf(manifest, "package.json");
+  const module = fresh || manifest.type === "module";
+  // A bundler finds no `.mts` file by an import without extension. An earlier choice stays.
+  const isBundled = typescript && !recorded?.endsWith(".mts") && (await usesBundler(folder));
+  const style = styleOf(typescript, module, isBundled, names.includes("tsconfig.json"));
   const code = names.includes("src") ? "src/" : "";
   const [tasks, producer] = freePaths(folder, code, style.extension);
 
   // An earlier `etask init` may have recorded this file in the other language.
-  const isTheApp = stemOf(recordedModuleOf(manifest, "package.json") ?? tasks) === stemOf(tasks);
+  const isTheApp = stemOf(recorded ?? tasks) === stemOf(tasks);
   const worker = isTheApp ? "etask worker" : `etask worker --app ${tasks}`;
-  const handOver = `${typescript ? "tsx" : "node"} ${producer}`;
-  const missing = await missingPackages(folder, typescript);
-  const members: readonly Member[] = [
-    ["scripts", "worker", worker],
-    ["scripts", "producer", handOver],
-    ...missing,
+  const handOver = `${typescript ? "tsx" : "node"} --import etask/env ${producer}`;
+  const scripts: readonly Member[] = [
+    ["scripts", scriptName(manifest, "worker", worker), worker],
+    ["scripts", scriptName(manifest, "producer", producer), handOver],
   ];
+  const missing = await missingPackages(folder, manifest, typescript);
+  const members = [...scripts, ...missing];
   const wanted = members.filter(([group, name]) => isOurs(group, manifest[group]?.[name]));
   const files: Readonly<Record<string, Wanted>> = {
     [tasks]: (before) => before ?? taskFile(style),
@@ -81,19 +86,41 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
     "package.json": () => {
       let text = fresh ? withMember(packageText, ["type"], "module") : packageText;
       for (const [group, name, value] of wanted) text = withMember(text, [group, name], value);
-      return isTheApp ? withMember(text, ["etask", "app"], tasks) : text;
+      if (isTheApp) text = withMember(text, ["etask", "app"], tasks);
+      // In a project that already uses etask, env files could move its commands to another store.
+      return recorded ? text : withMember(text, ["etask", "envFiles"], USUAL_ENV_FILES);
     },
     ".gitignore": withStoreIgnored,
   };
+  const manager = packageManagerOf(folder);
   return {
     folder,
     files: await write(folder, files),
     next: [
-      ...(missing.length > 0 ? [`${installerOf(names)} install`] : []),
-      `npx ${worker}`,
-      typescript ? `npx ${handOver}` : handOver,
+      ...(missing.length > 0 ? [`${manager} install`] : []),
+      ...scripts.map(([, name]) => `${manager} run ${name}`),
     ],
   };
+}
+
+/** The usual name of a script, unless the project has one of that name that does not run `what`. */
+function scriptName({ scripts }: Manifest, name: string, what: string): string {
+  const script = scripts?.[name];
+  return isOurs("scripts", script) || String(script).includes(what) ? name : `etask:${name}`;
+}
+
+/** Whether the project's tsconfig.json leaves imports to a bundler. */
+async function usesBundler(folder: string): Promise<boolean> {
+  const path = join(folder, "tsconfig.json");
+  const { parseTsconfig } = await import("get-tsconfig");
+  let tsconfig: TsConfigJson;
+  try {
+    tsconfig = parseTsconfig(path);
+  } catch {
+    // It may extend a file that is not installed or generated yet.
+    tsconfig = looseJsonAt(path);
+  }
+  return /^bundler$/i.test(String(tsconfig.compilerOptions?.moduleResolution));
 }
 
 function stemOf(path: string): string {
@@ -113,9 +140,14 @@ function isOurs(group: Member[0], value: string | undefined): boolean {
   return value === undefined || (group === "scripts" && OWN_SCRIPT.test(value));
 }
 
-/** In a CommonJS project, the extension marks these files as ES modules. */
-function styleOf(typescript: boolean, module: boolean, configured: boolean): ProjectStyle {
-  const before = module ? "" : "m";
+/** In a CommonJS project without a bundler, the extension marks these files as ES modules. */
+function styleOf(
+  typescript: boolean,
+  module: boolean,
+  isBundled: boolean,
+  configured: boolean,
+): ProjectStyle {
+  const before = module || isBundled ? "" : "m";
   const extension = `${before}${typescript ? "ts" : "js"}`;
   return {
     typescript,
@@ -139,21 +171,20 @@ function freePaths(folder: string, code: string, extension: string): readonly [s
  * The packages that `npm install` must fetch before the programs run. If npm installed etask, none
  * is missing; if etask is linked to a clone, only etask itself is there.
  */
-async function missingPackages(folder: string, typescript: boolean): Promise<readonly Member[]> {
+async function missingPackages(
+  folder: string,
+  manifest: Manifest,
+  typescript: boolean,
+): Promise<readonly Member[]> {
   const missing: Member[] = [];
-  if (!isInstalled(folder, "etask")) {
+  if (!isInstalled(folder, manifest, "etask")) {
     missing.push(["dependencies", "etask", await sourceOfThis(folder)]);
   }
   for (const name of typescript ? ["tsx", "@types/node"] : []) {
-    if (!isInstalled(folder, name)) missing.push(["devDependencies", name, await rangeOf(name)]);
+    if (isInstalled(folder, manifest, name)) continue;
+    missing.push(["devDependencies", name, await rangeOf(name)]);
   }
   return missing;
-}
-
-/** The package manager of the project: another one would break what it has installed. */
-function installerOf(names: readonly string[]): string {
-  if (names.includes("pnpm-lock.yaml")) return "pnpm";
-  return names.includes("yarn.lock") ? "yarn" : "npm";
 }
 
 /** Adds the default store to `.gitignore`. */

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { decodeText, parseJson } from "./json-text.ts";
+import { decodeText } from "../base/text/decode-text.ts";
+import { parseJson } from "./json-text.ts";
 
 const read = (bytes: Uint8Array) => decodeText("x.json", bytes);
 

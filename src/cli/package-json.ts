@@ -1,9 +1,11 @@
 /** Edits `package.json`, and finds where packages come from. */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { applyEdits, modify } from "jsonc-parser";
+import { applyEdits, modify, parse } from "jsonc-parser";
+import { decodeLeniently } from "../base/text/decode-text.ts";
+import { projectFolders, upwards } from "../store/project-store.ts";
 
 /** The members of `package.json` that etask reads. */
 export interface Manifest {
@@ -23,8 +25,16 @@ export type Member = readonly [
 /** The folder of the running etask. */
 const OWN = fileURLToPath(new URL("../../", import.meta.url));
 
+/** Each package manager's files. npm is last, because a stray `npm install` leaves its file. */
+const MANAGER_FILES: Readonly<Record<string, readonly string[]>> = {
+  pnpm: ["pnpm-lock.yaml", "pnpm-workspace.yaml"],
+  bun: ["bun.lock", "bun.lockb"],
+  yarn: ["yarn.lock", ".yarnrc.yml", ".pnp.cjs"],
+  npm: ["package-lock.json"],
+};
+
 /** Sets a member in JSON text; everything else keeps its format. */
-export function withMember(text: string, path: readonly string[], value: string): string {
+export function withMember(text: string, path: readonly string[], value: unknown): string {
   const indent = /^[ \t]+(?=")/m.exec(text)?.[0] ?? "  ";
   const formattingOptions = {
     insertSpaces: !indent.includes("\t"),
@@ -34,10 +44,37 @@ export function withMember(text: string, path: readonly string[], value: string)
   return applyEdits(text, modify(text, [...path], value, { formattingOptions }));
 }
 
-/** Whether a package is in the `node_modules` of the folder or of one above. */
-export function isInstalled(folder: string, name: string): boolean {
-  if (existsSync(join(folder, "node_modules", name))) return true;
-  return dirname(folder) !== folder && isInstalled(dirname(folder), name);
+/** Whether the code in a folder can import a package. */
+export function isInstalled(folder: string, manifest: Manifest, name: string): boolean {
+  const isDeclared = name in { ...manifest.dependencies, ...manifest.devDependencies };
+  return upwards(folder).some(
+    (each) =>
+      existsSync(join(each, "node_modules", name)) ||
+      // Yarn's Plug'n'Play has no node_modules, and provides only what is declared.
+      (isDeclared && existsSync(join(each, ".pnp.cjs"))),
+  );
+}
+
+/** The package manager of the project or its workspace: another would break what it installed. */
+export function packageManagerOf(folder: string): string {
+  for (const each of projectFolders(folder) ?? [folder]) {
+    const [named] = String(looseJsonAt(join(each, "package.json")).packageManager).split("@");
+    const managers = Object.entries(MANAGER_FILES);
+    const found =
+      managers.find(([manager]) => manager === named) ??
+      managers.find(([, files]) => files.some((file) => existsSync(join(each, file))));
+    if (found) return found[0];
+  }
+  return "npm";
+}
+
+/** Tolerant, because a mistake elsewhere in the file must not stop a command or hide a field. */
+export function looseJsonAt(path: string): Record<string, unknown> {
+  try {
+    return Object(parse(decodeLeniently(readFileSync(path))));
+  } catch {
+    return {};
+  }
 }
 
 /** The version, URL or path by which a project in `folder` can depend on the running etask. */

@@ -52,7 +52,7 @@ export async function runCli(args: readonly string[], cli: Cli): Promise<number>
   allowListOfEnvFiles(program, args);
   program.hook("preAction", (_, action) => {
     for (const note of impliedUnits(action)) cli.output.note(note);
-    return applyGlobalOptions(cli, program, action);
+    applyGlobalOptions(cli, program, action);
   });
   try {
     await program.parseAsync(spelledOut(program, args), { from: "user" });

@@ -1,15 +1,15 @@
 /** The app module that `package.json` names, as in `"etask": { "app": "tasks.ts" }`. */
-import { readFileSync } from "node:fs";
-import { join, relative, resolve } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 import { parse } from "jsonc-parser";
 import type { AppOptions } from "../app/app.ts";
 import { InvalidOptionsError, isEtaskError } from "../base/errors.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
+import { findEnvFiles, type RecordedEnv } from "../env/recorded-env.ts";
 import { projectFolders } from "../store/project-store.ts";
 import { declaredLimits } from "../task/define/limit-options.ts";
 import { isTask } from "../task/define/task-module.ts";
 import type { StoreChoice } from "./app-module.ts";
-import { decodeLeniently } from "./json-text.ts";
+import { looseJsonAt } from "./package-json.ts";
 
 const EXAMPLE = '"etask": { "app": "tasks.ts" }';
 
@@ -21,10 +21,20 @@ const EXAMPLE = '"etask": { "app": "tasks.ts" }';
 export function findRecordedApp(): Required<Pick<StoreChoice, "app" | "recordedIn">> | undefined {
   for (const folder of foldersToSearch()) {
     const recordedIn = join(folder, "package.json");
-    const app = recordedModuleOf(manifestAt(recordedIn), recordedIn);
+    const app = recordedModuleOf(looseJsonAt(recordedIn), recordedIn);
     if (app !== undefined) return { app: relative("", resolve(folder, app)), recordedIn };
   }
   return undefined;
+}
+
+/**
+ * The env files of the app module's package, or else those of the working directory's.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the field is malformed.
+ */
+export function envFilesFor({ app, recordedIn }: StoreChoice): RecordedEnv | undefined {
+  const isGiven = app !== undefined && recordedIn === undefined;
+  return (isGiven ? findEnvFiles(dirname(app), parse) : undefined) ?? findEnvFiles(".", parse);
 }
 
 /** For a command that needs an app module, and has none. */
@@ -83,15 +93,6 @@ export function recordedModuleOf(manifest: unknown, path: string): string | unde
       `The field "etask" in ${path} must name the app module, as in ${EXAMPLE}; got ${shown(etask)}.`,
     );
   }
-  requireKnownKeys(`The field "etask" in ${path}`, etask, ["app"]);
+  requireKnownKeys(`The field "etask" in ${path}`, etask, ["app", "envFiles"]);
   return etask.app;
-}
-
-/** Tolerant, because a mistake elsewhere in the file must not stop a command or hide the field. */
-function manifestAt(path: string): unknown {
-  try {
-    return parse(decodeLeniently(readFileSync(path)));
-  } catch {
-    return undefined;
-  }
 }

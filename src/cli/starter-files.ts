@@ -15,7 +15,8 @@ export interface ProjectStyle {
 /** The app module, with one task. */
 export function taskFile({ typescript }: ProjectStyle): string {
   const input = typescript ? "{ name }: { name: string }" : "{ name }";
-  return `import { createApp, defineTask } from "etask";
+  return `import "etask/env"; // loads the env files named in package.json, as the worker does
+import { createApp, defineTask } from "etask";
 
 export const greet = defineTask({
   name: "greet",

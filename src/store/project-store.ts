@@ -3,6 +3,9 @@ import { dirname, join, resolve } from "node:path";
 
 const DIRECTORY = ".etask";
 
+/** The files in which projects name their store. The first wins. */
+export const USUAL_ENV_FILES: readonly string[] = [".env.local", ".env"];
+
 /**
  * The URL of the store that belongs to the project around `folder`: the nearest `.etask` upwards,
  * or else a new one in the project's root. So a producer and a worker find the same store, whatever
@@ -30,7 +33,8 @@ export function projectRoot(folder: string): string | undefined {
   return rootOf(upwards(resolve(folder)));
 }
 
-function upwards(from: string): readonly string[] {
+/** An absolute path and all folders above it. */
+export function upwards(from: string): readonly string[] {
   const above = dirname(from);
   return above === from ? [from] : [from, ...upwards(above)];
 }

@@ -65,6 +65,8 @@ export interface Events {
    * programs leave behind to process 1, and Node does not clear it away.
    */
   "etask:worker:no-init": { pid: number };
+  /** A worker took a task more than 20 s after SIGTERM. Published once for each worker. */
+  "etask:worker:not-stopped": { worker: string; afterMs: number };
   /**
    * A worker's lease is gone; it aborts its tasks without `atMostOnce`, and registers again. If an
    * outage is the cause, `outageMs` is the time since the last renewal, and `leaseTtlMs` is set.

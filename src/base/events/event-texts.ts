@@ -56,6 +56,11 @@ export const LOG_LINES: {
     "the worker is PID 1, so orphaned child processes become zombies; start the container " +
       "with an init process: docker run --init",
   ],
+  "etask:worker:not-stopped": [
+    "warn",
+    "the worker still takes tasks after SIGTERM, because your program or its framework listens " +
+      'to that signal; add: process.once("SIGTERM", () => worker.stop())',
+  ],
   "etask:worker:lease-lost": ({ outageMs, leaseTtlMs = 0 }) => [
     "error",
     outageMs === undefined

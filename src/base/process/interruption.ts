@@ -9,11 +9,14 @@
  */
 import { setMaxListeners } from "node:events";
 import { onAbort } from "../async/aborted.ts";
+import { publish } from "../events/events.ts";
 import { type Clock, isSystemClock, nextTurn } from "../time/clock.ts";
-import { STOP_SIGNALS, TOGETHER_MS, whenAskedToStop } from "./stop-signals.ts";
+import { STOP_SIGNALS, type StopSignalName, TOGETHER_MS, whenAskedToStop } from "./stop-signals.ts";
 
 /** Most errors in a chain of causes that are searched for the end of a program. */
 const CAUSES_MAX = 5;
+/** How long after SIGTERM a program may take to stop its workers, as to end its requests. */
+const SIGTERM_PATIENCE_MS = 20_000;
 
 /** Whether a stop signal has arrived and the worker has begun to stop, in either order. */
 export class Interruption {
@@ -21,6 +24,9 @@ export class Interruption {
   readonly #stop: AbortSignal;
   readonly #begun = new AbortController();
   #forget: (() => void) | undefined;
+  /** When each signal first arrived. */
+  readonly #heardAt = new Map<StopSignalName, number>();
+  #hasWarned = false;
 
   /** `stop` aborts when the worker begins to stop, for whatever reason. */
   constructor(clock: Clock, stop: AbortSignal) {
@@ -31,16 +37,28 @@ export class Interruption {
 
   /** Follows this process's signals until {@link close}. A simulated process has none. */
   open(): void {
-    if (isSystemClock(this.#clock)) this.#forget ??= whenAskedToStop(() => this.noteSignal());
+    if (!isSystemClock(this.#clock)) return;
+    this.#forget ??= whenAskedToStop((name) => this.noteSignal(name));
   }
 
   close(): void {
     this.#forget?.();
   }
 
-  noteSignal(): void {
-    this.close();
+  noteSignal(name: StopSignalName = "SIGTERM"): void {
+    if (this.#heardAt.has(name)) return;
+    this.#heardAt.set(name, this.#clock.monotonic());
     onAbort(this.#stop, () => this.#begun.abort());
+  }
+
+  /** Warns once if the worker takes a task long after SIGTERM: nobody is going to stop it. */
+  noteTake(worker: string): void {
+    const heardAt = this.#heardAt.get("SIGTERM");
+    if (heardAt === undefined || this.#hasWarned) return;
+    const afterMs = Math.round(this.#clock.monotonic() - heardAt);
+    if (afterMs <= SIGTERM_PATIENCE_MS) return;
+    this.#hasWarned = true;
+    publish("etask:worker:not-stopped", { worker, afterMs });
   }
 
   /** Whether the worker is stopping for a signal, which may have caused this error. */

@@ -28,13 +28,13 @@ type Listener = (name: StopSignalName) => void;
 /** Why we listen: for a `run()` that the program waits for, or for `leaving`. */
 type Purpose = true | "leaving";
 
-const observers = new Set<() => void>();
+const observers = new Set<Listener>();
 
 /**
  * Calls `observe` when one of our listeners gets a signal that asks the program to stop, even if
  * the program handles it itself. Adds no listener. Returns a function that unregisters `observe`.
  */
-export function whenAskedToStop(observe: () => void): () => void {
+export function whenAskedToStop(observe: Listener): () => void {
   observers.add(observe);
   return () => void observers.delete(observe);
 }
@@ -50,7 +50,7 @@ export function createSignalListeners(purpose: Purpose): (listener: Listener) =>
     if (name === "SIGUSR2" && hasOtherListeners(name)) return;
     if (!isReload(name)) {
       releaseClusterChannel();
-      for (const observe of [...observers]) observe();
+      for (const observe of [...observers]) observe(name);
     }
     for (const listener of [...listeners]) listener(name);
   };

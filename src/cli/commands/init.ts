@@ -6,7 +6,7 @@ import { initProject } from "../init-project.ts";
 const EXAMPLES = `
 Never overwrites a file; it only adds missing entries to package.json and .gitignore. The
 language is detected from existing files; an empty folder gets TypeScript. package.json then
-names the app module, so that commands need no --app.
+names the app module and the env files, so that commands need no --app or --env-file.
 
 Examples:
   $ etask init

@@ -8,7 +8,7 @@ import { usualStore } from "../app-module.ts";
 import { wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
 import { addFlags, type FlagFields, type FlagReader } from "../flags.ts";
-import { missingAppAdvice } from "../recorded-app.ts";
+import { envFilesFor, missingAppAdvice } from "../recorded-app.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -89,8 +89,9 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
     );
   }
   if (watch) {
+    const files = [options.app, ...envFile, ...(envFilesFor(options)?.paths ?? [])];
     // Whoever has changed a task wants to see the new one run.
-    await watchFiles(cli, [options.app, ...envFile], drain === undefined ? ["--drain", "0"] : []);
+    await watchFiles(cli, files, drain === undefined ? ["--drain", "0"] : []);
     return;
   }
   // Apps that handlers create later without naming a store get that of the worker's flags, too.

@@ -34,6 +34,7 @@ import { LinkedList } from "../../base/collections/linked-list.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { isStoryFollowed } from "../../base/events/story.ts";
+import type { Interruption } from "../../base/process/interruption.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { isBudget } from "../../broker/limits/budget-book.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -84,6 +85,7 @@ interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker
   /** The `replay` option of the app. */
   readonly replay?: ReplayMode | undefined;
   readonly registry: Pick<Registry, "find">;
+  readonly interruption: Pick<Interruption, "covers" | "noteTake">;
   readonly epoch: Pick<EpochStore, "ended" | "isEnd">;
   /** The worker's store, which outlasts the epoch. */
   readonly lastingStore: Store;
@@ -157,6 +159,7 @@ export class Executor {
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
     if (isStoryFollowed()) tellStart(attempt);
+    this.#deps.interruption.noteTake(worker);
     run.slot = slot;
     if (this.#deps.coder.encodes) this.#encoded.set(id, run);
     try {

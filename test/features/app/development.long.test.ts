@@ -28,8 +28,8 @@ test("hot reload: under Vite, the manual's recipe leaves one worker, with the ne
   const { blocks = [] } = readPages().find(({ path }) => path.endsWith("/frameworks.md")) ?? {};
   await using project = await makeProject({
     "worker.ts": blocks.find(({ text }) => text.startsWith("// worker.ts"))?.text ?? "",
-    "queue.ts": `import { createApp } from "etask";
-      import { tasks } from "./tasks.ts";
+    "tasks.ts": `import { createApp } from "etask";
+      import { tasks } from "./list.ts";
       export const app = createApp({ tasks });`,
     "server.js": `import { writeFileSync } from "node:fs";
       import { setTimeout } from "node:timers/promises";
@@ -37,12 +37,12 @@ test("hot reload: under Vite, the manual's recipe leaves one worker, with the ne
       const server = { middlewareMode: true, ws: false, watch: null };
       const vite = await createServer({ server, ssr: { external: ["etask"] }, logLevel: "error" });
       for (const names of ['["a"]', '["a", "b"]', '["c"]']) {
-        writeFileSync("tasks.ts", 'import { defineTask } from "etask"; export const tasks = ' +
+        writeFileSync("list.ts", 'import { defineTask } from "etask"; export const tasks = ' +
           names + ".map((name) => defineTask({ name, run: () => name }));");
         vite.moduleGraph.invalidateAll();
         await vite.ssrLoadModule("/worker.ts");
       }
-      const app = await (await vite.ssrLoadModule("/queue.ts")).app;
+      const app = await (await vite.ssrLoadModule("/tasks.ts")).app;
       const count = async () => (await app.workers.list()).items.length;
       while ((await count()) > 1 && process.uptime() < 90) await setTimeout(50);
       console.log(await count(), await (await app.tasks.enqueue("c")).result());

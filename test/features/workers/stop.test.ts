@@ -242,3 +242,22 @@ test("close: a handler that is waited for can still hand over other tasks, and w
   expect(await later.handle(held.id).state()).toMatchObject({ state: "succeeded" });
   expect(await later.handle(handle.id).state()).toMatchObject({ state: "cancelled" });
 });
+
+test("a worker that takes tasks more than 20 s after SIGTERM warns once", async () => {
+  await using world = createWorld();
+  using said = noteEvents("etask:worker:not-stopped");
+  const quick = defineQuickTask("quick");
+  const worker = (await world.app([quick])).createWorker();
+  await worker.start();
+  const warningsAfter = async (ms: number) => {
+    await world.clock.advance(ms);
+    await world.drive((await quick.delay({ n: 1 })).result());
+    return said.seen.length;
+  };
+  expect(await warningsAfter(30_000)).toBe(0);
+  worker.noteStopSignal();
+  expect(await warningsAfter(19_000)).toBe(0);
+  worker.noteStopSignal();
+  expect(await warningsAfter(2_000)).toBe(1);
+  expect(await warningsAfter(30_000)).toBe(1);
+});

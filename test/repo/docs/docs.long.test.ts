@@ -6,7 +6,7 @@ import { CommanderError } from "commander";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { allCommands, within } from "../../features/cli/within.ts";
 import { HANG_MS } from "../../support/hang.ts";
-import { FRAMEWORKS } from "../frameworks/sections.ts";
+import { FRAMEWORKS, WEB_APP } from "../frameworks/sections.ts";
 import { textOf } from "../tidy/files.ts";
 import { commandsOf, type Told, wordsOf } from "./commands.ts";
 import { ASSISTANT_GUIDE, type Block, ORM_GUIDES, readPages } from "./pages.ts";
@@ -43,7 +43,7 @@ let project: Project;
 
 beforeAll(async () => {
   // Other tests install the libraries that these pages need, and run them.
-  const elsewhere = [FRAMEWORKS, ASSISTANT_GUIDE, ...ORM_GUIDES];
+  const elsewhere = [FRAMEWORKS, WEB_APP, ASSISTANT_GUIDE, ...ORM_GUIDES];
   project = await writeProject(pages.filter(({ path }) => !elsewhere.includes(path)));
 });
 

@@ -4,10 +4,11 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
 import { run } from "../../../scripts/setup.mjs";
 import { readPages } from "../docs/pages.ts";
-import { type Generated, generate, nestApp, nextApp } from "./generated.ts";
+import { type Generated, generate, nestApp, nextApp, svelteKitApp } from "./generated.ts";
 import { type Frameworks, INSTALL_MS_MAX, installFrameworks } from "./installed.ts";
 import { POLLING, Terminals, tryRoutes } from "./running.ts";
 import { addFiles, type Section, sectionOf, writeFiles } from "./sections.ts";
+import { WebApp } from "./web-app.ts";
 
 // What the page on frameworks shows runs as it stands there, with the frameworks themselves.
 
@@ -56,8 +57,6 @@ test.each(["Express", "Fastify", "Hono"])(
   },
 );
 
-const NEXT_FILES = { ...sectionOf().files, ...sectionOf("Next").files };
-
 /** Tasks that use what only Next provides: its marker for servers, its alias and its variables. */
 const NEXT_TASKS = `
   import "server-only";
@@ -70,30 +69,52 @@ const NEXT_TASKS = `
   });
 `;
 
+/** An app that would store its schedule as soon as the build imports it. */
+const SCHEDULING_ROUTE = `
+  import { createApp, defineSchedule, defineTask } from "etask";
+  const task = defineTask({ name: "bill", run() {} });
+  createApp({ tasks: [task], schedules: [defineSchedule({ name: "bill", task, every: "1d" })] });
+  export const POST = () => new Response();
+`;
+
 test(
-  "frameworks: a project of create-next-app builds and serves, and its worker follows changes",
+  "frameworks: a project of create-next-app goes from etask init to a stopped server",
   async () => {
     const size = (text: string) => ({ "lib/size.ts": `export const size = "${text}";` });
-    await using shop = await generate(frameworks, nextApp("npm"), "npm", NEXT_FILES);
-    const port = await freePort();
-    const env = { PORT: String(port), NEXT_TELEMETRY_DISABLED: "1" };
-    await using terminals = new Terminals(shop.folder, env);
-    const [build = [], serve = [], watch = []] = sectionOf("Next").commands;
-    await terminals.run(build);
-    await addFiles(shop.folder, { ".env.local": "CITY=Rome\n" });
-    for (const command of [watch, serve]) terminals.start(command);
-    try {
-      await tryRoutes(`http://127.0.0.1:${port}`, terminals);
+    await using shop = await generate(frameworks, nextApp("npm"), "npm", {});
+    const web = new WebApp(shop.folder);
+    await web.tryStarter(await web.init("Next", "tasks.ts"), "tasks.ts");
+    await web.develop(async (terminals) => {
       const enqueue = ["etask", "enqueue", "photo.shrink", "--input", '{"file":"a"}', "--wait"];
       const result = () => terminals.run(enqueue);
-      await addFiles(shop.folder, { ...size("tiny"), "tasks.ts": NEXT_TASKS });
+      const files = { ".env.local": "CITY=Rome\n", "tasks.ts": NEXT_TASKS };
+      await addFiles(shop.folder, { ...size("tiny"), ...files });
       await expect.poll(result, POLLING).toContain("Rome-tiny-a");
       await addFiles(shop.folder, size("huge"));
       await expect.poll(result, POLLING).toContain("Rome-huge-a");
-    } finally {
-      // SIGKILL would leave the watcher's child behind.
-      expect(await terminals.stop(), terminals.text).toEqual([0, 143]);
-    }
+    });
+    await web.copyTasks("tasks.ts");
+    await web.build({ "app/bill/route.ts": SCHEDULING_ROUTE });
+    expect(await web.serve("node_modules/.bin/next")).toEqual([0, 143]);
+  },
+  INSTALL_MS_MAX,
+);
+
+test(
+  "frameworks: a project of sv create goes from etask init to a stopped server",
+  async () => {
+    await using shop = await generate(frameworks, svelteKitApp(), "npm", {});
+    const web = new WebApp(shop.folder);
+    await web.tryStarter(await web.init("SvelteKit", "src/tasks.ts"), "src/tasks.ts");
+    await web.develop();
+    // To prerender a page, the build runs the hooks, and with them the recipe for hot reload.
+    await web.build({
+      "src/worker.ts": sectionOf("Hot reload").files["worker.ts"] ?? "",
+      "src/hooks.server.ts": 'import "./worker";',
+      "src/routes/+page.ts": "export const prerender = true;",
+    });
+    await new Terminals(shop.folder).run(["svelte-check"]);
+    expect(await web.serve("node")).toEqual([0, 0]);
   },
   INSTALL_MS_MAX,
 );
@@ -115,7 +136,7 @@ const WEBPACK_TRACE = `
 /** Needs the files of the dashboard's page, which no module imports. */
 const DASHBOARD_ROUTE = `
   import { createDashboard } from "etask/dashboard";
-  import { app } from "@/queue";
+  import { app } from "@/tasks";
   const dashboard = createDashboard(app, { authorize: () => "all" });
   export const GET = dashboard.fetch;
 `;
@@ -123,11 +144,13 @@ const DASHBOARD_ROUTE = `
 test(
   "frameworks: the standalone server of Next, installed by pnpm, runs without its project",
   async () => {
-    const files = { ...NEXT_FILES, "app/etask/[[...path]]/route.ts": DASHBOARD_ROUTE };
+    const files = { "app/etask/[[...path]]/route.ts": DASHBOARD_ROUTE };
     await using shop = await generate(frameworks, nextApp("pnpm"), "pnpm", files);
     await configureStandalone(shop.folder);
-    const [build = []] = sectionOf("Next").commands;
-    await new Terminals(shop.folder, { NEXT_TELEMETRY_DISABLED: "1" }).run(build);
+    const web = new WebApp(shop.folder);
+    expect(await web.init("Next", "tasks.ts")).toContain("pnpm run worker");
+    await web.copyTasks("tasks.ts");
+    await new Terminals(shop.folder, { NEXT_TELEMETRY_DISABLED: "1" }).run(["next", "build"]);
     const traced = await new Terminals(shop.folder).run(["node", "-e", WEBPACK_TRACE]);
     for (const file of ["writer-thread.js", "index.html", "dict.txt", "node.napi."]) {
       expect(traced).toContain(`/${file}`);

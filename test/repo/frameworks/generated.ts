@@ -23,6 +23,12 @@ export function nextApp(manager: Manager): readonly string[] {
   return ["create-next-app", "shop", ...options];
 }
 
+/** `sv create`, with the adapter for a Node server. */
+export function svelteKitApp(): readonly string[] {
+  const options = ["--template", "minimal", "--types", "ts", "--no-install"];
+  return ["sv", "create", "shop", ...options, "--add", "sveltekit-adapter=adapter:node"];
+}
+
 /** `nest new`, for ES modules and Vitest or for CommonJS and Jest. */
 export function nestApp(type: "esm" | "cjs"): readonly string[] {
   const options = ["--no-interactive", "--skip-git", "--skip-install", "--skip-skills"];

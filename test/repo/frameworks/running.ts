@@ -1,7 +1,8 @@
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { HANG_MS } from "../../support/hang.ts";
+import { wordsOf } from "../docs/commands.ts";
 import { type Running, start } from "../docs/terminal.ts";
 
 /** Servers and workers take long to start on a busy machine. */
@@ -12,6 +13,8 @@ const INSTALLED: Readonly<Record<string, string>> = {
   etask: "etask/dist/cli/main.js",
   nest: "@nestjs/cli/bin/nest.js",
   next: "next/dist/bin/next",
+  "svelte-check": "svelte-check/bin/svelte-check",
+  vite: "vite/bin/vite.js",
   vitest: "vitest/vitest.mjs",
 };
 
@@ -66,9 +69,17 @@ export class Terminals implements AsyncDisposable {
 
   /** As `npx` would: the project's own command, or else one that {@link start} knows. */
   #begin([name = "", ...args]: readonly string[]): Running {
+    if (name === "npm" && args[0] === "run") return this.#beginScript(args.slice(1));
     const installed = join(this.#folder, "node_modules", INSTALLED[name] ?? "none");
     const program = existsSync(installed) ? installed : name;
     return start([program, ...args], this.#folder, this.#env);
+  }
+
+  /** Without npm and its shell, which would not forward signals. */
+  #beginScript([name = "", ...args]: readonly string[]): Running {
+    const { scripts } = JSON.parse(readFileSync(join(this.#folder, "package.json"), "utf8"));
+    const [words = []] = wordsOf(scripts[name]);
+    return this.#begin([...words, ...args.filter((arg) => arg !== "--")]);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -7,6 +7,9 @@ import { textOf } from "../tidy/files.ts";
 /** The page whose programs need frameworks that etask itself does without. */
 export const FRAMEWORKS = "docs/guides/frameworks.md";
 
+/** The page that takes a generated project to production. */
+export const WEB_APP = "docs/guides/web-app.md";
+
 /** What a reader copies from the page for one framework. */
 export interface Section {
   /** Texts by the paths of their files. */
@@ -16,13 +19,14 @@ export interface Section {
 }
 
 /** The section below a heading; without one, what stands before the first. */
-export function sectionOf(heading?: string): Section {
-  const lines = textOf(FRAMEWORKS).split("\n");
-  const begin = heading === undefined ? 0 : lines.indexOf(`## ${heading}`);
-  if (begin === -1) throw new Error(`${FRAMEWORKS} has no heading "## ${heading}".`);
-  const length = lines.slice(begin + 1).findIndex((line) => line.startsWith("## "));
-  const end = length === -1 ? lines.length : begin + 1 + length;
-  const page = readPages().find(({ path }) => path === FRAMEWORKS);
+export function sectionOf(heading?: string, path = FRAMEWORKS): Section {
+  const lines = textOf(path).split("\n");
+  const titles = lines.map((line) => /^##+ (.*)/.exec(line)?.[1]);
+  const begin = heading === undefined ? 0 : titles.indexOf(heading);
+  if (begin === -1) throw new Error(`${path} has no heading "${heading}".`);
+  const next = titles.findIndex((title, index) => index > begin && title !== undefined);
+  const end = next === -1 ? lines.length : next;
+  const page = readPages().find((each) => each.path === path);
   const blocks = page?.blocks.filter(({ line }) => line > begin && line <= end) ?? [];
   const programs = blocks.filter(({ language }) => language !== "sh" && language !== "console");
   return {
@@ -38,8 +42,9 @@ function nameOf({ text, line }: Block, lines: readonly string[]): string {
   const before = lines
     .slice(0, line - 1)
     .findLast((each) => each !== "" && !each.startsWith("```"));
-  const name = /^(?:\/\/|#) ([\w./[\]-]+\.\w+)\n/.exec(text) ?? /`([\w./-]+)`:$/.exec(before ?? "");
-  if (name?.[1] === undefined) throw new Error(`${FRAMEWORKS}:${line}: which file is this?`);
+  const name =
+    /^(?:\/\/|#) ([\w./[\]+-]+\.\w+)\n/.exec(text) ?? /`([\w./-]+)`:$/.exec(before ?? "");
+  if (name?.[1] === undefined) throw new Error(`The block in line ${line} names no file.`);
   return name[1];
 }
 

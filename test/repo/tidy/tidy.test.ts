@@ -37,7 +37,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ["diagnosis"],
   ["app"],
   ["metrics", "testing", "client"],
-  ["otel", "probe"],
+  ["env", "otel", "probe"],
   ["dashboard"],
   ["cli", "ai"],
 ];

@@ -1,14 +1,14 @@
 /**
- * Reads the files of `--env-file`.
+ * Reads env files: those of `--env-file`, and those that `package.json` records.
  *
  * The format is that of Node and dotenv. Their parsers are not used, because they skip what they
  * cannot read, and a worker that misses `ETASK_STORE` serves another store. Messages name lines and
  * variables but never values, which are often secrets.
  */
 import { isUtf8 } from "node:buffer";
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { decodeText } from "./json-text.ts";
+import { decodeText } from "../base/text/decode-text.ts";
 
 /** The content of an env file. */
 export interface EnvFile {
@@ -28,14 +28,11 @@ const UNQUOTED = /(?!["'`])([^#\n]*)/y;
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a file cannot be read.
  */
-export async function loadEnvFiles(
-  paths: readonly string[],
-  env: NodeJS.Dict<string>,
-): Promise<string[]> {
+export function loadEnvFiles(paths: readonly string[], env: NodeJS.Dict<string>): string[] {
   const loaded = new Set<string>();
   const warnings: string[] = [];
   for (const path of paths) {
-    const file = await readEnvFile(path);
+    const file = readEnvFile(path);
     warnings.push(...file.warnings);
     const ignored: string[] = [];
     for (const [name, value] of file.variables) {
@@ -53,13 +50,19 @@ export async function loadEnvFiles(
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the whole file can be read. */
-export async function readEnvFile(path: string): Promise<EnvFile> {
-  const what = `The --env-file ${path}`;
-  const bytes = await readFile(path).catch((cause: NodeJS.ErrnoException) => {
-    const why = cause.code === "ENOENT" ? "does not exist" : `cannot be read (${cause.message})`;
-    throw new InvalidOptionsError(`${what} ${why}.`, { cause });
-  });
+export function readEnvFile(path: string, what = `The --env-file ${path}`): EnvFile {
+  const bytes = bytesOf(path, what);
   return parseEnvFile(what, legacyText(what, bytes) ?? decodeText(what, bytes));
+}
+
+function bytesOf(path: string, what: string): Uint8Array {
+  try {
+    return readFileSync(path);
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const why = code === "ENOENT" ? "does not exist" : `cannot be read (${message})`;
+    throw new InvalidOptionsError(`${what} ${why}.`, { cause });
+  }
 }
 
 /** The text of a file in a code page such as Windows-1252, if only its comments go beyond ASCII. */

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
+import { decodeText } from "../base/text/decode-text.ts";
 import { parseEnvFile, readEnvFile } from "./env-file.ts";
-import { decodeText } from "./json-text.ts";
 
 function read(content: string | Uint8Array) {
   const text = typeof content === "string" ? content : decodeText("It", content);
@@ -87,7 +87,7 @@ test("env file: a code page is fine in comments, and refused in values", async (
   onTestFinished(() => rm(folder, { recursive: true }));
   const path = join(folder, ".env");
   await writeFile(path, "# Grüße\r\nA=1\r\n", "latin1");
-  expect([...(await readEnvFile(path)).variables]).toEqual([["A", "1"]]);
+  expect([...readEnvFile(path).variables]).toEqual([["A", "1"]]);
   await writeFile(path, "A=1\r\nB=Grüße\r\n", "latin1");
-  await expect(readEnvFile(path)).rejects.toThrow("line 2, column 5");
+  expect(() => readEnvFile(path)).toThrow("line 2, column 5");
 });

@@ -1,0 +1,74 @@
+/** Commands, scripts and builds beside the env files of a project. */
+import { existsSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { expect, test } from "vitest";
+import { makeProject } from "./project.ts";
+
+const TASKS = `import { createApp, defineTask } from "etask";
+  export const city = defineTask({ name: "city", run: () => process.env.CITY });
+  export const app = createApp({ store: process.env.SHOP_URL, tasks: [city] });`;
+const PRODUCER = `import "etask/env";
+  import { app, city } from "./tasks.js";
+  await city.delay(undefined, { id: "a" });
+  await app.close();`;
+const UNRECORDED = { "tasks.js": TASKS, "producer.js": PRODUCER, ".env": "SHOP_URL=embedded:shop" };
+const RECORDED = {
+  ...UNRECORDED,
+  "package.json": { type: "module", etask: { app: "tasks.js", envFiles: [".env.local", ".env"] } },
+};
+
+test("recorded env: a script and a worker share the store, and --watch follows a new file", async () => {
+  await using project = await makeProject(RECORDED);
+  await project.node("producer.js");
+  const worker = project.start("worker --watch");
+  try {
+    await worker.line("stdout", (line) => line.includes("worker started"));
+    expect(await project.etask("tasks wait a")).toMatchObject({ code: 0 });
+    await writeFile(project.path(".env.local"), "CITY=Rome");
+    const city = async () => (await project.etask("enqueue city --wait")).stdout;
+    await expect.poll(city).toContain("Rome");
+  } finally {
+    // SIGKILL would leave the watcher's child behind.
+    worker.signal("SIGTERM");
+    await worker.ended;
+  }
+  expect(existsSync(project.path(".etask"))).toBe(false);
+});
+
+test("recorded env: --env-file wins, and --app brings the files of its own package", async () => {
+  const nested = Object.entries(RECORDED).map(([path, text]) => [`web/${path}`, text]);
+  const files = { ...Object.fromEntries(nested), "other.env": "SHOP_URL=embedded:other" };
+  await using project = await makeProject(files);
+  const list = async (flags: string) => (await project.etask(`tasks list ${flags}`)).stderr;
+  expect(await list("--app web/tasks.js")).toContain("embedded:shop does not exist");
+  expect(await list("--app web/tasks.js --env-file other.env")).toContain("embedded:other does");
+});
+
+test("unread .env: store: undefined gets one warning, from a script or a command", async () => {
+  await using project = await makeProject(UNRECORDED);
+  const count = ({ stderr }: { stderr: string }) => stderr.split(".env is not loaded").length - 1;
+  expect(count(await project.node("producer.js"))).toBe(1);
+  expect(count(await project.etask("enqueue city --app tasks.js"))).toBe(1);
+  expect(existsSync(project.path("shop"))).toBe(false);
+
+  expect(count(await project.node("producer.js", { ETASK_STORE: "embedded:other" }))).toBe(0);
+  await writeFile(project.path(".env"), "CITY=Rome");
+  expect(count(await project.node("producer.js", { CITY: "Rome" }))).toBe(0);
+  await writeFile(project.path("tasks.js"), TASKS.replace("store: process.env.SHOP_URL,", ""));
+  expect(count(await project.node("producer.js"))).toBe(0);
+});
+
+test.each([
+  ["phase-production-build", "", false],
+  ["phase-production-build", "await", true],
+  ["phase-production-server", "", true],
+])("in Next's %s, `%s createApp({ schedules })` opens the store: %s", async (phase, use, opens) => {
+  await using project = await makeProject({
+    "route.js": `import { createApp, defineSchedule, defineTask } from "etask";
+      const task = defineTask({ name: "bill", run() {} });
+      const schedules = [defineSchedule({ name: "billing", task, every: "1d" })];
+      ${use} createApp({ tasks: [task], schedules });`,
+  });
+  await project.node("route.js", { NEXT_PHASE: phase });
+  expect(existsSync(project.path(".etask"))).toBe(opens);
+});
