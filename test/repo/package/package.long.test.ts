@@ -288,7 +288,7 @@ describe("what etask init writes", () => {
     const worker = spawn(next[0], { cwd: folder, shell: true, detached: true, stdio: "ignore" });
     try {
       const { stdout } = await promisify(exec)(next[1], { cwd: folder, timeout: HANG_MS });
-      expect(stdout).toMatch(/^enqueued as \w+\nHello, World!\n$/);
+      expect(stdout).toMatch(/^\n> producer\n> .+\n\nenqueued as \w+\nHello, World!\n$/);
     } finally {
       process.kill(-(worker.pid ?? 0), "SIGKILL");
     }
