@@ -192,13 +192,14 @@ test("docs: every command is one that there is", () => {
   for (const command of commands.values()) {
     if (command.commands.length === 0) command.action(() => {});
   }
-  const { scripts } = JSON.parse(textOf("package.json"));
+  // The last two are scripts of the reader's web app, which test/repo/frameworks runs.
+  const scripts = [...Object.keys(JSON.parse(textOf("package.json")).scripts), "dev", "worker"];
 
   /** What is wrong with a command, by the program itself. Those of others are not looked at. */
   const complaintAbout = ({ words: [program, ...args], whole }: Told): string | undefined => {
     const [first = ""] = args;
     if (program === "npm" && first === "run") {
-      return Object.hasOwn(scripts, args[1] ?? "") ? undefined : "package.json has no such script";
+      return scripts.includes(args[1] ?? "") ? undefined : "package.json has no such script";
     }
     // The one thing that is understood before the program is asked.
     if (program !== "etask" || first === "-v") return undefined;
