@@ -112,14 +112,17 @@ export function unreadEnvWarning(
   FALLBACK.hasWarned = true;
   return (
     `createApp() got store: undefined and uses the folder .etask, while ${unread} is not loaded. ` +
-    `Add "envFiles": ${JSON.stringify(USUAL_ENV_FILES)} to "etask" in package.json, and begin ` +
-    'the app module with: import "etask/env";'
+    `Add "envFiles": ${JSON.stringify(USUAL_ENV_FILES)} beside "app" in the field "etask" of ` +
+    'package.json, and begin the app module with: import "etask/env";'
   );
 }
 
 function mayWarn({ ETASK_STORE }: NodeJS.Dict<string>): boolean {
   return !FALLBACK.hasWarned && (!ETASK_STORE || ETASK_STORE === FALLBACK.shared);
 }
+
+/** Includes a quoted value, whose lines may look like variables, as the end of a key does. */
+const ASSIGNMENT = /^[ \t]*(?:export +)?(\w+) *= *(?:"[^"]*"|'[^']*'|`[^`]*`)?/gm;
 
 /** A file counts as unread if one of its variables is not set. */
 function unreadEnvFile(env: NodeJS.Dict<string>): string | undefined {
@@ -128,7 +131,7 @@ function unreadEnvFile(env: NodeJS.Dict<string>): string | undefined {
       .flatMap((folder) => USUAL_ENV_FILES.map((name) => join(folder, name)))
       .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
     return paths.find((path) => {
-      const lines = readFileSync(path, "utf8").matchAll(/^\s*(?:export +)?(\w+) *=/gm);
+      const lines = readFileSync(path, "utf8").matchAll(ASSIGNMENT);
       return [...lines].some(([, name = ""]) => env[name] === undefined);
     });
   } catch {

@@ -156,6 +156,7 @@ test.each([
   ["tasks.ts", { "tsconfig.json": BUNDLER }],
   ["tasks.ts", { "tsconfig.json": '{ "extends": "./base.json" }', "base.json": BUNDLER }],
   ["tasks.ts", { "tsconfig.json": BUNDLER.replace("{", '{ "extends": "./generated.json",') }],
+  ["tasks.mts", { "tsconfig.json": BUNDLER, "tasks.mts": "", "producer.mts": "" }],
   ["tasks.mts", { "tsconfig.json": BUNDLER, "package.json": '{"etask":{"app":"tasks.mts"}}' }],
 ])("init: a CommonJS project with a bundler gets %s, case %#", async (app, files) => {
   await using place = await makeFolder({ "package.json": "{}", ...files });

@@ -62,10 +62,11 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   const typescript = given ? given === "ts" : fresh || usesTypeScript(names, manifest);
   const recorded = recordedModuleOf(manifest, "package.json");
   const module = fresh || manifest.type === "module";
-  // A bundler finds no `.mts` file by an import without extension. An earlier choice stays.
-  const isBundled = typescript && !recorded?.endsWith(".mts") && (await usesBundler(folder));
-  const style = styleOf(typescript, module, isBundled, names.includes("tsconfig.json"));
   const code = names.includes("src") ? "src/" : "";
+  // A bundler finds no `.mts` file by an import without extension. An earlier choice stays.
+  const hasMts = recorded?.endsWith(".mts") || existsSync(join(folder, `${code}tasks.mts`));
+  const isBundled = typescript && !hasMts && (await usesBundler(folder));
+  const style = styleOf(typescript, module, isBundled, names.includes("tsconfig.json"));
   const [tasks, producer] = freePaths(folder, code, style.extension);
 
   // An earlier `etask init` may have recorded this file in the other language.

@@ -1,5 +1,5 @@
 /** `--watch`: starts the command again whenever a file that it has loaded changes. */
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, statSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve, sep } from "node:path";
@@ -20,6 +20,8 @@ const VARIABLES = {
 
 /** Asks the child to stop. A signal would not do: on Windows it ends a process at once. */
 const STOP_MESSAGE = "etask:stop";
+/** Says that the child listens for that. Until then it has nothing to finish, and may be stuck. */
+const LISTENING_MESSAGE = "etask:listening";
 
 /** Whether {@link watchFiles} started this command, so that its code is the newest there is. */
 export function isWatched({ env }: Cli): boolean {
@@ -28,13 +30,15 @@ export function isWatched({ env }: Cli): boolean {
 
 /**
  * In a command that {@link watchFiles} started, delivers its request to stop to the listeners for
- * SIGTERM, including the program's own. Node keeps a request that has arrived earlier.
+ * SIGTERM, including the program's own.
  */
 export function obeyWatcher(cli: Cli): void {
   if (!isWatched(cli)) return;
   process.on("message", (message) => {
     if (message === STOP_MESSAGE) process.emit("SIGTERM", "SIGTERM");
   });
+  // The callback takes the error if the parent has ended.
+  process.send?.(LISTENING_MESSAGE, () => {});
   // The listener must not keep the process alive. Bun has no such function.
   process.channel?.unref?.();
 }
@@ -61,7 +65,9 @@ export async function watchFiles(
     const stdio = ["inherit", "inherit", "inherit", "ipc"] as const;
     const child = spawn(process.execPath, args, { env, stdio: [...stdio] });
     const ended = once(child, "exit");
+    let isListening = false;
     child.on("message", (message) => {
+      isListening ||= message === LISTENING_MESSAGE;
       for (const file of reportedFiles(message)) watched.add(file, startedAt);
     });
     let isAskedToStop = false;
@@ -73,12 +79,17 @@ export async function watchFiles(
     });
     await watched.changed(stop.signal);
     isAskedToStop = true;
-    child.send(STOP_MESSAGE, (error) => {
-      // The child has ended, or its program has closed the channel.
-      if (error) child.kill("SIGTERM");
-    });
+    if (isListening) askToStop(child);
+    else child.kill("SIGTERM");
     await ended;
   }
+}
+
+function askToStop(child: ChildProcess): void {
+  child.send(STOP_MESSAGE, (error) => {
+    // The child has ended, or its program has closed the channel.
+    if (error) child.kill("SIGTERM");
+  });
 }
 
 /**

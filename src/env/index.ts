@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { findEnvFiles, loadRecordedEnv } from "./recorded-env.ts";
+import { findProgramEnvFiles, loadRecordedEnv } from "./recorded-env.ts";
 
-const recorded = findEnvFiles(".");
+const recorded = findProgramEnvFiles(process.argv[1]);
 // Warnings about the files are left to the commands, which have a terminal.
 loadRecordedEnv(recorded, process.env);
 

@@ -1,6 +1,6 @@
 /** The env files that `package.json` records, as in `"etask": { "envFiles": [".env"] }`. */
 import { readFileSync, statSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { join, resolve, sep } from "node:path";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeLeniently } from "../base/text/decode-text.ts";
 import { shown } from "../base/values/options.ts";
@@ -17,7 +17,8 @@ export interface RecordedEnv {
 }
 
 /**
- * The record of the nearest `package.json` that has one, up to the root of the project.
+ * The record of the nearest `package.json` that has the field `etask`, up to the root of the
+ * project. A package that records no files gets none: its workspace's may name another store.
  *
  * @param parse a parameter, because bundlers break the tolerant one that commands use
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the field is malformed.
@@ -29,8 +30,9 @@ export function findEnvFiles(
   for (const folder of unlessFailing(() => projectFolders(from)) ?? []) {
     const path = join(folder, "package.json");
     const manifest = unlessFailing(() => parse(decodeLeniently(readFileSync(path))));
-    const names: unknown = Object(manifest).etask?.envFiles;
-    if (names === undefined) continue;
+    const { etask } = Object(manifest);
+    if (etask === undefined) continue;
+    const { envFiles: names = [] }: { envFiles?: unknown } = Object(etask);
     if (!Array.isArray(names) || !names.every((name) => typeof name === "string" && name !== "")) {
       throw new InvalidOptionsError(
         `The field "etask.envFiles" in ${path} must be a list of paths, as in ` +
@@ -40,6 +42,13 @@ export function findEnvFiles(
     return { folder, paths: names.map((name) => resolve(folder, name)) };
   }
   return undefined;
+}
+
+/** The working directory's record or, outside a project as under a supervisor, the script's. */
+export function findProgramEnvFiles(script: string | undefined): RecordedEnv | undefined {
+  const isOwnScript = script !== undefined && !script.split(sep).includes("node_modules");
+  const isInProject = unlessFailing(() => projectFolders(".")) !== undefined;
+  return findEnvFiles(isOwnScript && !isInProject ? script : ".");
 }
 
 /**

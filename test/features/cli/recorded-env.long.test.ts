@@ -1,6 +1,6 @@
 /** Commands, scripts and builds beside the env files of a project. */
 import { existsSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { makeProject } from "./project.ts";
 
@@ -44,6 +44,26 @@ test("recorded env: --env-file wins, and --app brings the files of its own packa
   expect(await list("--app web/tasks.js --env-file other.env")).toContain("embedded:other does");
 });
 
+test("recorded env: a package that records no files does not get its workspace's", async () => {
+  await using project = await makeProject({
+    ".env": "ETASK_STORE=embedded:root",
+    "package.json": { workspaces: ["web"], etask: { app: "tasks.js", envFiles: [".env"] } },
+    "web/package.json": { type: "module", etask: { app: "tasks.js" } },
+    "web/tasks.js": TASKS,
+  });
+  const inside = await project.etask("tasks list", {}, "web");
+  const above = await project.etask("tasks list --app web/tasks.js");
+  for (const { stderr } of [inside, above]) expect(stderr).toContain(".etask does not exist");
+});
+
+test("recorded env: a script that starts outside a project gets the files of its own", async () => {
+  const nested = Object.entries(RECORDED).map(([path, text]) => [`web/${path}`, text]);
+  await using project = await makeProject(Object.fromEntries(nested));
+  await rm(project.path("package.json"));
+  await project.node("web/producer.js");
+  expect(existsSync(project.path("shop"))).toBe(true);
+});
+
 test("unread .env: store: undefined gets one warning, from a script or a command", async () => {
   await using project = await makeProject(UNRECORDED);
   const count = ({ stderr }: { stderr: string }) => stderr.split(".env is not loaded").length - 1;
@@ -52,7 +72,7 @@ test("unread .env: store: undefined gets one warning, from a script or a command
   expect(existsSync(project.path("shop"))).toBe(false);
 
   expect(count(await project.node("producer.js", { ETASK_STORE: "embedded:other" }))).toBe(0);
-  await writeFile(project.path(".env"), "CITY=Rome");
+  await writeFile(project.path(".env"), 'CITY="Rome\nabcd==\n"');
   expect(count(await project.node("producer.js", { CITY: "Rome" }))).toBe(0);
   await writeFile(project.path("tasks.js"), TASKS.replace("store: process.env.SHOP_URL,", ""));
   expect(count(await project.node("producer.js"))).toBe(0);

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
 import { HANG_MS } from "../../support/hang.ts";
 import { makePlace, type Place } from "./command.ts";
+import { makeProject } from "./project.ts";
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 
@@ -178,4 +179,20 @@ test("worker --watch: a terminal shows the story of an isolated task", async () 
   worker.signal("SIGTERM");
   const story = (await worker.ended).stdout.match(/(?<=INFO {2}job {2}).*(?= {2}id=)/g);
   expect(story).toEqual(["started", "log: from a thread", "succeeded"]);
+});
+
+test("--watch ends a child that is stuck before the command begins", async () => {
+  await using project = await makeProject({
+    "tasks.js": "",
+    "preload.js": `if (process.env.ETASK_WATCHED) {
+      console.log("stuck");
+      await new Promise((resolve) => setTimeout(resolve, 20_000));
+      console.log("outlived its stop");
+    }`,
+  });
+  const env = { NODE_OPTIONS: "--import ./preload.js" };
+  const watcher = project.start("worker --app tasks.js --watch", env);
+  await watcher.line("stdout", (line) => line === "stuck");
+  watcher.signal("SIGTERM");
+  expect((await watcher.ended).stdout).not.toContain("outlived");
 });
