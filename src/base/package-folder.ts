@@ -156,8 +156,8 @@ export function unloadable(error: unknown): unknown {
 function bundled(what: string, cause?: unknown): PackageBundledError {
   return new PackageBundledError(
     `etask is part of a bundle and ${what} Leave it out of the bundle (esbuild: ` +
-      "--external:etask; webpack: externals; Next: serverExternalPackages), and install it where " +
-      "the program runs.",
+      "--external:etask; webpack: externals; Next: serverExternalPackages; Nitro: traceDeps), and " +
+      "install it where the program runs.",
     cause === undefined ? undefined : { cause },
   );
 }

@@ -78,6 +78,7 @@ export async function watchFiles(
       }
     });
     await watched.changed(stop.signal);
+    if (!stop.signal.aborted) cli.output.note("A file has changed. Restarting the worker.");
     isAskedToStop = true;
     if (isListening) askToStop(child);
     else child.kill("SIGTERM");

@@ -5,6 +5,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
+import { cancelCommand } from "../broker/why/fix.ts";
 import { withRemedy } from "../broker/why/reason.ts";
 import { OWN_TIME } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
@@ -133,9 +134,7 @@ async function cancelOfAll(store: Store, own: readonly Late[]): Promise<string |
     (await cancelAdvice(store, task)).cautions.length === 0 ? [task.id] : [],
   );
   const ids = harmless.flat();
-  return ids.length > 1 && ids[0] === own[0]?.task.id
-    ? `etask tasks cancel ${ids.join(" ")}`
-    : undefined;
+  return ids.length > 1 && ids[0] === own[0]?.task.id ? cancelCommand(ids) : undefined;
 }
 
 function subjectOf(count: number, name: string, more: boolean): string {

@@ -48,7 +48,7 @@ export function fixCommand(fix: Fix): string {
     case "retryMany":
       return `etask tasks retry ${selectionText(fix.filter)} --skip-warnings`;
     case "cancel":
-      return `etask tasks cancel ${fix.task}`;
+      return cancelCommand([fix.task]);
     case "drainAgent":
       return `etask agents drain ${shellWord(fix.agent)}`;
     case "resumeAgent":
@@ -58,6 +58,11 @@ export function fixCommand(fix: Fix): string {
     case "removeSchedule":
       return `etask schedules remove ${shellWord(fix.schedule)}`;
   }
+}
+
+/** The command that cancels these tasks. A button cancels only one. */
+export function cancelCommand(ids: readonly string[]): string {
+  return `etask tasks cancel ${ids.join(" ")}`;
 }
 
 /** A selection as the options of a command. */
