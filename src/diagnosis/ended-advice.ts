@@ -1,4 +1,5 @@
 /** The advice about a group of tasks that have failed or expired alike. */
+import { shellOption } from "../base/text/shell-word.ts";
 import { type EndedSelection, fixCommand, selectionText } from "../broker/why/fix.ts";
 import type { WhyReason } from "../broker/why/reason.ts";
 import { isOutcomeUnknown } from "../task/failure.ts";
@@ -55,5 +56,7 @@ export function endedAdvice(
 /** The command that retries the tasks of an incident, or else lists them. */
 export function incidentCommand({ filter, mayRetry }: Incident): string {
   if (mayRetry) return fixCommand({ action: "retryMany", filter });
-  return `etask tasks ${filter.state ? "list" : "failed"} ${selectionText(filter)}`;
+  if (!filter.state) return `etask tasks failed ${selectionText(filter)}`;
+  const { name, since } = filter;
+  return `etask tasks list ${shellOption("--name", name)} --state expired --since ${since}`;
 }

@@ -107,7 +107,7 @@ test("commands: a remedy with a placeholder is never the command", async () => {
   });
 });
 
-test("commands: that of 15 failures retries those and no others", async () => {
+test("commands: that of 15 failures retries those, later ones, and no others", async () => {
   await using place = await makePlace();
   const run = (isFinal: boolean) => {
     throw Object.assign(new Error("Down."), { name: isFinal ? "Final" : "Error" });
@@ -132,7 +132,8 @@ test("commands: that of 15 failures retries those and no others", async () => {
     await (await send.delay(false, { id: "later" })).settle();
     return command;
   });
-  expect(command).toMatch(/--name send --queue default --reason error .* --skip-warnings$/);
+  expect(command).toMatch(/--name send --reason error --error \S+ --since \S+ --skip-warnings$/);
+  ids.push("later");
   const { code, stdout } = await withinAt(place.store, ...split(command));
   expect([code, stdout.split("\n").sort()]).toEqual([0, ids.toSorted()]);
   const { items } = await place.within((app) => app.tasks.list({ state: "pending" }));
