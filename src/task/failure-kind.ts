@@ -1,5 +1,5 @@
 /** Tells kinds of failures apart by words that hold no users' data. */
-import { errorKind, insideSteps, type TaskFailure } from "./failure.ts";
+import { failureCode, insideSteps, type TaskFailure } from "./failure.ts";
 
 /** The forms that libraries give their codes. Tokens, ids, addresses and sentences have others. */
 const PLAIN_CODES = [
@@ -17,25 +17,20 @@ const STATUS = "status:";
 
 /** The value of the filter `error` that selects just this kind of failure. An alert may show it. */
 export function plainKindOf(failure: TaskFailure): string {
+  const thrown = insideSteps(failure);
   // compat(data): a dead letter of 0.7.0 lacks the error of its step, unless that has a code.
-  if (insideSteps(failure).code === "STEP_FAILED") return "StepFailedError";
-  const kind = errorKind(failure);
-  const isCode = hasCode(failure, kind);
-  const hasOwnCode = isCode && isPlainCode(kind);
-  if (failure.status && (!hasOwnCode || kind === "HTTP_STATUS"))
-    return `${STATUS}${failure.status}`;
-  if (hasOwnCode) return kind;
-  const names = isCode ? [failure.name] : [kind, failure.name];
+  if (thrown.code === "STEP_FAILED") return "StepFailedError";
+  const code = failureCode(failure);
+  const isPlain = code !== undefined && isPlainCode(code);
+  if (failure.status && (!isPlain || code === "HTTP_STATUS")) return `${STATUS}${failure.status}`;
+  if (isPlain) return code;
+  const names = code === undefined ? [thrown.name, failure.name] : [failure.name];
   return `${ONLY}${names.find(isPlainClass) ?? "Error"}`;
 }
 
 /** The code, status or name in a value of {@link plainKindOf}. */
 export function wordOfKind(kind: string): string {
   return kind.replace(ONLY, "").replace(STATUS, "status ");
-}
-
-function hasCode({ code, cause }: TaskFailure, wanted: string): boolean {
-  return code === wanted || (cause !== undefined && hasCode(cause, wanted));
 }
 
 /** Whether a code has a form that libraries use. */

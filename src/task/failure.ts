@@ -192,12 +192,17 @@ function firstCoded(failure: TaskFailure | undefined): TaskFailure | undefined {
   return firstCoded(failure.cause);
 }
 
+/** The code that says what went wrong: that of the error, or else of a cause. */
+export function failureCode(failure: TaskFailure): string | undefined {
+  return firstCoded(failure)?.code;
+}
+
 /**
  * What tells a failure from other kinds: its code or that of a cause, or else its name, also inside
  * a step. {@link briefFailure} keeps it.
  */
 export function errorKind(failure: TaskFailure): string {
-  return firstCoded(failure)?.code ?? insideSteps(failure).name;
+  return failureCode(failure) ?? insideSteps(failure).name;
 }
 
 const BRIEF_LENGTH_MAX = 500;
