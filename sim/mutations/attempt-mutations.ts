@@ -66,7 +66,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/beat/rescue-audit.ts",
-        find: "      if (await beat.store.get(workerKey(worker))) continue;\n",
+        find: "      if (await store.get(workerKey(worker))) continue;\n",
         replace: "",
       },
     ],

@@ -386,7 +386,13 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     name: "deaf to free places",
     bug: "A worker's watch stops silently, and it never learns that a permit is free.",
     source: "found by this simulation; etcd 3.4 (watches that starve)",
-    edits: [{ file: "src/beat/heartbeat.ts", find: "  PREFIX.permit,\n]", replace: "]" }],
+    edits: [
+      {
+        file: "src/coordination/checks/checked-watch.ts",
+        find: "    if (!this.#listening) return;",
+        replace: '    if (!this.#listening || this.range.start === "permit/") return;',
+      },
+    ],
     caughtBy: ["W9"],
     when: "A task waits for another one, and its worker's watch of permits is dead.",
     plan: definePlan({
@@ -405,9 +411,9 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "etcd 3.4 (watches that starve)",
     edits: [
       {
-        file: "src/worker/take/limits/line-check.ts",
-        find: '      if (verdict === "lost") return;\n',
-        replace: "",
+        file: "src/coordination/checks/checked-watch.ts",
+        find: "    if (!this.#listening) return;",
+        replace: "    if (!this.#listening || this.#deps.isBacklog) return;",
       },
     ],
     caughtBy: ["W9"],

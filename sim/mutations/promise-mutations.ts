@@ -153,7 +153,13 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     name: "a task's watch stays silent",
     bug: "The watch of a task never ends, because the server has forgotten it.",
     source: "etask 0.7.0",
-    edits: [{ file: "src/backend/watch-task.ts", find: "clock, hasChanged }", replace: "clock }" }],
+    edits: [
+      {
+        file: "src/backend/watch-task.ts",
+        find: "{ after, signal })",
+        replace: "{ after, signal, check: { spotCheck() { throw new Error(); } } })",
+      },
+    ],
     caughtBy: ["watches"],
     when: "The watches of a caller fall silent.",
     plan: definePlan({

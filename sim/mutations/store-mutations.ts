@@ -85,9 +85,9 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/follower.ts",
-        find: "      const { entries, revision } = await listAll(store, range);",
-        replace: `      const { entries } = await listAll(store, range);
-      const { revision } = await store.range(range, { limit: 1 });`,
+        find: "    const { entries, revision } = await listAll(store, range);",
+        replace: `    const { entries } = await listAll(store, range);
+    const { revision } = await store.range(range, { limit: 1 });`,
       },
     ],
     caughtBy: ["I15", "I4", "I18"],
@@ -130,10 +130,9 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     source: "etcd #18089, #20221; clients that resume from the response header",
     edits: [
       {
-        file: "src/coordination/live-watch.ts",
-        find: "    try {\n      const options = ",
-        replace:
-          "    try {\n      if (position > after) position = (await store.range(range, { limit: 1 })).revision;\n      const options = ",
+        file: "src/coordination/checks/checked-watch.ts",
+        find: "this.#resumesAfter;\n    this.#reopened = { at, revision };",
+        replace: "revision;\n    this.#reopen();",
       },
     ],
     caughtBy: ["I15"],
@@ -149,9 +148,9 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     source: "Celery #8030, #8091, #10205; Hatchet #4254 (alive, and consumes nothing)",
     edits: [
       {
-        file: "src/coordination/live-watch.ts",
-        find: "export const SILENCE_MS = 30_000;",
-        replace: "export const SILENCE_MS = 2_000_000_000;",
+        file: "src/coordination/checks/checked-store.ts",
+        find: "return store.hasLosslessWatches ? store :",
+        replace: "return true ? store :",
       },
     ],
     caughtBy: ["I15"],
@@ -191,12 +190,6 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         file: "src/backend/waiters.ts",
         find: "    const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));",
         replace: "    const since = 0;",
-      },
-      // Once few waits are left, the periodic read would hide the bug.
-      {
-        file: "src/backend/waiters.ts",
-        find: "      probe: (watch) => this.#probe(watch),",
-        replace: "",
       },
     ],
     caughtBy: ["I15", "watches"],

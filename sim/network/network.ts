@@ -78,7 +78,7 @@ const FAULT_MS: Readonly<Record<Fault, number>> = {
   full: 0,
   stale: 0,
   watchLag: SLOW_MS_MAX,
-  // Unless it is replaced sooner. The slowest check of a watch is in `line-check.ts`.
+  // Unless it is replaced sooner. The slowest check of a watch is that of a long range.
   watchSilent: 180_000,
   leaseLate: LEASE_LATE_MS_MAX,
 };

@@ -69,7 +69,7 @@ const STOP_MS_MAX = 120_000;
 /** Interval at which conditions are checked. */
 const POLL_MS = 500;
 const LATE_TICK_MS = 3_000;
-/** A watch that fell silent for good is replaced after three heartbeats (`live-watch.ts`). */
+/** A watch that fell silent for good is replaced within two checks (`coordination/checks/`). */
 const SILENT_MS_MAX = 40_000;
 /** The run ends after this many events, whatever is still active. */
 const EVENTS_MAX = 400_000;

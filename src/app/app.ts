@@ -20,6 +20,7 @@ import { carryOutMatching } from "../broker/requests/matching-requests.ts";
 import { RequestOrder, requireNoCodec } from "../broker/requests/request-order.ts";
 import { serveRequests } from "../broker/requests/serve-requests.ts";
 import { WHY } from "../broker/why/on-demand.ts";
+import { withCheckedWatches } from "../coordination/checks/checked-store.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
@@ -39,6 +40,7 @@ import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { factsOf } from "../task/enqueue/published-definition.ts";
+import { readyRange } from "../task/keys/ready-keys.ts";
 import { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { reportLosses } from "../task/processes/loss-report.ts";
 import { refusingOnceMoved } from "../task/processes/movable-store.ts";
@@ -112,6 +114,7 @@ const CLOSED_UNUSED = "The app is closed. Use it before app.close(), or call cre
 /** The members of an app that reach its store. */
 const ON_STORE = [
   "store",
+  "checkedStore",
   "host",
   "services",
   "tasks",
@@ -159,6 +162,8 @@ export class App implements AsyncDisposable {
   readonly agents: Agents;
   /** Complete the waits of `ctx.callback`. */
   readonly callbacks: Callbacks;
+  /** @internal The store for everything that watches it. */
+  readonly checkedStore: Store;
   /** @internal */ readonly registry: Registry;
   /** @internal */ readonly host: AppHost;
   /** @internal */ readonly services: TaskServices;
@@ -176,9 +181,11 @@ export class App implements AsyncDisposable {
   #closed: Promise<void> | undefined;
 
   /** @internal Use {@link createApp}. */
-  constructor(store: Store, plan: AppPlan, release: Release, { layout, declared }: Opened) {
+  constructor(opened: Store, plan: AppPlan, release: Release, { layout, declared }: Opened) {
     const { clock, random, registry, payloadBytesMax, middleware } = plan;
-    this.store = store;
+    const store = withCheckedWatches(opened, clock, readyRange());
+    this.store = opened;
+    this.checkedStore = store;
     this.registry = registry;
     this.#plan = plan;
     this.#runtime = { clock, random };
@@ -197,7 +204,7 @@ export class App implements AsyncDisposable {
     this.services = new TaskServices(decoded, this.#runtime, payloadBytesMax, {
       codec: { coder: plan.coder, stored: store },
       registry,
-      middleware: [...testStoreWarner(store, plan.logger), ...middleware],
+      middleware: [...testStoreWarner(opened, plan.logger), ...middleware],
       begin: workforce.enqueue,
       writer: sameView(decoded, refusingOnceMoved(workforce.store, layout)),
       layout,
@@ -280,7 +287,7 @@ export class App implements AsyncDisposable {
   async erase(options: EraseOptions): Promise<EraseReport> {
     const { clock, writes } = this.services;
     const { erase } = ERASURE.loaded ?? (await ERASURE.load());
-    return erase(writes.through(this.store), { clock, beat: this.#plan.beat }, options);
+    return erase(writes.through(this.checkedStore), { clock, beat: this.#plan.beat }, options);
   }
 
   /** This app's workers in this process that have not stopped. */
@@ -315,7 +322,7 @@ export class App implements AsyncDisposable {
     let startedAt = 0;
     const site = developmentSite(App.prototype.createWorker);
     const parts = {
-      store: this.store,
+      store: this.checkedStore,
       coder: this.#plan.coder,
       runtime: this.#runtime,
       registry,
@@ -350,7 +357,7 @@ export class App implements AsyncDisposable {
     this.#workforce.addWorker(worker, () => (this.#plan.beat ? this.addBeat() : undefined));
     if (this.store.inbox?.requests)
       this.#workforce.runBeside((signal) =>
-        inEachEpoch(this.store, signal, (store, ends) =>
+        inEachEpoch(this.checkedStore, signal, (store, ends) =>
           serveRequests(this.#requestDeps(store), ends),
         ),
       );
@@ -365,7 +372,7 @@ export class App implements AsyncDisposable {
     return replaceReloaded({ worker, place, site, appSite, appName, tasks, options, stop }, clock);
   }
 
-  #requestDeps(stored: Store = this.store): RequestDeps {
+  #requestDeps(stored: Store = this.checkedStore): RequestDeps {
     const { coder, payloadBytesMax } = this.#plan;
     const { nextSequence, byName } = this.services;
     // It does not wait for a failing codec, so that one tenant's key holds up no other tenant.
@@ -410,7 +417,7 @@ export class App implements AsyncDisposable {
       return logFindings(periodicDiagnosis(this.store, this.#runtime.clock), beat, signal);
     };
     const beat = new Beat(
-      this.store,
+      this.checkedStore,
       this.#runtime,
       options,
       middleware,
@@ -582,7 +589,7 @@ async function openApp(plan: AppPlan): Promise<App> {
     else store = isOpenStore(given) ? given : await openStoreAt(given, { clock, random });
     stopReports = reportLosses(store, { clock, random }, () => Boolean(app?.ownWorkers.length));
     if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
-    const layout = new LayoutMonitor(store, { clock, random });
+    const layout = new LayoutMonitor(withCheckedWatches(store, clock), { clock, random });
     await layout.open(plan.layoutNeeds);
     const declared = await declareApp(store, withCodec(store, plan), plan, definitions);
     app = new App(store, plan, release, { layout, declared });

@@ -212,7 +212,10 @@ export class BackendHandle implements TaskHandle {
     try {
       if (store.inbox) await handle.#arrived(backend, signal);
       const openAt = () => handle.#knownOpenAt;
-      for await (const task of awaited(watchTask(backend, handle.id, { signal, openAt }), signal)) {
+      for await (const task of awaited(
+        watchTask(backend.store, handle.id, { signal, openAt }),
+        signal,
+      )) {
         yield task;
         if (task.state && isFinal(task.state.state)) return;
       }

@@ -1,5 +1,5 @@
 import { onAbort } from "../base/async/aborted.ts";
-import { watchChanges } from "../coordination/live-watch.ts";
+import { watchChanges } from "../coordination/heartbeats.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import type { PlainStore } from "../store/views.ts";

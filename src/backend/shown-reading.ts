@@ -39,8 +39,6 @@ export interface ShownDeps {
 
 /** The events of the children, for one loop over a stream. */
 export class ShownReading {
-  /** The newest change that it has read from the store. */
-  latest: Revision = 0;
   readonly #deps: ShownDeps;
   readonly #name: string;
   readonly #root: ShownLog;
@@ -154,9 +152,6 @@ export class ShownReading {
     for (const { log, part } of changes) logs.updateLink(log, part, place, touched);
     const updated = [...touched].filter((log) => logs.has(log));
     const parts = changes.filter(({ log }) => !touched.has(log) && logs.has(log));
-    for (const { of: task } of updated) {
-      this.latest = Math.max(this.latest, task.streams?.headRevision ?? 0);
-    }
     const isKept = ({ log }: { log: ShownLog }) => !touched.has(log);
     this.#resets = [
       ...this.#resets.filter(isKept),
@@ -213,7 +208,6 @@ export class ShownReading {
     for (const entry of page.entries) log.add(entry);
     log.hasMore = page.more;
     this.#logs.moved(log);
-    this.latest = Math.max(this.latest, page.entries.at(-1)?.modRevision ?? 0);
   }
 
   async *#eventsOf(log: ShownLog): Events {

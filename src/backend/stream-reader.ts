@@ -12,7 +12,6 @@ import { onAbort } from "../base/async/aborted.ts";
 import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireBoolean, requireKnownKeys, shown } from "../base/values/options.ts";
-import { SILENCE_MS } from "../coordination/live-watch.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
@@ -48,7 +47,7 @@ import {
 import { ShownReading } from "./shown-reading.ts";
 import { wasStored } from "./stored-offset.ts";
 import { StreamCursor } from "./stream-cursor.ts";
-import { type StreamFeed, StreamSubscription, StreamWatch } from "./stream-watch.ts";
+import { StreamSubscription, StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
 
 /** A reader's pages grow while they are smaller than this. */
@@ -194,8 +193,7 @@ class StreamReading {
   #task: StoredTask;
   /** Set once the task has shown a child. */
   #shown: ShownReading | undefined;
-  #subscribed: StreamFeed | undefined;
-  #silences = 0;
+  #subscribed: Disposable | undefined;
   #limit = PAGE_MIN;
   #awaitsEnd = false;
   #failure: unknown;
@@ -267,7 +265,7 @@ class StreamReading {
     return state && isFinal(state) ? state : undefined;
   }
 
-  #subscribe(): StreamFeed {
+  #subscribe(): Disposable {
     const { id } = this.#task;
     const own = [this.#name, LINKS].map((name) => streamEntriesRange(this.#prefix, name).start);
     return this.#deps.streams.subscribe(this.#shown ? { id } : { id, prefixes: own }, this.#news);
@@ -336,24 +334,10 @@ class StreamReading {
   }
 
   async #untilNews(): Promise<void> {
-    const { clock } = this.#deps.streams.runtime;
     if (!this.#awaitsEnd) void this.#awaitEnd();
-    const began = clock.monotonic();
-    await this.#news.wakeup.waitFor(SILENCE_MS, clock, this.#signal);
+    await this.#news.wakeup.wait(this.#signal);
     this.#signal.throwIfAborted();
     if (this.#failure) throw this.#failure;
-    if (clock.monotonic() - began < SILENCE_MS / 2) return;
-    // The watch may have died unnoticed, and no heartbeat is written among the streams.
-    this.#silences += 1;
-    const range =
-      this.#silences % 2 === 0 && !this.#shown
-        ? streamEntriesRange(this.#prefix, LINKS)
-        : streamEntriesRange(this.#prefix, this.#name, this.#cursor.offset);
-    const { entries, revision } = await this.#read((store) =>
-      store.range(range, { limit: 1, keysOnly: true }),
-    );
-    this.#subscribed?.expect(Math.max(entries[0]?.modRevision ?? 0, this.#shown?.latest ?? 0));
-    if (this.#shown) this.#news.skipTo(revision);
   }
 
   async #awaitEnd(): Promise<void> {

@@ -56,12 +56,6 @@ export interface StreamSource {
   readonly prefixes?: readonly string[];
 }
 
-/** Feeds a subscription until it is disposed. */
-export interface StreamFeed extends Disposable {
-  /** Replaces the watch if it missed an entry that the reader found after a long silence. */
-  expect(revision: Revision): void;
-}
-
 type Listener = Pick<StreamSubscription, "add" | "skipTo">;
 
 /** The topic `{id}#` stands for one task, and `{id}` also for those below it. */
@@ -93,7 +87,6 @@ export class StreamWatch {
       name: "streams",
       range: streamsRange(),
       rangeOf,
-      hasHeartbeat: false,
       background: true,
       currentRevision: () => currentRevision(store),
       apply: (events, { topics }) => {
@@ -112,7 +105,8 @@ export class StreamWatch {
     });
   }
 
-  subscribe({ id, prefixes }: StreamSource, subscription: StreamSubscription): StreamFeed {
+  /** Feeds the subscription until the result is disposed. */
+  subscribe({ id, prefixes }: StreamSource, subscription: StreamSubscription): Disposable {
     const topic = prefixes ? `${id}#` : id;
     const listener: Listener = {
       add: (entry) => {
@@ -125,10 +119,7 @@ export class StreamWatch {
     const watch = this.#watches.of(topic);
     watch?.start(subscription.since);
     subscription.skipTo(watch?.position ?? 0);
-    return {
-      expect: (revision) => this.#watches.of(topic)?.expect(revision),
-      [Symbol.dispose]: () => this.#watches.delete(topic, listener),
-    };
+    return { [Symbol.dispose]: () => this.#watches.delete(topic, listener) };
   }
 
   close(): Promise<void> {

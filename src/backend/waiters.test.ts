@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../test/support/extent.ts";
 import { createDeferred } from "../base/async/deferred.ts";
-import { SILENCE_MS } from "../coordination/live-watch.ts";
+import { withCheckedWatches } from "../coordination/checks/checked-store.ts";
 import { NARROW_PER_SECOND_MAX } from "../coordination/topic-watches.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
@@ -17,7 +17,7 @@ import { Waiters } from "./waiters.ts";
 
 const never = () => new AbortController().signal;
 
-/** Its watches may skip the past as on etcd, or deliver nothing. */
+/** Its watches may skip the past as on etcd, or the first two deliver nothing. */
 function setup(watches: "replay" | "skip" | "dead" = "replay") {
   const clock = createVirtualClock();
   const storage = createMemoryStorage({ clock });
@@ -46,6 +46,7 @@ function setup(watches: "replay" | "skip" | "dead" = "replay") {
     },
     async *watch(range: KeyRange, options: WatchOptions) {
       counts.watches += 1;
+      const isDead = watches === "dead" && counts.watches <= 2;
       let { after } = options;
       if (watches === "skip" && options.onSkip) {
         await clock.sleep(1);
@@ -54,7 +55,7 @@ function setup(watches: "replay" | "skip" | "dead" = "replay") {
         yield { revision: after, events: [] };
       }
       for await (const batch of inner.watch(range, { ...options, after })) {
-        if (watches !== "dead") yield batch;
+        if (!isDead) yield batch;
       }
     },
   } as Partial<Store> as Store;
@@ -66,7 +67,7 @@ function setup(watches: "replay" | "skip" | "dead" = "replay") {
     clock,
     storage,
     counts,
-    waiters: new Waiters(store, world),
+    waiters: new Waiters(watches === "dead" ? withCheckedWatches(store, clock) : store, world),
     enqueue: (id: string) =>
       commit(
         put(
@@ -267,7 +268,7 @@ test("waiters: a single wait costs one read and one watch, and leaves nothing ru
 
 test.each([
   ["skip", 1],
-  ["dead", SILENCE_MS],
+  ["dead", 30_000],
 ] as const)("waiters: an end or removal that a watch misses is read: %s", async (watches, ms) => {
   const { clock, waiters, enqueue, end, remove } = setup(watches);
   const waits = ["a", "b"].map((id) => waiters.wait(id, enqueue(id), never()));

@@ -15,7 +15,7 @@
  * change of the task. Only the waiters keep the process alive.
  *
  * The watch of one task is opened by a read of its state, unless the enqueue has only just been
- * answered. It has no heartbeat and may die unnoticed, so the state is read every 30 s.
+ * answered.
  *
  * If history is lost, the tasks of all waiters are read until that succeeds. While the store is
  * away, reads are repeated; waiters keep waiting until their own time is over. When the store's
@@ -105,7 +105,6 @@ export class Waiters {
       name: "waiters",
       range: tasksRange(""),
       rangeOf: specAndStateRange,
-      hasHeartbeat: true,
       background: this.#isShared,
       idleMs: KEEP_IDLE_MS,
       currentRevision: () => currentRevision(store),
@@ -116,7 +115,6 @@ export class Waiters {
         return this.#readEach(watch.topics);
       },
       catchUp: (revision, watch) => this.#catchUp(watch, revision),
-      probe: (watch) => this.#probe(watch),
       failed: (error, watch) => {
         if (error instanceof HistoryLostError) {
           publish("etask:watch:relisted", { range: "task/", reason: error.message });
@@ -224,13 +222,12 @@ export class Waiters {
 
   /**
    * The read must show everything that the watch has already passed, or nobody would see it.
-   * Returns the task's state.
    */
-  async #read(id: string, all: Iterable<Waiter>): Promise<Entry | undefined> {
+  async #read(id: string, all: Iterable<Waiter>): Promise<void> {
     // Waiters that arrive during the read may know of a later revision and make their own.
     const waiters = [...all];
     const watch = this.#watches.of(id);
-    if (!watch) return undefined;
+    if (!watch) return;
     const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));
     const ended = this.#store.epochs?.current.ended;
     const entry = await getSince(this.#store, taskKey(id, "state"), since);
@@ -243,7 +240,6 @@ export class Waiters {
       // Without a state the task may not have been taken yet; without a spec it was removed.
       deliver(waiters, undefined);
     }
-    return entry;
   }
 
   /**
@@ -262,14 +258,6 @@ export class Waiters {
       if (!entry && !(await getSince(this.#store, taskKey(id, "spec"), revision))) return false;
     }
     return true;
-  }
-
-  /** Delivers an end that a dead watch has missed, and replaces it if it missed another state. */
-  async #probe(watch: Watch): Promise<void> {
-    for (const [id, waiters] of watch.topics) {
-      const entry = await this.#read(id, waiters);
-      if (entry) watch.expect(entry.modRevision);
-    }
   }
 
   /** Where a watch starts. Tries until the store answers or the watch is no longer needed. */

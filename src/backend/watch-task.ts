@@ -1,17 +1,10 @@
 /** Follows the records of one task. */
-import type { Clock } from "../base/time/clock.ts";
-import { watchLive } from "../coordination/live-watch.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { TASK_KEYS_MAX, taskRange } from "../task/keys/keyspace.ts";
 import { isBeingRemoved, joinTask, type StoredTask } from "../task/read/task-reader.ts";
 import { isFinal } from "../task/records/state.ts";
-
-interface WatchTaskDeps {
-  readonly store: Store;
-  readonly clock: Clock;
-}
 
 interface WatchTaskOptions {
   readonly signal: AbortSignal | undefined;
@@ -26,13 +19,13 @@ interface WatchTaskOptions {
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it does not exist or is removed meanwhile.
  */
 export async function* watchTask(
-  deps: WatchTaskDeps,
+  store: Store,
   id: string,
   options: WatchTaskOptions,
 ): AsyncGenerator<StoredTask, void> {
   while (!options.signal?.aborted) {
     try {
-      yield* watchOnce(deps, id, options);
+      yield* watchOnce(store, id, options);
       return;
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
@@ -41,7 +34,7 @@ export async function* watchTask(
 }
 
 async function* watchOnce(
-  { store, clock }: WatchTaskDeps,
+  store: Store,
   id: string,
   { signal = new AbortController().signal, openAt }: WatchTaskOptions,
 ): AsyncGenerator<StoredTask, void> {
@@ -58,13 +51,9 @@ async function* watchOnce(
     if (isGone) throw new TaskNotFoundError(id);
     yield task;
   }
-  const hasChanged = async (since: Revision) => {
-    const now = await store.range(range, { limit: TASK_KEYS_MAX, keysOnly: true });
-    return now.entries.length !== known.size || now.entries.some((it) => it.modRevision > since);
-  };
   yield* taskAt(after);
   ended?.throwIfAborted();
-  for await (const { events } of watchLive(store, range, { after, signal, clock, hasChanged })) {
+  for await (const { events } of store.watch(range, { after, signal })) {
     for (const [index, event] of events.entries()) {
       if (event.type === "put") known.set(event.key, event.entry);
       else known.delete(event.key);

@@ -15,7 +15,7 @@ import { limitWait } from "../base/async/wait-limit.ts";
 import { remember } from "../base/collections/remember.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
-import { watchChanges } from "../coordination/live-watch.ts";
+import { watchChanges } from "../coordination/heartbeats.ts";
 import { untilKeys } from "../coordination/until-keys.ts";
 import { inRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
@@ -82,7 +82,7 @@ export async function* watchTasks(
   wanted?: Wanted,
 ): AsyncGenerator<TaskChange, void> {
   const known = new Map<string, Records>();
-  const options = signal ? { after, signal } : { after };
+  const options = { after, check: { isHuge: prefix === "" }, ...(signal && { signal }) };
   const ended = store.epochs?.current.ended;
   try {
     for await (const { events } of watchChanges(store, tasksRange(prefix), options)) {
@@ -123,7 +123,8 @@ export async function pollChanges(
   using limit = limitWait({ clock, ms, signal, late: () => "" });
   const changes: TaskChange[] = [];
   let bytes = 0;
-  await untilKeys(store, [tasksRange("")], { after, signal: limit.signal }, async (batch) => {
+  const wait = { after, signal: limit.signal, check: { isHuge: true } };
+  await untilKeys(store, [tasksRange("")], wait, async (batch) => {
     const events = batch.events.filter(({ key }) => inRange(range, key));
     for await (const change of taskChanges(store, new Map(), events, wanted)) {
       changes.push(bytes < LISTED_BYTES_MAX ? change : withoutLargeValues(change));

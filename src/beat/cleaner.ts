@@ -1,17 +1,14 @@
 /**
  * Deletes what removed tasks have left behind (`task/indexes/cleanup.ts`).
  *
- * While the cleanup index is empty, this costs one read every {@link PROBE_MS}, or none if watches
- * are lossless.
- *
- * From its first entry on, a watch shows every removal of a task, by any process. Removals from
+ * While the cleanup index is empty, this costs nothing. From its first entry on, a watch shows every
+ * removal of a task, by any process. Removals from
  * before the watch are found by one slow pass over the index. Both continue where they were after
  * an outage, so that pass is repeated only by a new leader, or if the watch has lost its history.
  * If the last leader has not finished its pass, the next one begins there and wraps around.
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
-import { watchLive } from "../coordination/live-watch.ts";
 import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
@@ -24,7 +21,7 @@ import { parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
 import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 
-const PROBE_MS = 30_000;
+const RESTART_MS = 30_000;
 /** The pass reads this many tasks, and then pauses. */
 const PAGE = 100;
 const PAUSE_MS = 100;
@@ -42,21 +39,22 @@ export async function runCleaner(beat: BeatDeps, signal: AbortSignal): Promise<v
         followRemovals(beat, first.revision, signal).then(() => lost.abort()),
         checkEntries(beat, first.revision, AbortSignal.any([signal, lost.signal])),
       ]);
-    } else if (beat.store.hasLosslessWatches) {
+    } else {
       const wait = { after: first.revision, signal };
       await untilKeys(beat.store, [cleanupRange()], wait, firstChange).catch(ignoreLostHistory);
     }
-    await pause(beat, PROBE_MS, signal);
+    await pause(beat, RESTART_MS, signal);
   }
 }
 
 /** Also ends when the history is lost. */
 function followRemovals(beat: BeatDeps, start: Revision, signal: AbortSignal): Promise<void> {
-  const { store, clock } = beat;
+  const { store } = beat;
   let after = start;
   return runLoop("cleaner", beat, signal, async () => {
     try {
-      for await (const batch of watchLive(store, tasksRange(""), { after, signal, clock })) {
+      const options = { after, signal, check: { isHuge: true } };
+      for await (const batch of store.watch(tasksRange(""), options)) {
         const gone = new Map<string, Revision>();
         for (const { type, key, modRevision } of batch.events) {
           const deleted = type === "delete" ? parseTaskKey(key) : undefined;

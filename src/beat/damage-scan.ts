@@ -33,8 +33,6 @@ const STEP_BYTES = 2_000;
 const SMALL_STORE_MS = 300_000;
 const PROMPT_KEYS = 500;
 const PROMPT_PAUSE_MS = 50;
-/** How often the request for a pass is read if watches may lose events. */
-const REQUEST_CHECK_MS = 60_000;
 const YEAR_MS = 365 * 86_400_000;
 
 /** One pass over all tasks. After an error of the store it continues where it was. */
@@ -138,12 +136,11 @@ function withoutFutureIds(now: number): KeyRange[] {
 }
 
 async function scanOnRequest(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  const { store, clock } = beat;
+  const { store } = beat;
   const range = keyRange(SCAN_KEY);
-  const check = store.hasLosslessWatches ? {} : { limit: { clock, ms: REQUEST_CHECK_MS } };
   while (!signal.aborted) {
     const { entries, revision: after } = await store.range(range);
-    const wait = { after, signal, ...check };
+    const wait = { after, signal };
     if (entries[0]) await scanPromptly(beat, entries[0], signal);
     else await untilKeys(store, [range], wait, firstChange).catch(ignoreLostHistory);
   }

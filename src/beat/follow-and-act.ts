@@ -10,7 +10,7 @@ export interface ActingSink extends FollowerSink {
 
 /** Runs both sides of a sink until `signal` aborts or one fails; throws what the store throws. */
 export async function followAndAct(
-  { store, clock }: BeatDeps,
+  { store }: BeatDeps,
   range: KeyRange,
   sink: ActingSink,
   signal: AbortSignal,
@@ -18,8 +18,5 @@ export async function followAndAct(
   const ended = new AbortController();
   const ends = AbortSignal.any([signal, ended.signal]);
   const end = () => ended.abort();
-  await Promise.all([
-    follow(store, range, sink, ends, clock).finally(end),
-    sink.run(ends).finally(end),
-  ]);
+  await Promise.all([follow(store, range, sink, ends).finally(end), sink.run(ends).finally(end)]);
 }

@@ -2,7 +2,9 @@
  * Gives watches a sign of life.
  *
  * One commit every {@link HEARTBEAT_MS} puts the key `~` into each range that is watched for a long
- * time, so that a silent watch can be told from a dead one (see `coordination/live-watch.ts`).
+ * time, so that a silent watch can be told from a dead one without a read (`coordination/checks/`).
+ * Version 0.7.0 has no other check of these watches; compat(live).
+ *
  * These are the only writes of an idle system. They need no guard: with two leaders there are more
  * of them, and a late one does no harm. Readers that do not know them skip them, because no id and
  * no name begins with `~`.
@@ -28,7 +30,7 @@ export const HEARTBEAT_MS = 10_000;
 /** The first interval of a leader that may not last until its second regular heartbeat. */
 const EARLY_MS = 250;
 
-/** The watched ranges. Those of single shards have checks of their own. */
+/** The ranges that are watched as a whole. */
 export const HEARTBEAT_PREFIXES: readonly string[] = [
   PREFIX.task,
   PREFIX.worker,

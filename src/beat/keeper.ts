@@ -24,7 +24,7 @@ import { pause, type Runtime } from "../base/async/loop.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { minuteOf } from "../base/time/minute.ts";
 import { type FollowerSink, follow } from "../coordination/follower.ts";
-import { watchLive } from "../coordination/live-watch.ts";
+import { watchChanges } from "../coordination/heartbeats.ts";
 import { prefixRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { PREFIX } from "../task/keys/families.ts";
@@ -46,7 +46,7 @@ export async function runKeeper(beat: BeatDeps, signal: AbortSignal): Promise<vo
   const { store } = beat;
   const limits = new KeptQueues();
   await together(signal, [
-    (ends) => follow(store, QUEUES_RANGE, limits, ends, beat.clock),
+    (ends) => follow(store, QUEUES_RANGE, limits, ends),
     async (ends) => {
       while (!ends.aborted) {
         const until = AbortSignal.any([ends, limits.unchanged]);
@@ -109,7 +109,7 @@ async function keepWithin(
   const ledger = new KeepLedger(limits);
   const revision = await currentRevision(store);
   await together(signal, [
-    (ends) => listen(store, runtime, ledger, revision, ends),
+    (ends) => listen(store, ledger, revision, ends),
     async (ends) => {
       await count(store, runtime, ledger, revision, ends);
       const trimmer = new Trimmer(store, runtime, ledger);
@@ -127,13 +127,13 @@ async function keepWithin(
 
 async function listen(
   store: Store,
-  { clock }: Runtime,
   ledger: KeepLedger,
   after: Revision,
   signal: AbortSignal,
 ): Promise<void> {
   const range = prefixRange(PREFIX.expire);
-  for await (const { events } of watchLive(store, range, { after, signal, clock })) {
+  const options = { after, signal, check: { isHuge: true } };
+  for await (const { events } of watchChanges(store, range, options)) {
     for (const event of events) {
       if (event.type === "put") ledger.added(event.entry);
       else ledger.removed(event.key, event.modRevision);

@@ -154,7 +154,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
 
   /** Wakes the runs that wait for hooks when a worker comes or goes; see `missing-hooks.ts`. */
   #followWorkers(): Promise<void> {
-    const { store, clock } = this.#beat;
+    const { store } = this.#beat;
     const reset = () => {
       for (const [key, { needsWorkers }] of this.#trees) if (needsWorkers) this.#hurry(key);
     };
@@ -162,7 +162,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
       if (events.some((event) => event.type === "delete" || event.entry.version === 1)) reset();
     };
     return runLoop("leftovers", this.#beat, this.#ending.signal, (signal) =>
-      follow(store, WORKERS_RANGE, { reset, apply }, signal, clock),
+      follow(store, WORKERS_RANGE, { reset, apply }, signal),
     );
   }
 

@@ -30,13 +30,13 @@ import {
   judgeCall,
   listAcceptances,
 } from "../task/nodes/acceptances.ts";
+import { AuditWhenChanged } from "../task/read/audit-when-changed.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
 import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { editionOf } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
 import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
-import { runAndRest } from "./rest.ts";
 
 /** Interval of the checks while there are records, and while there are none. */
 const POLL_MS = 2_000;
@@ -49,11 +49,11 @@ const UNTIL_CHANGED = Number.POSITIVE_INFINITY;
 
 /** Checks until `signal` aborts; throws what the store throws. */
 export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  const { store, clock } = beat;
+  const { clock } = beat;
   const handover = await handoverOf(beat);
   const waits = handover.waitsOf("agents");
   let ms = handover.mayBeBrief ? 0 : QUIET_MS;
-  const check = async () => {
+  const check = async (store: Store) => {
     const all = await listAcceptances(store);
     ms = all.length > 0 ? POLL_MS : QUIET_MS;
     const lives = all.length > 0 ? await listLiveAgents(store) : undefined;
@@ -87,14 +87,11 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
     ms = POLL_MS;
     return 0;
   };
-  const ranges = [acceptancesRange(), AGENTS_RANGE, prefixRange(PREFIX.held)] as const;
-  for (let checkedAt = clock.monotonic(); !signal.aborted; ) {
-    await pause(beat, Math.max(0, checkedAt + ms - clock.monotonic()), signal);
-    await runAndRest(beat, ranges, signal, async () => {
-      const restMs = await check();
-      checkedAt = clock.monotonic();
-      return restMs;
-    });
+  const ranges = [acceptancesRange(), AGENTS_RANGE, prefixRange(PREFIX.held)];
+  const audits = new AuditWhenChanged(beat.store, clock, ranges);
+  while (!signal.aborted) {
+    await pause(beat, ms, signal);
+    await audits.run(signal, check);
   }
 }
 

@@ -15,10 +15,11 @@ import { readLimit, type StoredLimit } from "../broker/limits/limit-settings.ts"
 import { zombieOf } from "../broker/moves/zombie-marks.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { listAll } from "../coordination/follower.ts";
-import { type LiveWatchOptions, watchLive } from "../coordination/live-watch.ts";
+import { untilKeys } from "../coordination/until-keys.ts";
 import { del, keyUnchanged, type Part, put } from "../store/part.ts";
-import type { Entry, Store } from "../store/store.ts";
+import type { Entry, WatchBatch, WatchEvent } from "../store/store.ts";
 import { ZOMBIE_MARKS } from "../task/keys/claim-keys.ts";
+import { isHeartbeatKey } from "../task/keys/keyspace.ts";
 import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeBudget } from "../task/records/budget-record.ts";
@@ -30,41 +31,35 @@ import type { LeaderWaits } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const SWEEP_MS = 60_000;
-/** The permits are listed again after one was written, or after this time if that event is lost. */
-const LIST_MS_MAX = 6 * 3_600_000;
 const PERMITS_AT_ONCE = 1_000;
 /** Permits are removed this long after their period has ended, because clocks differ. */
 const LATE_MS = 60_000;
 
 /** Sweeps until `signal` aborts; throws what the store throws. */
 export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  const { store, clock, random } = beat;
+  const { store, random } = beat;
   const waits = (await handoverOf(beat)).waitsOf("permits");
   while (!signal.aborted) {
     const { entries, revision: after } = await listAll(store, PERMITS_RANGE);
     const known = new Map(entries.map((entry) => [entry.key, entry]));
     const outdated = new AbortController();
     const outdate = () => outdated.abort();
-    const cancel = clock.after(LIST_MS_MAX, outdate);
-    const watch = { after, clock, signal: outdated.signal };
-    const watching = untilPut(store, watch).then(outdate, outdate);
+    const wait = { after, signal: outdated.signal };
+    const watching = untilKeys(store, [PERMITS_RANGE], wait, firstPut).then(outdate, outdate);
     try {
       do {
         await sweepPermits(beat, known, waits, signal);
         await pause(beat, SWEEP_MS * (1 + random.next()), signal);
       } while (!signal.aborted && !outdated.signal.aborted);
     } finally {
-      cancel();
       outdate();
       await watching;
     }
   }
 }
 
-async function untilPut(store: Store, options: LiveWatchOptions): Promise<void> {
-  for await (const { events } of watchLive(store, PERMITS_RANGE, options)) {
-    if (events.some(({ type }) => type === "put")) return;
-  }
+function firstPut({ events }: WatchBatch): WatchEvent | undefined {
+  return events.find(({ type, key }) => type === "put" && !isHeartbeatKey(key));
 }
 
 /** The period of a limit. Infinite if its settings are unreadable, as it could be any length. */

@@ -12,8 +12,6 @@ import { REFUSED_RANGE } from "../task/keys/keyspace.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const PAGE = 100;
-/** How often the entries are read if watches may lose events. */
-const CHECK_MS = 30_000;
 
 /** Works until `signal` aborts; returns immediately if the store has no inbox. */
 export async function runRefusedDeposits(
@@ -22,7 +20,6 @@ export async function runRefusedDeposits(
 ): Promise<void> {
   const nextSequence = createIdSource(clock, random);
   const facts = () => ({ createdAt: clock.now(), sequence: nextSequence() });
-  const check = store.hasLosslessWatches ? {} : { limit: { clock, ms: CHECK_MS } };
   while (store.inbox && !signal.aborted) {
     let revision = 0;
     for await (const page of pagesOf(store, REFUSED_RANGE, { limit: PAGE })) {
@@ -30,6 +27,6 @@ export async function runRefusedDeposits(
       revision ||= page.revision;
       await Promise.all(page.entries.map((entry) => settleDeposit(store, entry, facts())));
     }
-    await untilKeys(store, [REFUSED_RANGE], { after: revision, signal, ...check }, firstChange);
+    await untilKeys(store, [REFUSED_RANGE], { after: revision, signal }, firstChange);
   }
 }

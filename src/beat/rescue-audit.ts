@@ -7,14 +7,15 @@
  * workers. Each rescue is guarded by "the worker is gone" and by the task's fence, so it does not
  * matter who else does the same. If the process dies half-way, the next audit continues.
  *
- * While none of these keys changes, the audit rests (`rest.ts`).
+ * While none of these keys changes, the audit is skipped.
  */
 import { pause } from "../base/async/loop.ts";
 import { rescueWorker, workersWithTraces } from "../broker/moves/rescue-worker.ts";
+import type { Store } from "../store/store.ts";
 import { handRange, signalRange, WORKERS_RANGE, workerKey } from "../task/keys/keyspace.ts";
+import { AuditWhenChanged } from "../task/read/audit-when-changed.ts";
 import { handoverOf } from "./handover.ts";
 import type { Leadership } from "./leadership.ts";
-import { runAndRest } from "./rest.ts";
 
 const AUDIT_MS = 15_000;
 
@@ -31,14 +32,14 @@ export async function runRescueAudit(
     const ms = Math.max(beat.clock.monotonic() - electedAt, waits.waitedMs(worker));
     return Math.min(ms, beat.sinceOutageMs?.() ?? Infinity);
   };
-  const audit = async (goneMs = 0) => {
+  const audit = async (store: Store, goneMs = 0) => {
     let restMs = Number.POSITIVE_INFINITY;
     const spared = new Set<string>();
-    for await (const worker of workersWithTraces(beat.store)) {
-      if (await beat.store.get(workerKey(worker))) continue;
+    for await (const worker of workersWithTraces(store)) {
+      if (await store.get(workerKey(worker))) continue;
       const who = { worker, by: beat.leader, sinceOutageMs: () => sparedMs(worker) };
       const isLeft = goneMs > 0 && waits.waitedMs(worker) < goneMs;
-      if (isLeft || Number.isFinite(await rescueWorker(beat.store, beat, who, signal))) {
+      if (isLeft || Number.isFinite(await rescueWorker(store, beat, who, signal))) {
         spared.add(worker);
       }
       restMs = 0;
@@ -47,10 +48,12 @@ export async function runRescueAudit(
     return restMs;
   };
   // Brief leaders share the pause below. Only workers can tell an outage from a crash.
-  if (handover.mayBeBrief && !signal.aborted) await audit(AUDIT_MS);
+  if (handover.mayBeBrief && !signal.aborted) await audit(beat.store, AUDIT_MS);
+  const ranges = [WORKERS_RANGE, handRange(), signalRange()];
+  const audits = new AuditWhenChanged(beat.store, beat.clock, ranges);
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.
     await pause(beat, AUDIT_MS * (0.75 + beat.random.next() / 2), signal);
-    await runAndRest(beat, [WORKERS_RANGE, handRange(), signalRange()], signal, () => audit());
+    await audits.run(signal, audit);
   }
 }

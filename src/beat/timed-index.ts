@@ -3,19 +3,14 @@
  *
  * On etcd a read also costs the deleted keys of its range, so a scan covers only what has come due
  * since the previous one. Unless something is known to be due, a single read of the next entry
- * shows that no scan is needed. Then the loop sleeps until the next known entry is due, at most
- * {@link SCAN_MS}. To notice new entries in time, the near future is watched: an entry that is due
- * within two of its periods wakes the loop, and one that is due already makes the next scan start
- * earlier. Every {@link WATCH_MS} the watch is opened again at the newest revision, followed by a
- * scan of everything that is due, so nothing is missed in between. Entries for next week cost
- * nothing: no event, no memory, no read.
+ * shows that no scan is needed. Then the loop sleeps until the next known entry is due. To notice new
+ * entries in time, the near future is watched: an entry that is due before the loop would wake wakes
+ * it, and one that is due already makes the next scan start earlier. Every {@link WATCH_MS} the
+ * watch is opened again at the newest revision, followed by a scan of everything that is due, so
+ * nothing is missed in between. Entries for next week cost nothing: no event, no memory, no read.
  *
- * If watches are lossless, the loop reads nothing within the time that the watch covers, and the
- * watch lasts for {@link LOSSLESS_WATCH_MS}.
- *
- * Never early: an entry is handled when the wall clock of this process has reached its time. A
- * watch that fell silent costs at most the time until the next scan. When the store is away, the
- * surrounding loop restarts this one with a scan of everything.
+ * Never early: an entry is handled when the wall clock of this process has reached its time. When
+ * the store is away, the surrounding loop restarts this one with a scan of everything.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
@@ -23,6 +18,7 @@ import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
+import { MonotonicStore } from "../store/read-since.ts";
 import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { Backlog, type IndexOrder } from "./backlog.ts";
@@ -32,8 +28,7 @@ const SCAN_MS = 5_000;
 const SCAN_MS_MAX = 2_000;
 /** Pause before unhandled entries are passed on again. */
 const AGAIN_MS = 1_000;
-const WATCH_MS = 10_000;
-const LOSSLESS_WATCH_MS = 60_000;
+const WATCH_MS = 60_000;
 const NEVER = Number.MAX_SAFE_INTEGER;
 
 /** An index ordered by time, and what to do with due entries. */
@@ -51,11 +46,13 @@ export interface TimedIndex extends IndexOrder {
 
 /** Handles the index until `signal` aborts; throws what the store throws. */
 export async function runTimedIndex(
-  store: Store,
+  stored: Store,
   runtime: Runtime,
   index: TimedIndex,
   signal: AbortSignal,
 ): Promise<void> {
+  // A scan that is older than the watch would miss entries.
+  const store = new MonotonicStore(stored, 0);
   const outlook = new IndexProgress();
   const ended = new AbortController();
   const ends = AbortSignal.any([signal, ended.signal]);
@@ -79,7 +76,7 @@ class IndexProgress {
   next: number | undefined;
   /** When the loop wakes by itself. During a scan, every new entry wakes it again. */
   wakeAt = NEVER;
-  /** The lossless watch, which notes every new entry up to a time. */
+  /** The watch, which notes every new entry up to a time. */
   watch: { readonly until: number; end(): void } | undefined;
 
   /** Notes a new entry, or that there may be entries from this time on. */
@@ -173,30 +170,34 @@ async function nextTime(
 }
 
 async function watchNear(
-  store: Store,
+  store: MonotonicStore,
   { clock }: Runtime,
   index: TimedIndex,
   outlook: IndexProgress,
   signal: AbortSignal,
 ): Promise<void> {
-  const ms = store.hasLosslessWatches ? LOSSLESS_WATCH_MS : WATCH_MS;
-  const noteEntries = ({ events }: WatchBatch) => {
+  const noteEntries = ({ events, revision }: WatchBatch) => {
+    store.saw(revision);
     for (const event of events) {
       const time = event.type === "put" ? index.timeOf(event.key) : undefined;
       if (time !== undefined) outlook.note(time);
     }
   };
+  // The range also has all overdue entries, and the deleted ones.
+  const spotCheck = () => outlook.note(clock.now() - 2 * SCAN_MS);
+  const check = { everyMs: () => SCAN_MS, spotCheck };
   while (!signal.aborted) {
     const after = await currentRevision(store);
     const from = (await index.rescanFrom?.(clock.now())) ?? 0;
-    const until = clock.now() + 2 * ms;
+    const until = clock.now() + 2 * WATCH_MS;
     const ending = new AbortController();
     const end = () => ending.abort();
     if (signal.aborted) return;
     const forget = onAbort(signal, end);
-    if (store.hasLosslessWatches) outlook.watch = { until, end };
+    outlook.watch = { until, end };
     outlook.note(from);
-    const wait = { after, signal: ending.signal, limit: { clock, ms } };
+    const limit = { clock, ms: WATCH_MS };
+    const wait = { after, signal: ending.signal, limit, check };
     await untilKeys(store, [index.range(until)], wait, noteEntries)
       .catch(ignoreLostHistory)
       .finally(forget);

@@ -4,8 +4,7 @@
  * The leader is whoever holds the key. The key is attached to a session's lease, so it goes when
  * the leader stops, or within the lease's time when its process dies. Candidates follow the key,
  * and when it is gone, each tries to open a session under it. One succeeds, because the key must be
- * absent; the others follow again. Where a watch can fall silent, the key is also read once per
- * lease time.
+ * absent; the others follow again.
  *
  * There may be two leaders for a moment: the lease of the first one is gone, but its process has
  * not noticed yet. So whatever a leader does must be harmless when two do it; leadership only saves
@@ -19,8 +18,8 @@
 import type { Runtime } from "../base/async/loop.ts";
 import type { Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
+import { untilGone } from "./follower.ts";
 import { openSession, type Session } from "./session.ts";
-import { untilGone } from "./until-keys.ts";
 
 /** What an election is about. */
 export interface ElectionOptions {
@@ -44,8 +43,7 @@ export async function standForElection(
   lead: (session: Session, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   while (!signal.aborted) {
-    const { key, ttlMs: pollMs } = options;
-    await untilGone(store, runtime.clock, { key, pollMs }, signal);
+    await untilGone(store, { key: options.key, checkMs: options.ttlMs }, signal);
     if (signal.aborted) return;
     const session = await tryToWin(store, runtime, options);
     if (!session) continue;

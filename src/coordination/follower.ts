@@ -1,9 +1,10 @@
+import { onAbort } from "../base/async/aborted.ts";
 import { publish } from "../base/events/events.ts";
-import type { Clock } from "../base/time/clock.ts";
-import { afterKey, type KeyRange } from "../store/range.ts";
+import { afterKey, type KeyRange, keyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { heartbeatOf, watchChanges, watchLive } from "./live-watch.ts";
+import { heartbeatOf, watchChanges } from "./heartbeats.ts";
+import { untilKeys } from "./until-keys.ts";
 
 /**
  * Receives a consistent view of a range: everything at one revision, then every change after it.
@@ -17,36 +18,81 @@ export interface FollowerSink {
   apply(batch: WatchBatch): void;
 }
 
+/** The one way to follow a range: read it, watch it from there, and repeat if history is lost. */
+export class RangeFollower {
+  #current: AbortController | undefined;
+
+  /**
+   * Repeats `readAndWatch` until `signal` aborts. Throws what the store throws, and can be called
+   * again afterwards.
+   */
+  async run(
+    range: KeyRange,
+    signal: AbortSignal,
+    readAndWatch: (ends: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    while (!signal.aborted) {
+      const current = new AbortController();
+      this.#current = current;
+      const forget = onAbort(signal, () => current.abort());
+      try {
+        await readAndWatch(current.signal);
+      } catch (error) {
+        if (!(error instanceof HistoryLostError)) throw error;
+        publish("etask:watch:relisted", { range: range.start, reason: error.message });
+      } finally {
+        forget();
+        current.abort();
+      }
+    }
+  }
+
+  /** Ends the current watch, so that the range is read again. */
+  relist(): void {
+    this.#current?.abort();
+  }
+}
+
 /**
- * Follows a range that is small enough to list: lists it at one revision and watches from there, so
- * no change is missed in between. If history is lost, it lists again; with a clock, it also
- * replaces a watch that has died unnoticed (see `live-watch.ts`). The sink never sees the range's
- * heartbeat. Ends when `signal` aborts. Throws what the store throws; calling it again starts with
- * a new list. With `background`, it does not keep the process alive.
+ * Follows a range that is small enough to list, until `signal` aborts. The sink never sees the
+ * range's heartbeat. Throws what the store throws; calling it again starts with a new list. With
+ * `background`, it does not keep the process alive.
  */
-export async function follow(
+export function follow(
   store: Store,
   range: KeyRange,
   sink: FollowerSink,
   signal: AbortSignal,
-  clock?: Clock,
   background = false,
 ): Promise<void> {
-  while (!signal.aborted) {
-    try {
-      const { entries, revision } = await listAll(store, range);
-      if (sink.prepare) await sink.prepare(revision);
-      sink.reset(entries, revision);
-      const options = { after: revision, signal, background };
-      const batches = clock
-        ? watchLive(store, range, { ...options, clock })
-        : watchChanges(store, range, options);
-      for await (const batch of batches) sink.apply(batch);
-    } catch (error) {
-      if (!(error instanceof HistoryLostError)) throw error;
-      publish("etask:watch:relisted", { range: range.start, reason: error.message });
-    }
-  }
+  return new RangeFollower().run(range, signal, async (ends) => {
+    const { entries, revision } = await listAll(store, range);
+    if (sink.prepare) await sink.prepare(revision);
+    sink.reset(entries, revision);
+    const options = { after: revision, signal: ends, background };
+    for await (const batch of watchChanges(store, range, options)) sink.apply(batch);
+  });
+}
+
+/**
+ * Resolves when a key does not exist, or when `signal` aborts. If the event is lost, that takes up
+ * to `checkMs` longer.
+ */
+export async function untilGone(
+  store: Store,
+  { key, checkMs }: { readonly key: string; readonly checkMs: number },
+  signal: AbortSignal,
+): Promise<void> {
+  const range = keyRange(key);
+  const isGone = ({ events }: WatchBatch) => events.at(-1)?.type === "delete" || undefined;
+  const over = new AbortController();
+  const forget = onAbort(signal, () => over.abort());
+  const readAndWatch = async (ends: AbortSignal) => {
+    const { entries, revision: after } = await store.range(range);
+    const wait = { after, signal: ends, check: { everyMs: () => checkMs } };
+    if (entries.length === 0 || (await untilKeys(store, [range], wait, isGone))) over.abort();
+  };
+  await new RangeFollower().run(range, over.signal, readAndWatch).finally(forget);
 }
 
 /**

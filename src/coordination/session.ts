@@ -10,7 +10,7 @@
  * lease lives (as after somebody emptied the store), and when no renewal succeeded for 0.9 of the
  * lease's time. From then on others may rightly have taken over, and a process that is cut off
  * should stop its work instead of doing it twice. The key is read about once in that time, unless
- * a lossless watch shows that it has not changed since the last read. No watch shows a deletion
+ * a watch shows that it has not changed since the last read. No watch shows a deletion
  * with SQL, so on PostgreSQL each renewal looks for the key (`store/postgres/deleted-keys.ts`).
  *
  * **The key keeps the last value that was put.** Its process writes only changes, and a write may
@@ -44,6 +44,7 @@ import { keyRange } from "../store/range.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
 import { type LeaseKeeper, startLeaseKeeper } from "./lease-keeper.ts";
+import { QuietRanges } from "./quiet-ranges.ts";
 
 const TRUST = 0.9;
 const REPEAT_MS = 3_000;
@@ -83,11 +84,10 @@ export class Session implements AsyncDisposable {
   readonly #keeper: LeaseKeeper;
   readonly #lost = sharedAbort();
   readonly #closing = new AbortController();
-  readonly #mayWatch: boolean;
+  /** Quiet if the key was right at the last read, and has not changed since. */
+  readonly #ownKey: QuietRanges | undefined;
   /** The last value that was put, even if its write has failed. */
   #value: Uint8Array;
-  /** Whether the key was right at the last read, and is being watched since. */
-  #isUnchanged = false;
   #cancelCheck: CancelTimer = () => {};
   #cancelRepeat: CancelTimer = () => {};
   readonly #forgetEnds: (() => void) | undefined;
@@ -107,7 +107,8 @@ export class Session implements AsyncDisposable {
     this.createRevision = held.createRevision;
     this.#keeper = held.keeper;
     this.#value = held.value;
-    this.#mayWatch = store.hasLosslessWatches === true && !pollsKey;
+    const watching = { background: true, check: { everyMs: () => held.lease.ttlMs * TRUST } };
+    this.#ownKey = pollsKey ? undefined : new QuietRanges(store, [keyRange(key)], watching);
     held.keeper.requireKey(held.createRevision);
     held.keeper.gone.then(() => this.#lose());
     this.#check();
@@ -208,7 +209,7 @@ export class Session implements AsyncDisposable {
     else {
       this.#cancelCheck = this.#runtime.clock.after(leftMs + 1, () => {
         this.#check();
-        if (!this.#isUnchanged) this.#checkKey();
+        if (!this.#ownKey?.areQuiet) this.#checkKey();
       });
     }
   }
@@ -222,24 +223,11 @@ export class Session implements AsyncDisposable {
     if (entry?.createRevision !== this.createRevision) return this.#lose();
     // A put during the read may have come after it.
     if (this.#closed || value !== this.#value) return;
-    if (Buffer.compare(entry.value, value) === 0) return this.#watchKey(page.revision);
+    if (Buffer.compare(entry.value, value) === 0) {
+      return this.#ownKey?.readAt(page.revision, this.#closing.signal);
+    }
     // The guard refuses this if the read was stale. After a failure, the next check tries again.
     await this.#write(keyUnchanged(this.key, entry.modRevision)).catch(() => {});
-  }
-
-  /** Suspends the reads of the key until it changes. */
-  async #watchKey(after: Revision): Promise<void> {
-    if (!this.#mayWatch || this.#isUnchanged) return;
-    this.#isUnchanged = true;
-    const options = { after, signal: this.#closing.signal, background: true };
-    try {
-      for await (const { events } of this.#store.watch(keyRange(this.key), options)) {
-        if (events.length > 0) break;
-      }
-    } catch {
-      // The next read shows what has happened.
-    }
-    this.#isUnchanged = false;
   }
 
   #lose(): void {

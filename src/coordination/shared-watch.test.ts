@@ -13,15 +13,13 @@ import { SharedWatch } from "./shared-watch.ts";
 class ObservedStore extends PassingStore {
   /** The revision after which each watch began. */
   readonly starts: number[] = [];
-  /** This many of the first watches deliver nothing. */
-  dead = 0;
   /** The store's revision after a restore. */
   restoredAt = Number.POSITIVE_INFINITY;
 
   override async *watch(...[range, options]: Parameters<Store["watch"]>) {
-    const isDead = this.starts.push(options.after) <= this.dead;
+    this.starts.push(options.after);
     if (options.after > this.restoredAt) throw new HistoryLostError("Restored.", 0);
-    for await (const batch of super.watch(range, options)) if (!isDead) yield batch;
+    yield* super.watch(range, options);
   }
 }
 
@@ -34,7 +32,6 @@ function setup() {
   const watch: SharedWatch<(key: string) => void> = new SharedWatch(store, runtime, {
     name: "test",
     range: prefixRange("k/"),
-    hasHeartbeat: false,
     background: true,
     currentRevision: async () => storage.revision,
     apply: (events) => {
@@ -93,19 +90,4 @@ test.each(["compaction", "restore"])("shared watch: reports the gap of a %s", as
   write("k/d");
   await clock.settle();
   expect([heard, watch.position]).toEqual([[newest, "k/d"], storage.revision]);
-});
-
-test("shared watch: a change that it has missed replaces it, and is delivered", async () => {
-  const { clock, storage, store, watch, heard, hear, write } = setup();
-  const first = storage.revision;
-  store.dead = 1;
-  watch.add("all", hear);
-  watch.start(first);
-  watch.expect(first);
-  write("k/a");
-  await clock.settle();
-  expect(heard).toEqual([]);
-  watch.expect(storage.revision);
-  await clock.settle();
-  expect([heard, store.starts]).toEqual([["k/a"], [first, first]]);
 });

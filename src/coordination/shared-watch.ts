@@ -1,7 +1,7 @@
 /**
  * One watch of a range for many listeners, which are kept by topic. It runs only while it has some.
  *
- * A watch that fails or has died unnoticed is replaced by one that resumes from its position, so no
+ * A watch that fails is replaced by one that resumes from its position, so no
  * change is missed. If the history is compacted, it continues from the store's newest revision, and
  * tells its owner of the gap. So it does when the store's epoch ends (`store/epochs.ts`). Then its
  * position is 0 at once, because the store may be behind the old one.
@@ -10,17 +10,16 @@ import { onAbort } from "../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
-import type { Revision, Store, WatchEvent } from "../store/store.ts";
+import type { Revision, Store, WatchCheck, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { SILENCE_MS, watchChanges, watchLive } from "./live-watch.ts";
+import { watchChanges } from "./heartbeats.ts";
 
 /** What to watch, and what to do with it. A watch that was stopped calls nothing any more. */
 export interface SharedWatchOwner<Listener> {
   /** For reports. */
   readonly name: string;
   readonly range: KeyRange;
-  /** Without a heartbeat in the range, only `expect` reveals a dead watch. */
-  readonly hasHeartbeat: boolean;
+  readonly check?: WatchCheck | undefined;
   /** Whether the process may exit while the watch runs. */
   readonly background: boolean;
   /** How long the watch outlasts its last listener. Default: not at all. */
@@ -37,8 +36,6 @@ export interface SharedWatchOwner<Listener> {
   readonly catchUp?: CatchUp<Listener> | undefined;
   /** Gets each error of the watch, lost history included. If it throws, a pause follows. */
   failed?(error: unknown, watch: SharedWatch<Listener>): void;
-  /** Without a heartbeat, called every {@link SILENCE_MS} to read what may have been missed. */
-  probe?(watch: SharedWatch<Listener>): Promise<unknown> | undefined;
 }
 
 type CatchUp<Listener> = (
@@ -50,7 +47,6 @@ interface Run {
   position: Revision;
   isHistoryLost: boolean;
   maySkipPast: boolean;
-  cancelProbe?: CancelTimer;
   forgetEpoch?: (() => void) | undefined;
   readonly stop: AbortController;
 }
@@ -118,8 +114,7 @@ export class SharedWatch<Listener> {
     const run: Run = { position, isHistoryLost, maySkipPast, stop: new AbortController() };
     this.#run = run;
     const ended = this.#store.epochs?.current.ended;
-    run.forgetEpoch = ended && onAbort(ended, () => this.#replace(0, true));
-    if (this.#owner.probe && !this.#owner.hasHeartbeat) this.#probeLater(run);
+    run.forgetEpoch = ended && onAbort(ended, () => this.#restart());
     const loop = runLoop(this.#owner.name, this.#runtime, run.stop.signal, async (signal) => {
       while (!signal.aborted) await this.#follow(run, signal);
     }).finally(() => this.#loops.delete(loop));
@@ -139,12 +134,6 @@ export class SharedWatch<Listener> {
     }
   }
 
-  /** Replaces the watch if it has missed a change that a listener found after a long silence. */
-  expect(revision: Revision): void {
-    if (!this.#run || this.hasGap || revision <= this.position) return;
-    this.#replace(this.position, false);
-  }
-
   /** Ends the watch for good. */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -157,24 +146,15 @@ export class SharedWatch<Listener> {
     return this.#topics.size > 0 && !this.#isClosed;
   }
 
-  #replace(position: Revision, isHistoryLost: boolean): void {
+  #restart(): void {
     this.#stop();
-    if (this.#isWanted) this.#begin(position, isHistoryLost);
+    if (this.#isWanted) this.#begin(0, true);
   }
 
   #stop(): void {
     this.#run?.forgetEpoch?.();
-    this.#run?.cancelProbe?.();
     this.#run?.stop.abort();
     this.#run = undefined;
-  }
-
-  #probeLater(run: Run): void {
-    run.cancelProbe = this.#runtime.clock.after(SILENCE_MS, async () => {
-      // While the store is away the probe fails, and the next one makes up for it.
-      await this.#owner.probe?.(this)?.catch(() => {});
-      if (this.#run === run) this.#probeLater(run);
-    });
   }
 
   async #follow(run: Run, signal: AbortSignal): Promise<void> {
@@ -186,18 +166,15 @@ export class SharedWatch<Listener> {
       run.isHistoryLost = false;
     }
     try {
-      const { clock } = this.#runtime;
       let skippedTo = 0;
       const noteSkip = (revision: Revision) => {
         skippedTo = revision;
       };
       const onSkip = run.maySkipPast ? noteSkip : undefined;
       run.maySkipPast = false;
-      const options = { after: run.position, signal, background: owner.background, onSkip };
-      const batches = owner.hasHeartbeat
-        ? watchLive(this.#store, owner.range, { ...options, clock })
-        : watchChanges(this.#store, owner.range, options);
-      for await (const { events, revision } of batches) {
+      const { range, background, check } = owner;
+      const options = { after: run.position, signal, background, onSkip, check };
+      for await (const { events, revision } of watchChanges(this.#store, range, options)) {
         if (signal.aborted) return;
         if (skippedTo > run.position) {
           const result = owner.catchUp?.(skippedTo, this);

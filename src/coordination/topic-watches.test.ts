@@ -17,7 +17,6 @@ function setup() {
     name: "test",
     range: prefixRange("k/"),
     rangeOf: keyRange,
-    hasHeartbeat: false,
     background: true,
     currentRevision: async () => storage.revision,
     apply: (events, { topics }) => {

@@ -11,7 +11,7 @@
 import type { Runtime } from "../base/async/loop.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
-import type { Revision, Store } from "../store/store.ts";
+import type { Revision, Store, WatchCheck } from "../store/store.ts";
 import { SharedWatch, type SharedWatchOwner } from "./shared-watch.ts";
 
 /** Most topics with watches of their own. */
@@ -22,8 +22,9 @@ export const NARROW_PER_SECOND_MAX = 50;
 const REVIEW_MS = 5_000;
 
 /** Describes the wide watch, and the narrow ones. Only that of a new topic uses `catchUp`. */
-export interface TopicWatchesOwner<Listener> extends SharedWatchOwner<Listener> {
+export interface TopicWatchesOwner<Listener> extends Omit<SharedWatchOwner<Listener>, "check"> {
   rangeOf(topic: string): KeyRange;
+  readonly checks?: { readonly narrow: WatchCheck; readonly wide: WatchCheck };
 }
 
 /** The listeners of many topics, and their watches. */
@@ -122,7 +123,7 @@ export class TopicWatches<Listener> {
     const watch = new SharedWatch(this.#store, this.#runtime, {
       ...this.#owner,
       range: this.#owner.rangeOf(topic),
-      hasHeartbeat: false,
+      check: this.#owner.checks?.narrow,
       catchUp,
       idleMs: 0,
     });
@@ -133,6 +134,7 @@ export class TopicWatches<Listener> {
   #widen(): SharedWatch<Listener> {
     const wide = new SharedWatch(this.#store, this.#runtime, {
       ...this.#owner,
+      check: { ...this.#owner.checks?.wide, isHuge: true },
       catchUp: undefined,
     });
     this.#wide = wide;

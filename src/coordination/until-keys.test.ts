@@ -6,7 +6,9 @@ import { PassingStore } from "../store/passing-store.ts";
 import { keyRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
 import { createVirtualClock } from "../testing/virtual-clock.ts";
-import { firstChange, untilGone, untilKeys } from "./until-keys.ts";
+import { withCheckedWatches } from "./checks/checked-store.ts";
+import { untilGone } from "./follower.ts";
+import { firstChange, untilKeys } from "./until-keys.ts";
 
 class ObservedStore extends PassingStore {
   open = 0;
@@ -18,8 +20,10 @@ class ObservedStore extends PassingStore {
 
   override async *watch(...given: Parameters<Store["watch"]>) {
     this.open += 1;
+    const { isSilent } = this;
+    this.isSilent = false;
     try {
-      for await (const batch of super.watch(...given)) if (!this.isSilent) yield batch;
+      for await (const batch of super.watch(...given)) if (!isSilent) yield batch;
     } finally {
       this.open -= 1;
     }
@@ -77,9 +81,11 @@ test("untilGone: finds a deletion that its watch has missed", async () => {
   write("a");
   store.isSilent = true;
   let isGone = false;
-  void untilGone(store, clock, { key: "a", pollMs: 1_000 }, signal).then(() => {
-    isGone = true;
-  });
+  void untilGone(withCheckedWatches(store, clock), { key: "a", checkMs: 1_000 }, signal).then(
+    () => {
+      isGone = true;
+    },
+  );
   await clock.advance(1_500);
   storage.commit([{ guards: [], writes: [del("a")] }]);
   await clock.advance(100);

@@ -3,17 +3,15 @@
  * no change is missed in between.
  */
 import { onAbort } from "../base/async/aborted.ts";
-import { publish } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
-import { type KeyRange, keyRange } from "../store/range.ts";
-import type { Revision, Store, WatchBatch, WatchEvent } from "../store/store.ts";
+import type { KeyRange } from "../store/range.ts";
+import type { Store, WatchBatch, WatchEvent, WatchOptions } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 
 /** The start and end of a wait. */
-export interface KeyWait {
-  readonly after: Revision;
+export interface KeyWait extends Pick<WatchOptions, "after" | "background" | "check"> {
   readonly signal: AbortSignal;
-  /** Ends the wait after this time, so that a caller whose watch has died reads again. */
+  /** Ends the wait after this time. */
   readonly limit?: { readonly clock: Clock; readonly ms: number };
 }
 
@@ -26,7 +24,7 @@ export interface KeyWait {
 export async function untilKeys<T>(
   store: Store,
   ranges: readonly [KeyRange, ...KeyRange[]],
-  { after, signal, limit }: KeyWait,
+  { signal, limit, ...options }: KeyWait,
   judge: (batch: WatchBatch) => T | undefined | Promise<T | undefined>,
 ): Promise<T | undefined> {
   if (signal.aborted) return undefined;
@@ -34,7 +32,7 @@ export async function untilKeys<T>(
   const forget = onAbort(signal, (reason) => over.abort(reason));
   const cancel = limit?.clock.after(limit.ms, () => over.abort());
   const watch = async (range: KeyRange) => {
-    for await (const batch of store.watch(range, { after, signal: over.signal })) {
+    for await (const batch of store.watch(range, { ...options, signal: over.signal })) {
       const verdict = await judge(batch);
       if (verdict !== undefined) return verdict;
     }
@@ -57,29 +55,4 @@ export function firstChange({ events }: WatchBatch): WatchEvent | undefined {
 /** For `catch`, where the caller reads again anyway. Throws every other error. */
 export function ignoreLostHistory(error: unknown): undefined {
   if (!(error instanceof HistoryLostError)) throw error;
-}
-
-/**
- * Resolves when a key does not exist, or when `signal` aborts. If the store can lose events, it
- * reads the key every `pollMs`.
- */
-export async function untilGone(
-  store: Store,
-  clock: Clock,
-  { key, pollMs }: { readonly key: string; readonly pollMs: number },
-  signal: AbortSignal,
-): Promise<void> {
-  const range = keyRange(key);
-  const isGone = ({ events }: WatchBatch) => events.at(-1)?.type === "delete" || undefined;
-  const polling = store.hasLosslessWatches ? {} : { limit: { clock, ms: pollMs } };
-  while (!signal.aborted) {
-    try {
-      const { entries, revision: after } = await store.range(range);
-      const wait = { after, signal, ...polling };
-      if (entries.length === 0 || (await untilKeys(store, [range], wait, isGone))) return;
-    } catch (error) {
-      if (!(error instanceof HistoryLostError)) throw error;
-      publish("etask:watch:relisted", { range: key, reason: error.message });
-    }
-  }
 }

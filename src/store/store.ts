@@ -64,7 +64,7 @@ export interface Store extends AsyncDisposable {
 
   /**
    * @internal Whether watches keep their contract even if a server or a connection misbehaves. If
-   * not, as on etcd, followers check their watches with reads, and the Beat writes heartbeats.
+   * not, as on etcd, `coordination/checks/` checks them, and the Beat writes heartbeats.
    */
   readonly hasLosslessWatches?: boolean | undefined;
 
@@ -229,6 +229,18 @@ export interface WatchOptions {
    * @internal
    */
   readonly onSkip?: ((revision: Revision) => void) | undefined;
+  /** @internal For the checks of watches that may lose events; drivers ignore it. */
+  readonly check?: WatchCheck | undefined;
+}
+
+/** @internal What the consumer of a watch tells `coordination/checks/`. */
+export interface WatchCheck {
+  /** The time until the next check, if a loss must be noticed sooner or may be noticed later. */
+  everyMs?(): number;
+  /** The range may have millions of keys, so it is never read. A silent watch is still replaced. */
+  readonly isHuge?: boolean;
+  /** Called in place of each read of the range, if the consumer knows which few keys matter. */
+  spotCheck?(): void;
 }
 
 /** One or more whole revisions of changes, in order. */

@@ -462,13 +462,9 @@ export class Incarnation {
     const ends = AbortSignal.any([this.#ending.signal, this.#session.lost]);
     const takingEnds = AbortSignal.any([this.#stopTaking.signal, ends]);
     const loops = [
-      runLoop("roster", runtime, ends, (signal) =>
-        this.#roster.follow(store, signal, runtime.clock),
-      ),
+      runLoop("roster", runtime, ends, (signal) => this.#roster.follow(store, signal)),
       runLoop("marks", runtime, ends, (signal) => this.#turns.marks.follow(store, signal)),
-      runLoop("queues", runtime, ends, (signal) =>
-        this.#settings.follow(store, signal, runtime.clock),
-      ),
+      runLoop("queues", runtime, ends, (signal) => this.#settings.follow(store, signal)),
       runLoop("inbox", runtime, ends, (signal) => this.#inbox.follow(signal)),
       runLoop("rescuer", runtime, ends, (signal) => this.#rescuer.run(signal)),
       runLoop("claims", runtime, ends, (signal) => this.#rescuer.followClaims(signal)),

@@ -9,12 +9,14 @@ import type {
   PartResult,
   RangeOptions,
   RangePage,
+  Store,
   WatchBatch,
   WatchOptions,
 } from "../../src/store/store.ts";
 import { type StoreError, StoreUnavailableError } from "../../src/store/store-errors.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { holdStore } from "./held-store.ts";
+import { LossyStore } from "./lossy-store.ts";
 import type { World } from "./world.ts";
 
 /** Decides on one commit: an error that it fails with, before it is made or after. */
@@ -137,9 +139,10 @@ export function writtenKeys(parts: readonly Part[]): string[] {
 export async function troubledApp(
   world: World,
   tasks: readonly RegisteredTask[],
-  options: Partial<AppOptions> = {},
+  { isLossy = false, ...options }: Partial<AppOptions> & { readonly isLossy?: boolean } = {},
 ): Promise<{ readonly app: App; readonly store: TroubledStore }> {
   const held = holdStore(TroubledStore);
-  const app = await world.app(tasks, { ...options, decorate: held.decorate });
+  const decorate = (store: Store) => held.decorate(isLossy ? new LossyStore(store) : store);
+  const app = await world.app(tasks, { ...options, decorate });
   return { app, store: held.store };
 }

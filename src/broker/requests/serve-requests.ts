@@ -21,7 +21,7 @@ import { progressNotes } from "./progress.ts";
 const LEASE_MS = 10_000;
 const POLL_MS = { busy: 10, quiet: 250 };
 const BUSY_MS = 60_000;
-/** Requests are read again after this long: some may be left, or a watch may have lost them. */
+/** Requests are read again after this long: some may be left. */
 const REREAD_MS = 60_000;
 /** Each look for such transactions scans all waiting requests. */
 const PASS_MS = 300;
@@ -31,11 +31,10 @@ export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<v
   const { stored } = deps;
   const value = () => encodeRecord({ id: deps.random.hex(8) });
   const election = { key: REQUEST_LEADER_KEY, value, ttlMs: LEASE_MS };
-  const limit = stored.hasLosslessWatches ? {} : rereadLimit(deps);
   return runLoop("requests", deps, signal, async () => {
     while (!signal.aborted) {
       const { entries, revision } = await stored.range(REQUESTS_RANGE, { limit: 1 });
-      const wait = { after: revision, signal, ...limit };
+      const wait = { after: revision, signal };
       if (entries.length > 0 || (await untilRequest(deps, wait))) break;
     }
     await standForElection(stored, deps, election, signal, (_, ends) => lead(deps, ends));
@@ -59,7 +58,8 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const carryOut = async () => {
     while (!signal.aborted) {
       const revision = await work(() => carryOutRequests(inLine, signal));
-      if (await untilRequest(deps, { after: revision as Revision, signal, ...rereadLimit(deps) })) {
+      const limit = { clock: deps.clock, ms: REREAD_MS };
+      if (await untilRequest(deps, { after: revision as Revision, signal, limit })) {
         busyUntil = deps.clock.monotonic() + BUSY_MS;
       }
     }
@@ -79,10 +79,6 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
     }
   };
   await Promise.all([carryOut, poll, pass].map((loop) => runLoop("requests", deps, signal, loop)));
-}
-
-function rereadLimit({ clock }: RequestDeps): Pick<KeyWait, "limit"> {
-  return { limit: { clock, ms: REREAD_MS } };
 }
 
 /** Returns `undefined` if the wait ends without a request. */

@@ -9,8 +9,8 @@
 
 import type { App } from "../../app/app.ts";
 import { systemRandom } from "../../base/values/random.ts";
+import { untilGone } from "../../coordination/follower.ts";
 import { openSession, type Session } from "../../coordination/session.ts";
-import { untilGone } from "../../coordination/until-keys.ts";
 import { chatLockKey, chatLockRange } from "../../task/keys/chat-keys.ts";
 import { FeedRefusal } from "../feed/refusal.ts";
 
@@ -19,7 +19,7 @@ const TTL_MS = 10_000;
 const WAIT_MS_MAX = 15_000;
 /** A `start` that hangs must not block its chat for ever. */
 const HOLD_MS_MAX = 60_000;
-const POLL_MS = 2_000;
+const CHECK_MS = 2_000;
 const REQUESTS_MAX = 100;
 const EMPTY = new Uint8Array();
 const BUSY = "The chat is busy with another message. Try again later.";
@@ -67,7 +67,7 @@ async function untilFirst(app: App, tag: string, session: Session): Promise<void
   const cancelTimer = clock.after(WAIT_MS_MAX, () => timeout.abort());
   try {
     for (const { key } of earlier) {
-      await untilGone(store, clock, { key, pollMs: POLL_MS }, timeout.signal);
+      await untilGone(store, { key, checkMs: CHECK_MS }, timeout.signal);
     }
   } finally {
     cancelTimer();

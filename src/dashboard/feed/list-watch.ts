@@ -45,12 +45,12 @@ export class ListWatch {
     this.#topics.set(listener, topics);
   }
 
-  #watchOf({ store, services }: App): SharedWatch<ListListener> {
+  #watchOf({ checkedStore: store, services }: App): SharedWatch<ListListener> {
     const runtime = { clock: services.clock, random: systemRandom };
     return new SharedWatch(store, runtime, {
       name: "task feed",
       range: tasksRange(""),
-      hasHeartbeat: true,
+      check: { isHuge: true },
       background: false,
       currentRevision: () => currentRevision(store),
       apply: (events) => {

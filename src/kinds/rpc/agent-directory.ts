@@ -161,7 +161,7 @@ export class AgentDirectory {
     };
     const done = runLoop("agents", this.runtime, signal, async () => {
       try {
-        await followAgents(this.#store, sink, signal, this.runtime.clock);
+        await followAgents(this.#store, sink, signal);
       } catch (error) {
         if (!isEtaskError(error) || error.code !== "STORE_CLOSED") throw error;
       }

@@ -21,7 +21,7 @@
 
 import { hostname } from "node:os";
 import { aborted, onAbort } from "../../base/async/aborted.ts";
-import { runLoop } from "../../base/async/loop.ts";
+import { pause, runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { PackageReplacedError } from "../../base/package-folder.ts";
@@ -33,6 +33,7 @@ import type { Duration } from "../../base/time/duration.ts";
 import { Standstill } from "../../base/time/standstill.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { VERSION } from "../../base/version.ts";
+import { withCheckedWatches } from "../../coordination/checks/checked-store.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
@@ -70,8 +71,7 @@ import { isCallWanted } from "./task-wanted.ts";
 const OBEY_MS = 5_000;
 /** A store that is away must not keep an agent from stopping. */
 const LEAVE_MS = 2_000;
-/** How often the watch of the drain begins anew, because it may have fallen silent. */
-const POLL_MS = 30_000;
+const TIDY_MS = 30_000;
 
 /** A running agent, created by {@link serveAgent}. */
 export class Agent implements AsyncDisposable {
@@ -97,6 +97,8 @@ export class Agent implements AsyncDisposable {
   #restarts: Restarts | undefined;
   /** Its role in the store lets it record calls. */
   #records = false;
+  /** Aborts at the next registration, which may change that. */
+  #registered = new AbortController();
   #hasEnrolled = false;
   #missingFile: PackageReplacedError | undefined;
   #lives: Promise<unknown> | undefined;
@@ -106,7 +108,7 @@ export class Agent implements AsyncDisposable {
   /** @internal Use {@link serveAgent}. */
   constructor(options: ResolvedAgentOptions, opened: Store, dial: Dial) {
     const { name, clock, random, methods, callsMax, callerGraceMs: graceMs } = options;
-    const codec = new AgentCodec(opened, options.codec, clock);
+    const codec = new AgentCodec(withCheckedWatches(opened, clock), options.codec, clock);
     const { store } = codec;
     this.name = name;
     this.#options = options;
@@ -185,6 +187,7 @@ export class Agent implements AsyncDisposable {
     this.#lives = Promise.all([
       this.#live(),
       runLoop("drain", options, stop, () => this.#followDrain()),
+      runLoop("drain", options, stop, () => this.#tidyLine(stop)),
       this.#capacityReporter.run({ places: dispatcher, report, waits }, options, stop),
       this.#drain.run(() => this.#reportDrained(), stop),
       this.#idleRoom.run(stop),
@@ -309,6 +312,8 @@ export class Agent implements AsyncDisposable {
     };
     const life = { address, incarnation, dial: this.#dial };
     this.#presence = await register(this.#store, this.#options, life, open);
+    this.#registered.abort();
+    this.#registered = new AbortController();
     this.#capacityReporter.renewed(free);
     this.#capacityReporter.freed();
     if (this.#dispatcher.isDrained) this.#drain.changed();
@@ -346,18 +351,17 @@ export class Agent implements AsyncDisposable {
       if (hasChanged || drained) this.#drain.changed();
     };
     while (!stop.aborted) {
-      const round = new AbortController();
-      const forget = [
-        onAbort(stop, () => round.abort()),
-        this.#options.clock.after(POLL_MS, () => round.abort()),
-      ];
-      try {
-        if (this.#records) await followDrain(this.#store, this.name, notify, round.signal);
-        else await aborted(round.signal);
-      } finally {
-        for (const each of forget) each();
-      }
+      const ends = AbortSignal.any([stop, this.#registered.signal]);
+      if (this.#records) await followDrain(this.#store, this.name, notify, ends);
+      else await aborted(ends);
+    }
+  }
+
+  async #tidyLine(stop: AbortSignal): Promise<void> {
+    while (!stop.aborted) {
+      await pause(this.#options, TIDY_MS, stop);
       if (this.#records && !stop.aborted) await this.#line.tidy();
+      if (this.#dispatcher.isDrained) this.#drain.changed();
     }
   }
 

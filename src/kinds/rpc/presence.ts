@@ -16,8 +16,8 @@ import { hostname } from "node:os";
 import type { Runtime } from "../../base/async/loop.ts";
 import { certifiedUntil } from "../../base/security/tls-files.ts";
 import { VERSION } from "../../base/version.ts";
+import { untilGone } from "../../coordination/follower.ts";
 import { openSession, type Session, type SessionOptions } from "../../coordination/session.ts";
-import { untilGone } from "../../coordination/until-keys.ts";
 import { del, keyUnchanged, type Write } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";
@@ -164,10 +164,10 @@ async function untilFree(
     const health = await connection.health(clock).catch(() => undefined);
     if (health?.incarnation === other.incarnation) throw nameTaken(entry);
   }
-  const pollMs = (other?.ttlMs ?? 0) + EXPIRY_LATE_MS;
+  const waitMs = (other?.ttlMs ?? 0) + EXPIRY_LATE_MS;
   const late = new AbortController();
-  const cancel = clock.after(pollMs, () => late.abort());
-  await untilGone(store, clock, { key, pollMs }, late.signal).finally(cancel);
+  const cancel = clock.after(waitMs, () => late.abort());
+  await untilGone(store, { key, checkMs: waitMs }, late.signal).finally(cancel);
   if (late.signal.aborted && (await store.get(key))) throw nameTaken(entry);
 }
 

@@ -29,7 +29,7 @@ const KNOWN: readonly KnownHazard[] = [
   },
   {
     hazard: "Watches can lose events when a stream is starved or a deletion is compacted.",
-    advice: "Upgrade to 3.5.18 or later. Tasks may start late, until the next periodic listing.",
+    advice: "Upgrade to 3.5.18 or later. Tasks may start late, until etask's check of its watches.",
     fixedIn: { "3.4": 36, "3.5": 18 },
   },
   {

@@ -1,12 +1,4 @@
-/**
- * Lets a caller change a task that loops faster than the caller can read it and commit.
- *
- * A caller that keeps losing to new rounds writes `hold/{id}#{lease}`. The worker looks for such
- * keys between rounds, and starts the next round only when they are gone. The key is on a lease, so
- * a caller that dies holds the loop only until that expires.
- */
-import type { Clock } from "../../base/time/clock.ts";
-import { untilGone } from "../../coordination/until-keys.ts";
+import { untilGone } from "../../coordination/follower.ts";
 import { put } from "../../store/part.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import type { LeaseId, Store } from "../../store/store.ts";
@@ -14,7 +6,7 @@ import { PREFIX } from "../keys/families.ts";
 import type { SpecRecord } from "../records/records.ts";
 
 const LEASE_MS = 10_000;
-const POLL_MS = 1_000;
+const CHECK_MS = 1_000;
 /** A caller asks for a hold when it has lost in this many different rounds. */
 const LOSSES_MAX = 4;
 /** Most callers that a loop waits for at once. */
@@ -56,12 +48,7 @@ export class LoopHold implements AsyncDisposable {
 }
 
 /** Resolves when the callers that hold a loop now are done, or when `signal` aborts. */
-export async function untilReleased(
-  store: Store,
-  clock: Clock,
-  id: string,
-  signal: AbortSignal,
-): Promise<void> {
+export async function untilReleased(store: Store, id: string, signal: AbortSignal): Promise<void> {
   const { entries } = await store.range(holdRange(id), { limit: HOLDS_MAX });
-  for (const { key } of entries) await untilGone(store, clock, { key, pollMs: POLL_MS }, signal);
+  for (const { key } of entries) await untilGone(store, { key, checkMs: CHECK_MS }, signal);
 }

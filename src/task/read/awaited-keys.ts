@@ -3,8 +3,9 @@
  *
  * A waiter names keys that existed at a revision. The key of a task's state stands for its spec
  * too, because a task may have no state. So one read without values shows whether anything has
- * happened since: the keys are gone or newer. That read covers what a watch has not seen. If
- * watches may lose events, all keys also take turns at it, one per period.
+ * happened since: the keys are gone or newer. That read covers what a watch has not seen.
+ *
+ * Where watches need checks, one key is checked in each period, however many there are.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -35,6 +36,7 @@ export class AwaitedKeys implements AsyncDisposable {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #changed: (waiter: string) => void;
+  readonly #checkMs: number;
   readonly #byWaiter = new Map<string, ReadonlyMap<string, Wait>>();
   /** All waits, in the order of their next check. */
   readonly #turns = new Set<Wait>();
@@ -55,8 +57,9 @@ export class AwaitedKeys implements AsyncDisposable {
     this.#store = store;
     this.#runtime = runtime;
     this.#changed = changed;
+    this.#checkMs = checkMs;
     this.#checking = runLoop("awaited keys", runtime, this.#ending.signal, (signal) =>
-      this.#checkUntil(signal, checkMs),
+      this.#checkUntil(signal),
     );
   }
 
@@ -93,7 +96,7 @@ export class AwaitedKeys implements AsyncDisposable {
     const watch = watches.of(wait.key);
     watch?.start(wait.after);
     if (watch && watch.position > wait.after) this.#doubt(wait);
-    if (this.#turns.add(wait).size === 1) this.#wakeup.wake();
+    this.#turns.add(wait);
     return wait;
   }
 
@@ -120,7 +123,10 @@ export class AwaitedKeys implements AsyncDisposable {
       name: "awaited keys",
       range: prefixRange(family),
       rangeOf,
-      hasHeartbeat: true,
+      checks: {
+        narrow: { everyMs: () => this.#checkMs * Math.max(1, this.#turns.size) },
+        wide: { everyMs: () => this.#checkMs, spotCheck: () => this.#doubtNext() },
+      },
       background: true,
       currentRevision: () => currentRevision(this.#store),
       apply: (events, { topics }): undefined => {
@@ -141,21 +147,21 @@ export class AwaitedKeys implements AsyncDisposable {
     });
   }
 
-  async #checkUntil(signal: AbortSignal, checkMs: number): Promise<void> {
-    const { clock } = this.#runtime;
-    for (let checkAt = Number.POSITIVE_INFINITY; !signal.aborted; ) {
-      const [next] = this.#store.hasLosslessWatches ? [] : this.#turns;
-      const now = clock.monotonic();
-      if (!next) checkAt = Number.POSITIVE_INFINITY;
-      else if (now < checkAt) checkAt = Math.min(checkAt, now + checkMs);
-      else {
-        this.#turns.delete(next);
-        this.#turns.add(next);
-        this.#unsure.add(next);
-        checkAt = now + checkMs;
-      }
+  /** Doubts the wait whose turn it is, unless it has a watch of its own, which is checked too. */
+  #doubtNext(): void {
+    const [next] = this.#turns;
+    if (!next) return;
+    this.#turns.delete(next);
+    this.#turns.add(next);
+    const watches = this.#watchesOf(next.key);
+    const watch = watches.of(next.key);
+    if (watch && watches.isWide(watch)) this.#doubt(next);
+  }
+
+  async #checkUntil(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
       await inLanes([...this.#unsure], (wait) => this.#check(wait));
-      await this.#wakeup.waitFor(Math.max(0, checkAt - clock.monotonic()), clock, signal);
+      await this.#wakeup.wait(signal);
     }
   }
 

@@ -1,9 +1,3 @@
-/**
- * The agents in the store: live ones, those that are away, the tasks that wait for them, and the
- * outcomes of calls that stopped an agent. `src/kinds/rpc/` describes agents and how they are
- * called.
- */
-import type { Clock } from "../../base/time/clock.ts";
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
@@ -45,13 +39,8 @@ export function listLiveAgents(store: Store): Promise<Map<string, AgentRecord>> 
 }
 
 /** Follows the keys of all agents, see {@link follow}. Does not keep the process alive. */
-export function followAgents(
-  store: Store,
-  sink: FollowerSink,
-  signal: AbortSignal,
-  clock: Clock,
-): Promise<void> {
-  return follow(store, AGENTS_RANGE, sink, signal, clock, true);
+export function followAgents(store: Store, sink: FollowerSink, signal: AbortSignal): Promise<void> {
+  return follow(store, AGENTS_RANGE, sink, signal, true);
 }
 
 /** The first tasks in the line of an agent or a selector, in their order. */

@@ -6,7 +6,7 @@
  */
 import { limitWait } from "../../base/async/wait-limit.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { untilGone } from "../../coordination/until-keys.ts";
+import { untilGone } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotFoundError } from "../failure.ts";
 import { requireId } from "../keys/names.ts";
@@ -91,7 +91,7 @@ async function requestsDone(deps: LocateDeps, id: string, patience: Patience): P
   using limit = limitWait({ clock, ms: signal ? undefined : BRIEF_MS, signal, late: () => "" });
   for (let ms = POLL_MS.first; request; ms = Math.min(2 * ms, POLL_MS.max)) {
     const { key } = request;
-    if (key) await untilGone(store, clock, { key, pollMs: BRIEF_MS }, limit.signal);
+    if (key) await untilGone(store, { key, checkMs: BRIEF_MS }, limit.signal);
     else await clock.sleep(ms, limit.signal).catch(() => {});
     signal?.throwIfAborted();
     if (limit.signal.aborted) return false;

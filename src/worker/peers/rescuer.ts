@@ -22,13 +22,12 @@ import { within } from "../../base/async/within.ts";
 import type { Adopter } from "../../broker/moves/adopt.ts";
 import { rescueWorker, workersWithTraces } from "../../broker/moves/rescue-worker.ts";
 import { follow } from "../../coordination/follower.ts";
-import { QuietRange } from "../../coordination/quiet-range.ts";
 import type { Session } from "../../coordination/session.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { Store, WatchBatch } from "../../store/store.ts";
 import { PREFIX } from "../../task/keys/families.ts";
 import { nameOfKey, RECLAIMED_RANGE } from "../../task/keys/keyspace.ts";
-import { currentRevision } from "../../task/read/current-revision.ts";
+import { AuditWhenChanged } from "../../task/read/audit-when-changed.ts";
 import type { WorkerRecord } from "../../task/records/member-records.ts";
 import type { Roster } from "./roster.ts";
 
@@ -57,14 +56,12 @@ export class Rescuer {
   /** The vanished workers whose tasks were spared, with their last records. */
   readonly #spared = new Map<string, WorkerRecord | undefined>();
   readonly #hasSpared = createDeferred<void>();
-  readonly #traces: readonly QuietRange[];
-  /** Whether a worker has vanished since the last audit began. */
-  #hasVanished = false;
+  readonly #audits: AuditWhenChanged;
 
   constructor(deps: RescuerDeps) {
     this.#deps = deps;
     const ranges = [prefixRange(PREFIX.hand), prefixRange(PREFIX.signal)];
-    this.#traces = ranges.map((range) => new QuietRange(deps.store, range));
+    this.#audits = new AuditWhenChanged(deps.store, deps.runtime.clock, ranges);
     this.#startedAt = deps.runtime.clock.monotonic();
   }
 
@@ -75,7 +72,7 @@ export class Rescuer {
       : SECOND_MS * (1 + this.#deps.runtime.random.next());
     const at = this.#deps.runtime.clock.monotonic() + wait;
     this.#vanished.set(worker, { at, ...(known && { known }) });
-    this.#hasVanished = true;
+    this.#audits.require();
     this.#wakeup.wake();
   }
 
@@ -85,7 +82,9 @@ export class Rescuer {
     while (!signal.aborted) {
       const now = this.#deps.runtime.clock.monotonic();
       if (now >= auditAt) {
-        await (auditAt === 0 ? this.#audit() : this.#auditIfChanged(signal));
+        // The first audit opens no watches, which would delay the worker's start.
+        if (auditAt === 0) await this.#audit(this.#deps.store);
+        else await this.#audits.run(signal, (store) => this.#audit(store));
         auditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
       }
       for (const [worker, { at }] of this.#vanished) {
@@ -142,19 +141,11 @@ export class Rescuer {
     return Math.min(session.sinceOutageMs(), runtime.clock.monotonic() - this.#startedAt);
   }
 
-  async #auditIfChanged(signal: AbortSignal): Promise<void> {
-    const { store } = this.#deps;
-    if (!this.#hasVanished && this.#traces.every(({ isQuiet }) => isQuiet)) return;
-    this.#hasVanished = false;
-    const revision = store.hasLosslessWatches ? await currentRevision(store) : 0;
-    await this.#audit();
-    for (const range of this.#traces) range.readAt(revision, signal);
-  }
-
   /** Finds workers that have left entries but have no key. */
-  async #audit(): Promise<void> {
-    for await (const worker of workersWithTraces(this.#deps.store)) {
+  async #audit(store: Store): Promise<number> {
+    for await (const worker of workersWithTraces(store)) {
       if (!this.#deps.roster.has(worker) && !this.#vanished.has(worker)) this.vanished(worker);
     }
+    return Number.POSITIVE_INFINITY;
   }
 }

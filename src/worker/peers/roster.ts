@@ -1,6 +1,5 @@
 /** A live view of all workers, from the keys under `worker/`. */
 
-import type { Clock } from "../../base/time/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -37,8 +36,8 @@ export class Roster implements FollowerSink {
   }
 
   /** Keeps the view up to date until `signal` aborts. */
-  follow(store: Store, signal: AbortSignal, clock?: Clock): Promise<void> {
-    return follow(store, WORKERS_RANGE, this, signal, clock);
+  follow(store: Store, signal: AbortSignal): Promise<void> {
+    return follow(store, WORKERS_RANGE, this, signal);
   }
 
   /** Whether the workers have been read at least once. */

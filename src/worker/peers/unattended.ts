@@ -10,7 +10,7 @@ import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts
 import { readHands, rescueOwn } from "../../broker/moves/rescue-worker.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { QuietRange } from "../../coordination/quiet-range.ts";
+import { QuietRanges } from "../../coordination/quiet-ranges.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -38,11 +38,11 @@ export class Unattended implements Adopter {
   readonly #deps: UnattendedDeps;
   readonly #adoptions = new Set<Promise<boolean>>();
   /** Quiet while the worker is known to have no batch in the store. */
-  readonly #hand: QuietRange;
+  readonly #hand: QuietRanges;
 
   constructor(deps: UnattendedDeps) {
     this.#deps = deps;
-    this.#hand = new QuietRange(deps.store, handRange(deps.worker));
+    this.#hand = new QuietRanges(deps.store, [handRange(deps.worker)]);
   }
 
   serves({ task: { spec }, state }: AtNode): boolean {
@@ -70,7 +70,7 @@ export class Unattended implements Adopter {
   }
 
   async #audit(signal: AbortSignal): Promise<void> {
-    if (this.#hand.isQuiet) return;
+    if (this.#hand.areQuiet) return;
     const { store, runtime, worker, takenBatches } = this.#deps;
     const { entries, revision } = await listAll(store, handRange(worker));
     const hasBatch = entries.some(({ key }) => batchOfHandKey(key) !== undefined);

@@ -39,7 +39,7 @@ export async function startOver(
     // With a store in memory, nothing else would let the event loop turn.
     await nextTurn(runtime.clock);
     // A failed read must not fail the round; a later round looks again.
-    await untilReleased(store, runtime.clock, run.attempt.id, run.signal).catch(() => {});
+    await untilReleased(store, run.attempt.id, run.signal).catch(() => {});
   }
   return { kind: "snoozed", delayMs: 0, again };
 }

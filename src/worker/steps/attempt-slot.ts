@@ -18,8 +18,6 @@ import type { StepsOptions, StepsRun, StepsWorker } from "./steps-run.ts";
 
 /** Polling interval for open steps while the handler is active or has too many to watch. */
 const READ_MS = 500;
-/** Polling interval for a resting handler, in case a watch has failed silently. */
-const READ_RESTING_MS = 5_000;
 /** With too many steps to watch, completions within this window share one read. */
 const TOGETHER_MS = 20;
 const TIMER_MS_MAX = 86_400_000;
@@ -86,8 +84,7 @@ export class AttemptSlot implements HostSlot {
       watches ? waits.seenAt : undefined,
       watches ? hear : listenSoon,
     );
-    if (keys.length > 0)
-      timers.push(clock.after(rests && watches ? READ_RESTING_MS : READ_MS, hear));
+    if (keys.length > 0 && !(rests && watches)) timers.push(clock.after(READ_MS, hear));
     if (Number.isFinite(showMs)) timers.push(clock.after(showMs, () => this.#show()));
     const leftMs = Math.min(Math.max(0, until - clock.monotonic()), notifyMs, TIMER_MS_MAX);
     await wakeup.waitFor(leftMs, clock, this.#deps.giveUp);

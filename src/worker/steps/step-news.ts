@@ -22,6 +22,9 @@ const WATCH_AFTER_MS = 10;
 /** With more keys, watches begin later: they cost most when the worker is busy. */
 const KEYS_FEW = 10;
 
+/** A handler stays in memory while it waits, so a lost event should be noticed soon. */
+const CHECK = { everyMs: () => 5_000 };
+
 const MISSED_MAX = 1_000;
 const SUCCESSES_MAX = { count: 1_000, bytesEach: 4_096 };
 
@@ -96,7 +99,8 @@ export class StepNews {
     signal: AbortSignal,
   ): Promise<void> {
     // After a failure, such as lost history, the key is read again too.
-    await untilKeys(this.#store, [keyRange(key)], { after, signal }, firstChange).catch(() => {});
+    const wait = { after, signal, check: CHECK };
+    await untilKeys(this.#store, [keyRange(key)], wait, firstChange).catch(() => {});
     await this.#recording.get(key);
     if (!signal.aborted) onNews();
   }

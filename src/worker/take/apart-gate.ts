@@ -5,18 +5,17 @@
  *
  * The first read covers the whole queue. If that is empty, its shards need no reads of their own.
  *
- * What was found once stays known while the worker follows the queue. If the store can lose events,
- * the ranges are read again from time to time while tasks wait in the queue (`rounds.ts`).
+ * What was found once stays known while the worker follows the queue.
  */
+import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
+import { RangeFollower } from "../../coordination/follower.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { linesRange } from "../../task/keys/limit-keys.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
-import { Rounds } from "./rounds.ts";
 
-const RESCAN_MS = 30_000;
 const FIRST_KEY = { limit: 1, keysOnly: true };
 
 /** Context of an {@link ApartGate}. */
@@ -25,8 +24,6 @@ interface ApartGateDeps {
   readonly runtime: Runtime;
   /** Called when a queue turns out to have such tasks or lines. */
   changed(): void;
-  /** Whether tasks wait in a queue that is not paused; the answer may be cached. */
-  hasTasks(queue: string): Promise<boolean>;
 }
 
 /** Knows the queues with tasks in rare shards, and those with lines. */
@@ -82,19 +79,21 @@ export class ApartGate {
   }
 
   async #follow(queue: string, signal: AbortSignal): Promise<void> {
-    const { store, runtime, hasTasks } = this.#deps;
+    const { store } = this.#deps;
     const firstRead = this.#firstReadOf(queue);
     const { entries, revision } = await store.range(readyRange(queue), FIRST_KEY);
     const emptyAt = entries.length === 0 ? revision : undefined;
     let readAt: Revision | undefined = emptyAt ?? (await this.#read(queue));
     firstRead.resolve(emptyAt);
-    const isEmpty = async () => !(await hasTasks(queue));
-    const rounds = new Rounds(runtime, rareRange(queue), RESCAN_MS, isEmpty);
-    while (!signal.aborted && this.#closed(queue).length > 0) {
+    const over = new AbortController();
+    const forget = onAbort(signal, () => over.abort());
+    const readAndWatch = async (ends: AbortSignal) => {
       const after = readAt ?? (await this.#read(queue));
       readAt = undefined;
-      await rounds.next(store, signal, (ends) => this.#watch(this.#closed(queue), after, ends));
-    }
+      await this.#watch(this.#closed(queue), after, ends);
+      if (this.#closed(queue).length === 0) over.abort();
+    };
+    await new RangeFollower().run(rareRange(queue), over.signal, readAndWatch).finally(forget);
   }
 
   /** The ranges of a queue in which nothing was found yet. */

@@ -5,12 +5,11 @@
  * empty ones. If tasks wait in more than that many, the queues take turns, so none is left out.
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
+import { RangeFollower } from "../../coordination/follower.ts";
 import { afterKey } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
-import { Rounds } from "./rounds.ts";
 
-const RESCAN_MS = 30_000;
 const TURN_MS = 5_000;
 /** Each queue costs the worker up to nine watches. */
 const FOUND_MAX = 1_000;
@@ -37,7 +36,7 @@ export async function findQueues(
     follow(followed);
     return true;
   };
-  const round = async (ends: AbortSignal) => {
+  const readAndWatch = async (ends: AbortSignal) => {
     const { queues, after } = await readQueues(store, from);
     const [next] = queues.splice(FOUND_MAX);
     from = readyRange(next).start;
@@ -50,8 +49,7 @@ export async function findQueues(
       if (!add(events.flatMap(queueOf))) return;
     }
   };
-  const rounds = new Rounds(runtime, ALL, RESCAN_MS);
-  while (!signal.aborted) await rounds.next(store, signal, round);
+  await new RangeFollower().run(ALL, signal, readAndWatch);
 }
 
 const queueOf = ({ key }: { readonly key: string }) => parseReadyKey(key)?.queue ?? [];

@@ -9,19 +9,18 @@ import { onAbort } from "../../base/async/aborted.ts";
 import { pause, type Runtime, runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
+import { QuietRanges } from "../../coordination/quiet-ranges.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
-import { isRareShard, shardRange } from "../../task/keys/ready-keys.ts";
+import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
 import { findQueues } from "./find-queues.ts";
 import { LineFollower } from "./limits/line-follower.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 import { ShardFollower, type ShardHead } from "./shard-follower.ts";
-import { Survey } from "./survey.ts";
 import type { TakingSource } from "./taking-source.ts";
 import { HelpedShard } from "./turns/helped-shard.ts";
-import { QuietQueues } from "./turns/quiet-queues.ts";
 import type { RetryHandoff } from "./turns/retry-handoff.ts";
 import type { SearchedShard, ShardToRead } from "./turns/shard-search.ts";
 import { isInShare, type Share, WHOLE } from "./turns/shares.ts";
@@ -32,6 +31,8 @@ const CLOCK_CHECK_MS = 30_000;
 const CLOCK_STEP_MS = 1_000;
 /** The longest that the shards of a new queue wait for its lines. */
 const LINES_WAIT_MS = 1_000;
+/** Busy queues are watched again only this often, because each watch receives a batch of tasks. */
+const WATCH_EVERY_MS = 10_000;
 
 /** Context of {@link Followers}. */
 interface FollowersDeps {
@@ -71,7 +72,6 @@ export class Followers {
   readonly #queues = new Map<string, AbortController>();
   /** Those whose shards have been assigned before. */
   readonly #assigned = new Set<string>();
-  readonly #survey: Survey;
   readonly #gate: ApartGate;
   readonly #shards = new Map<string, Followed>();
   readonly #lines = new Map<string, LineFollower>();
@@ -80,7 +80,8 @@ export class Followers {
   readonly #loops = new Set<Promise<void>>();
   #followers: readonly TakingSource[] | undefined;
   #others: readonly ShardToRead[] = [];
-  #quiet: QuietQueues | undefined;
+  /** The queues of `#others`, what ends their watches, and when these were last opened. */
+  #searched: { queues: QuietRanges; stop: AbortController; watchedAt: number } | undefined;
   #followsLimits = false;
 
   /** Follows until `ends` aborts. */
@@ -91,15 +92,8 @@ export class Followers {
     if (queues[0] !== ALL_QUEUES) {
       for (const queue of queues) this.#queues.set(queue, new AbortController());
     }
-    const isOpen = (queue: string) => !deps.settings.of(queue).record.paused;
-    const open = () => [...this.#queues.keys()].filter(isOpen);
-    this.#survey = new Survey(store, deps.runtime.clock, open);
-    this.#gate = new ApartGate({
-      store,
-      runtime: deps.runtime,
-      changed: () => this.assign(),
-      hasTasks: (queue) => this.#survey.hasTasks(queue),
-    });
+    this.#gate = new ApartGate({ store, runtime: deps.runtime, changed: () => this.assign() });
+    onAbort(ends, () => this.#searched?.stop.abort());
   }
 
   /** Sources to take from. */
@@ -120,9 +114,18 @@ export class Followers {
     return this.#ends.aborted ? [] : this.#others;
   }
 
-  /** Knows whether their queues have changed since they were searched. */
-  get quiet(): QuietQueues | undefined {
-    return this.#quiet;
+  /** Whether no task has entered or left their queues since the last search. */
+  get areOthersQuiet(): boolean {
+    return this.#searched?.queues.areQuiet ?? false;
+  }
+
+  /** Notes a search that has read them at `revision` or later. */
+  searchedAt(revision: Revision): void {
+    const searched = this.#searched;
+    const now = this.#deps.runtime.clock.monotonic();
+    if (!searched || now < searched.watchedAt + WATCH_EVERY_MS) return;
+    searched.watchedAt = now;
+    searched.queues.readAt(revision, searched.stop.signal);
   }
 
   /** Those of them that are followed now, by the start of their range. */
@@ -248,8 +251,14 @@ export class Followers {
     if (!isDeepStrictEqual(others, this.#others)) {
       for (const { shard } of this.#helped.values()) this.stopHelping(shard);
       this.#others = others;
-      this.#quiet?.end();
-      this.#quiet = new QuietQueues(store, runtime.clock, others, this.#ends);
+      this.#searched?.stop.abort();
+      const names = new Set(others.map(({ queue }) => queue));
+      const queues = new QuietRanges(
+        store,
+        Array.from(names, (name) => readyRange(name)),
+      );
+      const watchedAt = runtime.clock.monotonic();
+      this.#searched = { queues, stop: new AbortController(), watchedAt };
     }
     changed();
   }
@@ -276,7 +285,6 @@ export class Followers {
     return {
       ...this.#deps,
       hiddenMs: (entry: ReadyEntry) => (this.#isStrict(queue) ? 0 : retries.waitMs(entry, "shard")),
-      hasTasks: () => this.#survey.hasTasks(queue),
       seen: (revision: Revision) => turns.sightings.note(revision),
     };
   }

@@ -9,7 +9,6 @@
  */
 
 import { publish } from "../../base/events/events.ts";
-import type { Clock } from "../../base/time/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
@@ -54,8 +53,8 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
   }
 
   /** Keeps the view up to date until `signal` aborts. */
-  follow(store: Store, signal: AbortSignal, clock: Clock): Promise<void> {
-    return follow(store, QUEUES_RANGE, this, signal, clock);
+  follow(store: Store, signal: AbortSignal): Promise<void> {
+    return follow(store, QUEUES_RANGE, this, signal);
   }
 
   /** Notes what a read of one queue's settings found as of `revision`. */

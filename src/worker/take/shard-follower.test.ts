@@ -58,7 +58,6 @@ describe("shard follower", () => {
         seen: () => {},
         hiddenMs: () => 0,
         changed: () => changes.resolve(),
-        hasTasks: async () => true,
         capacity: CAPACITY,
       },
       QUEUE,

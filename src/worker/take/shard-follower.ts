@@ -2,9 +2,7 @@
  * Keeps the window of one shard up to date while this worker follows the shard: reads the shard's
  * head, then watches it from there (`ready-feed.ts`).
  *
- * If the store can lose events, the window is checked every 30 to 60 s while tasks wait in the
- * queue (`window-check.ts`). A watch that may be behind is opened again, and the window stays. If
- * the store is away, the surrounding loop restarts this one, and a failed `refill` is asked for
+ * If the store is away, the surrounding loop restarts this one, and a failed `refill` is asked for
  * again.
  */
 
@@ -12,21 +10,17 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
+import { RangeFollower } from "../../coordination/follower.ts";
 import { afterKey } from "../../store/range.ts";
 import type { Entry, KeyRange, RangePage, Revision, WatchBatch } from "../../store/store.ts";
 import { shardRange } from "../../task/keys/ready-keys.ts";
 import { type FeedDeps, ReadyFeed } from "./ready-feed.ts";
 import type { ReadyWindow } from "./ready-window.ts";
-import { Rounds } from "./rounds.ts";
-import { WindowCheck } from "./window-check.ts";
-
-const CHECK_MS = 30_000;
+import { retrySoon } from "./retry-soon.ts";
 
 /** Context of a {@link ShardFollower}. */
 interface ShardDeps extends FeedDeps {
   readonly runtime: Runtime;
-  /** Whether tasks wait in a queue that is not paused; the answer may be cached. */
-  hasTasks(queue: string): Promise<boolean>;
   readonly capacity: number;
   /** Whether a task is in the part of the shard that is followed. */
   includes(entry: ReadyEntry): boolean;
@@ -64,14 +58,13 @@ export class ShardFollower {
   skipped = 0;
   readonly #deps: ShardDeps;
   readonly #feed: ReadyFeed;
-  readonly #rounds: Rounds;
+  readonly #follower = new RangeFollower();
+  readonly #retrySoon: () => void;
   /** The timers of the hidden tasks, by key. */
   readonly #hidden = new Map<string, CancelTimer>();
   #head: FirstHead | undefined;
-  /** Absent while the next round must read the shard afresh. */
-  #check: WindowCheck | undefined;
 
-  /** With a `head`, the first round needs no read. */
+  /** With a `head`, it begins without a read. */
   constructor(deps: ShardDeps, queue: string, shard: number, head?: FirstHead) {
     this.#head = head;
     this.#deps = deps;
@@ -83,7 +76,7 @@ export class ShardFollower {
       return false;
     };
     this.#feed = new ReadyFeed({ ...deps, knows }, shardRange(queue, shard), deps.capacity);
-    this.#rounds = new Rounds(deps.runtime, this.window.range, CHECK_MS, () => this.#isWatchLive());
+    this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }
 
   /** The tasks of the shard that may be taken. */
@@ -92,29 +85,19 @@ export class ShardFollower {
   }
 
   /** Follows until `signal` aborts; throws what the store throws. */
-  async run(signal: AbortSignal): Promise<void> {
-    const { store } = this.#deps;
-    while (!signal.aborted) await this.#rounds.next(store, signal, (ends) => this.#follow(ends));
+  run(signal: AbortSignal): Promise<void> {
+    const { range } = this.window;
+    return this.#follower.run(range, signal, async (ends) => {
+      await this.#restart(ends);
+      if (ends.aborted) return;
+      const options = { after: this.revision, signal: ends };
+      for await (const batch of this.#deps.store.watch(range, options)) this.#apply(batch);
+    });
   }
 
   /** Reads the shard afresh. */
   rescan(): void {
-    this.#check = undefined;
-    this.#rounds.end();
-  }
-
-  async #follow(signal: AbortSignal): Promise<void> {
-    try {
-      if (!this.#check) await this.#restart(signal);
-      if (signal.aborted) return;
-      const options = { after: this.revision, signal };
-      for await (const batch of this.#deps.store.watch(this.window.range, options)) {
-        this.#apply(batch);
-      }
-    } catch (error) {
-      this.#check = undefined;
-      throw error;
-    }
+    this.#follower.relist();
   }
 
   #apply({ events, revision }: WatchBatch): void {
@@ -149,21 +132,7 @@ export class ShardFollower {
     this.#feed.restart(head.revision);
     this.window.extend(head.horizon);
     for (const entry of head.entries) this.#feed.insert(entry);
-    this.#check = new WindowCheck(store, this.#feed, head.revision);
     if (head !== given) changed();
-  }
-
-  /** Corrects the window, and returns whether the watch is known to be up to date. */
-  async #isWatchLive(): Promise<boolean> {
-    const { hasTasks, changed } = this.#deps;
-    if (!(await hasTasks(this.queue))) return true;
-    const { newest = 0, unprovenAfter } = (await this.#check?.next()) ?? {};
-    changed();
-    if (newest > this.revision) return false;
-    if (unprovenAfter === undefined) return true;
-    // The last event of a quiet shard is soon compacted.
-    this.revision = Math.max(this.revision, unprovenAfter);
-    return false;
   }
 
   /** Returns whether the task is hidden. It enters the window later, unless it is gone by then. */
@@ -198,6 +167,6 @@ export class ShardFollower {
 
   /** Refills in the background; after a failure, `changed` is called to ask again. */
   refillSoon(): void {
-    if (this.#feed.isLow) this.#rounds.retryAfter(this.refill(), this.#deps.changed);
+    if (this.#feed.isLow) this.refill().catch(this.#retrySoon);
   }
 }

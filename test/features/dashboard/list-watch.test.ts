@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { heartbeatOf, SILENCE_MS } from "../../../src/coordination/live-watch.ts";
+import { heartbeatOf } from "../../../src/coordination/heartbeats.ts";
 import { ListWatch } from "../../../src/dashboard/feed/list-watch.ts";
 import { TagList } from "../../../src/dashboard/feed/tag-list.ts";
 import { createApp, type Store } from "../../../src/index.ts";
@@ -39,7 +39,7 @@ test("tag feed: a list catches up after its watch has died silently", async () =
   await clock.settle();
   await app.enqueue("report", undefined, { id: "a", tags: ["tenant"] });
   await store.commit([{ guards: [], writes: [put(heartbeatOf(tasksRange("")), Uint8Array.of())] }]);
-  await clock.advance(SILENCE_MS - 1);
+  await clock.advance(19_999);
   expect(pages).toEqual([[]]);
   await clock.advance(1_000);
   expect(pages).toEqual([[], ["a"]]);

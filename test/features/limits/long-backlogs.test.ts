@@ -69,7 +69,8 @@ async function waiting(world: World, customers: number, each = 1) {
   const made = await backlog(world, customers, each);
   await world.drive(made.app.limits.pause("order"));
   await world.drive(made.app.createWorker(WORKER).start());
-  await world.clock.advance(1_000);
+  // The first check of the watch counts the lines.
+  await world.clock.advance(30_000);
   const atStart = made.store.read;
   made.store.read = { keys: 0, values: 0, counted: 0 };
   return { ...made, atStart };

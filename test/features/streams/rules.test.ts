@@ -20,6 +20,7 @@ import { createWorld, type World } from "../../support/world.ts";
 import { KEY_A, withKeys } from "../encryption/keys.ts";
 import { brief, collect, type Event, keysUnder, shownAfter, storedOf, text } from "./support.ts";
 
+type Options = Partial<AppOptions> & { isLossy?: boolean };
 type Handler = (ctx: TaskContext, input: number, world: World) => unknown;
 
 const retry = { attempts: 2, delay: 10 };
@@ -30,7 +31,7 @@ const step = (ctx: TaskContext, name: string, rest = (): unknown => undefined, o
   ctx.step(name, () => say(ctx, name).then(rest), options);
 
 /** Runs a handler, with a reader in another app that is there from the start. */
-async function start(handler: Handler, { tasks = [], ...options }: Partial<AppOptions> = {}) {
+async function start(handler: Handler, { tasks = [], ...options }: Options = {}) {
   const world = createWorld();
   onTestFinished(async () => world[Symbol.asyncDispose]());
   const run = (input: number, ctx: TaskContext) => handler(ctx, input, world);
@@ -64,10 +65,11 @@ test("a reader resumes after any event, also within a batch, and learns how the 
 });
 
 test("a reader misses nothing in an outage, or if its watch has gone silent", async () => {
-  const { world, store, live } = await start(async (ctx, _, { clock }) => {
+  const handler: Handler = async (ctx, _, { clock }) => {
     for (const word of "abcd") await say(ctx, word).then(() => clock.sleep(1_000));
     await ctx.sleep("long", "1d");
-  });
+  };
+  const { world, store, live } = await start(handler, { isLossy: true });
   store.away = true;
   await world.clock.advance(2_500);
   world.storage.compact(await currentRevision(world.store));

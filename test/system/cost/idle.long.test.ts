@@ -29,9 +29,11 @@ function expectAtMost(factor: number, hour: Hour, base: Hour) {
 }
 
 describe.each([
-  { isLossy: false, things: TASKS, calls: 6_400, bytes: 300_000 },
-  { isLossy: true, things: extent(CHECKED, TASKS), calls: 24_900, bytes: 2_300_000 },
-])("an idle hour, lossy: $isLossy", { timeout: 2 * HANG_MS }, ({ isLossy, things, ...most }) => {
+  { isLossy: false, things: TASKS, calls: 6_400, bytes: 300_000, checks: 0 },
+  { isLossy: true, things: extent(CHECKED, TASKS), calls: 15_700, bytes: 1_100_000, checks: 5_000 },
+])("an idle hour, lossy: $isLossy", { timeout: 2 * HANG_MS }, (store) => {
+  // `checks`: the reads for the watches that stored tasks add, of which awaited keys make 4,320.
+  const { isLossy, things, checks, ...most } = store;
   let empty: Hour;
   beforeAll(async () => {
     empty = await idleHour({ thing: "nothing", isLossy });
@@ -48,9 +50,7 @@ describe.each([
     const many = await idleHour({ thing, isLossy, count: 10 * count });
     expectAtMost(1.2, many, few);
     expectAtMost(2, many, { ...empty, bytes: empty.bytes + SCAN.bytes });
-    expect(many.calls, many.table).toBeLessThanOrEqual(
-      Math.max(1.1 * empty.calls, empty.calls + SCAN.calls),
-    );
+    expect(many.calls, many.table).toBeLessThanOrEqual(empty.calls + SCAN.calls + checks);
     for (const inputBytes of LARGE_BYTES) {
       expectAtMost(1.01, await idleHour({ thing, isLossy, count, inputBytes }), few);
     }

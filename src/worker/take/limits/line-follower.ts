@@ -2,23 +2,20 @@
  * Keeps the lines of one queue up to date: reads the head of each (`line-heads.ts`), and meanwhile
  * watches all of them from the revision of the first page.
  *
- * The lines are read again only for a reason: the watch has failed or lost an event
- * (`line-check.ts`), or skipped tasks may start now. The worker goes on taking during that read,
- * and the lines keep their turns.
+ * The lines are read again only for a reason: the watch has failed, or skipped tasks may start now.
+ * The worker goes on taking during that read, and the lines keep their turns.
  */
-import { onAbort } from "../../../base/async/aborted.ts";
 import { Breather } from "../../../base/async/breather.ts";
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
 import type { Runtime } from "../../../base/async/loop.ts";
 import { within } from "../../../base/async/within.ts";
-import { publish } from "../../../base/events/events.ts";
+import { RangeFollower } from "../../../coordination/follower.ts";
 import type { KeyRange } from "../../../store/range.ts";
 import { StoreSince } from "../../../store/read-since.ts";
 import type { RangePage, Revision, Store } from "../../../store/store.ts";
-import { HistoryLostError } from "../../../store/store-errors.ts";
 import { linesRange } from "../../../task/keys/limit-keys.ts";
+import { retrySoon } from "../retry-soon.ts";
 import type { TakingSource } from "../taking-source.ts";
-import { LineCheck } from "./line-check.ts";
 import { LINES_PAGE, readLineHeads } from "./line-heads.ts";
 import { Lines, type LinesDeps } from "./lines.ts";
 
@@ -27,7 +24,6 @@ import { Lines, type LinesDeps } from "./lines.ts";
  * of it, so it is hardly later.
  */
 const HELD_MS = 3;
-const RETRY_MS = 500;
 
 /** Context of a {@link LineFollower}. */
 interface LineFollowerDeps extends Omit<LinesDeps, "clock"> {
@@ -44,9 +40,8 @@ export class LineFollower implements TakingSource {
   readonly #range: KeyRange;
   readonly #firstHeads = createDeferred<void>();
   readonly #permitsKnown = createDeferred<void>();
-  /** Ends the current read of all lines, with its watch and its check. */
-  #following: AbortController | undefined;
-  #isRetryDue = false;
+  readonly #follower = new RangeFollower();
+  readonly #retrySoon: () => void;
   /** Resolves after the next batch of the watch. */
   #nextBatch: Deferred<true> | undefined;
 
@@ -55,6 +50,7 @@ export class LineFollower implements TakingSource {
     this.#deps = deps;
     this.#range = linesRange(queue);
     this.window = new Lines({ ...deps, clock: deps.runtime.clock });
+    this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }
 
   /** Always false: there is something to take from while more of a line is read. */
@@ -74,13 +70,11 @@ export class LineFollower implements TakingSource {
       if (pool === undefined && this.window.missesTasks) this.rescan();
       if (this.window.room(pool) || pool === undefined) changed();
     });
-    const forget = onAbort(signal, () => this.#following?.abort());
     // After an error, nobody has listened for permits.
     if (this.window.room(undefined)) changed();
     try {
-      while (!signal.aborted) await this.#follow();
+      await this.#follower.run(this.#range, signal, (ends) => this.#readAndWatch(ends));
     } finally {
-      forget();
       unlisten();
       this.window.end();
     }
@@ -99,43 +93,26 @@ export class LineFollower implements TakingSource {
 
   /** Reads all lines again. */
   rescan(): void {
-    this.#following?.abort();
+    this.#follower.relist();
   }
 
   /** Reads on in the background; after a failure, `changed` is called to ask again. */
   refillSoon(): void {
-    for (const refill of this.window.refill()) refill.catch(() => this.#retrySoon());
-  }
-
-  #retrySoon(): void {
-    if (this.#isRetryDue) return;
-    this.#isRetryDue = true;
-    this.#deps.runtime.clock.after(RETRY_MS, () => {
-      this.#isRetryDue = false;
-      this.#deps.changed();
-    });
+    for (const refill of this.window.refill()) refill.catch(this.#retrySoon);
   }
 
   /** Reads and watches until the lines must be read again. */
-  async #follow(): Promise<void> {
-    const following = new AbortController();
-    this.#following = following;
-    const { store } = this.#deps;
-    const options = { limit: LINES_PAGE, count: !store.hasLosslessWatches };
-    const first = await store.range(this.#range, options);
-    if (following.signal.aborted) return;
+  async #readAndWatch(signal: AbortSignal): Promise<void> {
+    const first = await this.#deps.store.range(this.#range, { limit: LINES_PAGE });
+    if (signal.aborted) return;
     this.window.restart(first.revision);
     // Events that arrive meanwhile do not wait for the end of this.
-    const reading = this.#readAll(first, following.signal);
-    reading.catch(() => following.abort());
+    const reading = this.#readAll(first, signal);
+    reading.catch(() => this.rescan());
     try {
-      if (store.hasLosslessWatches) await this.#watch(first.revision, following.signal);
-      else await this.#watchChecked(first, following);
-    } catch (error) {
-      if (!(error instanceof HistoryLostError)) throw error;
-      this.#report(error.message);
+      await this.#watch(first.revision, signal);
     } finally {
-      following.abort();
+      this.rescan();
       await reading;
     }
   }
@@ -161,52 +138,17 @@ export class LineFollower implements TakingSource {
     this.#firstHeads.resolve();
   }
 
-  async #watch(after: Revision, signal: AbortSignal, check?: LineCheck): Promise<void> {
+  async #watch(after: Revision, signal: AbortSignal): Promise<void> {
     const { store, turns, changed } = this.#deps;
     for await (const { events, revision } of store.watch(this.#range, { after, signal })) {
-      // The next watch delivers this batch.
+      // The next read covers this batch.
       if (signal.aborted) return;
       this.revision = revision;
       turns.sightings.note(revision);
-      for (const event of events) {
-        check?.note(event);
-        this.window.apply(event);
-      }
+      for (const event of events) this.window.apply(event);
       if (events.length > 0) changed();
       this.#nextBatch?.resolve(true);
       this.#nextBatch = undefined;
     }
-  }
-
-  /** Watches beside a check, which ends `following` if an event was lost. */
-  async #watchChecked(first: RangePage, following: AbortController): Promise<void> {
-    const { store, runtime } = this.#deps;
-    const { signal } = following;
-    let watch = { after: first.revision, stop: new AbortController() };
-    const reopen = (after: Revision) => {
-      watch.stop.abort();
-      watch = { after, stop: new AbortController() };
-    };
-    onAbort(signal, () => watch.stop.abort());
-    const deps = { store, runtime, range: this.#range, reopen };
-    const check = new LineCheck(deps, first.revision, first.count ?? 0);
-    const checking = check.untilLoss(signal).then(() => {
-      if (!signal.aborted) this.#report("The watch may have lost an event.");
-      following.abort();
-    });
-    try {
-      while (!signal.aborted) {
-        const { after, stop } = watch;
-        await this.#watch(after, stop.signal, check);
-        if (!stop.signal.aborted) return;
-      }
-    } finally {
-      following.abort();
-      await checking;
-    }
-  }
-
-  #report(reason: string): void {
-    publish("etask:watch:relisted", { range: this.#range.start, reason });
   }
 }

@@ -22,7 +22,7 @@ import { chargeTry, reserveTry, type TryCosts } from "../../../broker/limits/try
 import { freeUnusedStart } from "../../../broker/moves/permits.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { follow } from "../../../coordination/follower.ts";
-import { heartbeatOf } from "../../../coordination/live-watch.ts";
+import { heartbeatOf } from "../../../coordination/heartbeats.ts";
 import { getSince } from "../../../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts";
 import type { Attempt, LentPermit } from "../../../task/attempts/attempt.ts";
@@ -117,7 +117,7 @@ export class PermitView {
         if (events.length > 0) this.#notify(undefined);
       },
     };
-    return follow(store, LIMITS_RANGE, sink, signal, this.#clock);
+    return follow(store, LIMITS_RANGE, sink, signal);
   }
 
   /** Keeps the permits up to date until `signal` aborts; throws what the store throws. */
@@ -146,7 +146,7 @@ export class PermitView {
         if (this.#book.seen(revision)) this.#notify(undefined);
       },
     };
-    return follow(store, PERMITS_RANGE, sink, signal, this.#clock);
+    return follow(store, PERMITS_RANGE, sink, signal);
   }
 
   /** How many tasks with such a limit may run now, start in a period, or start per turn. */

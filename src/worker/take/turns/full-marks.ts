@@ -2,20 +2,17 @@
  * A live view of which workers are full, from the keys under `full/`.
  *
  * A worker without peers follows nothing. If all its peers serve the same queues, it follows only
- * their marks, and hears nothing of other workers. The range has no heartbeat, so it is listed
- * again from time to time if the store can lose events (`rounds.ts`).
+ * their marks, and hears nothing of other workers.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { type FollowerSink, follow } from "../../../coordination/follower.ts";
 import type { Entry, KeyRange, Revision, Store, WatchBatch } from "../../../store/store.ts";
-import { fullRange, workerOfFullKey } from "../../../task/keys/full-keys.ts";
+import { workerOfFullKey } from "../../../task/keys/full-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeFull } from "../../../task/records/decode-members.ts";
 import type { FullRecord } from "../../../task/records/member-records.ts";
-import { Rounds } from "../rounds.ts";
 
-const RELIST_MS = 60_000;
 /**
  * A mark shares its revision with a take, whose events come through another watch. They must arrive
  * first, or the next candidate would try for the task that was just taken.
@@ -34,14 +31,14 @@ export class FullMarks implements FollowerSink {
   readonly #runtime: Runtime;
   readonly #changed: () => void;
   readonly #marks = new Map<string, FullMark>();
-  readonly #rounds: Rounds;
   readonly #needed = new Wakeup();
   #range: KeyRange | undefined;
+  /** Aborts when the range is replaced. */
+  #covered = new AbortController();
 
   constructor(runtime: Runtime, changed: () => void) {
     this.#runtime = runtime;
     this.#changed = changed;
-    this.#rounds = new Rounds(runtime, fullRange(), RELIST_MS);
   }
 
   /** Whether there are peers, which read this worker's mark. */
@@ -62,7 +59,8 @@ export class FullMarks implements FollowerSink {
   cover(range: KeyRange | undefined): void {
     if (range?.start === this.#range?.start) return;
     this.#range = range;
-    this.#rounds.end();
+    this.#covered.abort();
+    this.#covered = new AbortController();
     this.#needed.wake();
   }
 
@@ -70,7 +68,7 @@ export class FullMarks implements FollowerSink {
   async follow(store: Store, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const range = this.#range;
-      if (range) await this.#rounds.next(store, signal, (ends) => follow(store, range, this, ends));
+      if (range) await follow(store, range, this, AbortSignal.any([signal, this.#covered.signal]));
       else await this.#needed.wait(signal);
     }
   }

@@ -11,7 +11,7 @@
  * A worker that takes tasks or has room searches every {@link SEARCH_MS}. A full worker does not,
  * so it searches before its next take. What a search finds and does not follow is remembered as a
  * lead, which causes another search once it goes before the worker's own tasks. A search is skipped
- * if the queues are known not to have changed since the last one (`quiet-queues.ts`).
+ * if the queues are known not to have changed since the last one.
  */
 import { inLanes } from "../../../base/async/lanes.ts";
 import { publish } from "../../../base/events/events.ts";
@@ -48,7 +48,7 @@ export interface HelpingDeps extends Here {
   readonly batches: Pick<TaskBatches, "room">;
   readonly following: Pick<
     Followers,
-    "followers" | "others" | "quiet" | "helped" | "help" | "stopHelping"
+    "followers" | "others" | "areOthersQuiet" | "searchedAt" | "helped" | "help" | "stopHelping"
   >;
   /** Whether this worker can run tasks of that kind. */
   knows(entry: ReadyEntry): boolean;
@@ -121,7 +121,7 @@ export class Helping {
     const needed = this.#neededAsStandIn();
     this.#stopUnneeded(needed);
     if (!hadRoom || this.#searchingSince !== undefined) return;
-    if (this.#dueAt <= this.#now && following.quiet?.areQuiet) this.#scheduleAfter(this.#now);
+    if (this.#dueAt <= this.#now && following.areOthersQuiet) this.#scheduleAfter(this.#now);
     let dueAt = needed.every(({ start }) => following.helped.has(start)) ? this.#dueAt : LONG_AGO;
     const own = this.#leads.length > 0 ? this.#ownFirst() : undefined;
     for (const lead of this.#leads) {
@@ -234,7 +234,7 @@ export class Helping {
     for (const { revision } of found) this.#revision = Math.max(this.#revision, revision);
     turns.storeTimes.read(this.#search.readMs);
     const oldest = found.reduce((least, { revision }) => Math.min(least, revision), this.#revision);
-    if (found.length > 0) following.quiet?.searchedAt(oldest);
+    if (found.length > 0) following.searchedAt(oldest);
     // A store that answers slowly gets a rest between two searches.
     this.#scheduleAfter(Math.max(startedAt, this.#now - GRACE_MS));
   }

@@ -1,0 +1,220 @@
+import { expect, test } from "vitest";
+import { createMemoryStorage } from "../../store/memory/index.ts";
+import { del, put } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import { prefixRange } from "../../store/range.ts";
+import type { KeyRange, RangeOptions, WatchCheck, WatchOptions } from "../../store/store.ts";
+import { StoreUnavailableError } from "../../store/store-errors.ts";
+import { createVirtualClock } from "../../testing/virtual-clock.ts";
+import { withCheckedWatches } from "./checked-store.ts";
+
+const MINUTE = 60_000;
+const NOTHING = new Uint8Array();
+
+/** A store whose watches can lose an event or fall silent, as with some server bugs. */
+class FaultyStore extends PassingStore {
+  opened = 0;
+  reads = 0;
+  counted = 0;
+  /** This many of the first watches deliver nothing more. */
+  silent = 0;
+  lostKey: string | undefined;
+  isAway = false;
+
+  override get hasLosslessWatches() {
+    return false;
+  }
+
+  override async range(range: KeyRange, options?: RangeOptions) {
+    if (this.isAway) throw new StoreUnavailableError("away", "no");
+    const page = await super.range(range, options);
+    this.reads += 1;
+    this.counted += page.count ?? 0;
+    return page;
+  }
+
+  override async *watch(range: KeyRange, options: WatchOptions) {
+    const number = ++this.opened;
+    for await (const batch of super.watch(range, options)) {
+      const events = batch.events.filter(({ key }) => key !== this.lostKey);
+      if (number > this.silent && events.length > 0) yield { ...batch, events };
+    }
+  }
+}
+
+function setup() {
+  const clock = createVirtualClock();
+  const storage = createMemoryStorage({ clock });
+  const faulty = new FaultyStore(storage.open());
+  const store = withCheckedWatches(faulty, clock, prefixRange("ready/"));
+  const stop = new AbortController();
+  const heard: string[] = [];
+  const write = (key: string) => storage.commit([{ guards: [], writes: [put(key, NOTHING)] }]);
+  const watch = async (prefix: string, check?: WatchCheck) => {
+    const options = { after: storage.revision, signal: stop.signal, check };
+    try {
+      for await (const { events } of store.watch(prefixRange(prefix), options)) {
+        heard.push(...events.map(({ key }) => key));
+      }
+    } catch (error) {
+      heard.push((error as { code: string }).code);
+    }
+  };
+  return {
+    ...{ clock, storage, faulty, store, stop, heard, write },
+    remove: (key: string) => storage.commit([{ guards: [], writes: [del(key)] }]),
+    /** Watches a prefix that has `count` keys. */
+    watch(prefix: string, count = 0, check?: WatchCheck) {
+      for (let number = 0; number < count; number += 1) write(`${prefix}${number}`);
+      void watch(prefix, check);
+    },
+  };
+}
+
+const RANGES = [
+  { prefix: "worker/", count: 3 },
+  { prefix: "worker/", count: 500 },
+  { prefix: "ready/q/", count: 0 },
+  { prefix: "ready/q/", count: 500 },
+];
+
+test.each([...RANGES, { prefix: "task/", count: 500, isHuge: true }])(
+  "checked watches: a silent one is replaced without a gap: %o",
+  async ({ prefix, count, ...check }) => {
+    const { clock, faulty, heard, write, watch } = setup();
+    watch(prefix, count, check);
+    await clock.advance(MINUTE);
+    write(`${prefix}a`);
+    await clock.advance(1);
+    faulty.silent = faulty.opened;
+    for (const name of ["b", "c"]) write(prefix + name);
+    await clock.advance(10_000);
+    expect(heard).toEqual([`${prefix}a`]);
+    await clock.advance(prefix.startsWith("ready/") ? 50_000 : 30_000);
+    expect(heard).toEqual(["a", "b", "c"].map((name) => prefix + name));
+  },
+);
+
+test.each(RANGES)("checked watches: a lost creation ends the watch: %o", async (range) => {
+  const { clock, faulty, heard, write, watch } = setup();
+  watch(range.prefix, range.count);
+  await clock.advance(MINUTE);
+  faulty.lostKey = `${range.prefix}lost`;
+  for (const name of ["lost", "heard"]) write(range.prefix + name);
+  await clock.advance(40_000);
+  expect(heard).toEqual([`${range.prefix}heard`, "HISTORY_LOST"]);
+});
+
+test.each(["write", "remove"] as const)(
+  "checked watches: a lost %s of an old key ends the watch, also before the first check",
+  async (change) => {
+    const made = setup();
+    made.watch("worker/", 3);
+    made.faulty.lostKey = "worker/1";
+    made[change]("worker/1");
+    made.write("worker/~");
+    await made.clock.advance(30_000);
+    expect(made.heard).toEqual(["worker/~", "HISTORY_LOST"]);
+  },
+);
+
+test("checked watches: one whose replacement is silent too ends", async () => {
+  const { clock, faulty, heard, write, watch } = setup();
+  watch("worker/");
+  faulty.silent = Number.POSITIVE_INFINITY;
+  write("worker/a");
+  await clock.advance(40_000);
+  expect([heard, faulty.opened]).toEqual([["HISTORY_LOST"], 2]);
+});
+
+test("checked watches: a deletion that is lost and then compacted ends the watch", async () => {
+  const { clock, storage, faulty, heard, write, remove, watch } = setup();
+  watch("beat/", 1);
+  faulty.silent = 1;
+  remove("beat/0");
+  for (const key of ["other", "another"]) write(key);
+  storage.compact(storage.revision);
+  await clock.advance(30_000);
+  expect(heard).toEqual(["HISTORY_LOST"]);
+});
+
+test.each(RANGES)("checked watches: work and compactions look like no loss: %o", async (range) => {
+  const { clock, storage, heard, write, remove, watch } = setup();
+  watch(range.prefix, range.count);
+  const revisions: number[] = [];
+  for (let step = 0; step < 120; step += 1) {
+    write("other");
+    // Ten busy minutes, and ten quiet ones.
+    for (let number = 0; number < (step < 60 ? 9 : 0); number += 1) {
+      write(`${range.prefix}n${step + number}`);
+      remove(`${range.prefix}n${step}`);
+    }
+    revisions.push(storage.revision);
+    if (step >= 18) storage.compact(revisions[step - 18] ?? 0);
+    await clock.advance(10_000);
+  }
+  expect(heard).not.toContain("HISTORY_LOST");
+  expect(heard.length).toBeGreaterThan(540);
+});
+
+test("checked watches: empty backlogs share a read, and a long one is not counted", async () => {
+  const { clock, faulty, write, watch } = setup();
+  for (let queue = 10; queue < 60; queue += 1) watch(`ready/q${queue}/`);
+  watch("ready/q9/", 500);
+  await clock.advance(MINUTE);
+  Object.assign(faulty, { reads: 0, counted: 0 });
+  write("other");
+  await clock.advance(10 * MINUTE);
+  expect(faulty.counted).toBe(0);
+  expect(faulty.reads).toBe(2 * 15);
+});
+
+test("checked watches: in a busy store, a long backlog is counted and not replayed", async () => {
+  const { clock, faulty, write, watch } = setup();
+  watch("ready/q/", 500);
+  for (let second = 0; second < 300; second += 1) {
+    for (let number = 0; number < 10; number += 1) write("other");
+    await clock.advance(1_000);
+  }
+  expect(faulty.opened).toBe(1);
+  expect(faulty.counted).toBeGreaterThan(4_000);
+});
+
+test("checked watches: a huge range is never read, but its consumer may read parts", async () => {
+  const { clock, faulty, write, watch } = setup();
+  let spotChecks = 0;
+  watch("task/", 0, { isHuge: true, everyMs: () => 5_000, spotCheck: () => (spotChecks += 1) });
+  for (let beat = 0; beat < 6; beat += 1) {
+    write("task/~");
+    await clock.advance(10_000);
+  }
+  expect([faulty.reads, faulty.opened, spotChecks]).toEqual([0, 1, 12]);
+});
+
+test("checked watches: a store that is away is asked again in the next round", async () => {
+  const { clock, faulty, heard, write, watch } = setup();
+  watch("worker/");
+  Object.assign(faulty, { silent: 1, isAway: true });
+  write("worker/a");
+  await clock.advance(MINUTE);
+  expect(heard).toEqual([]);
+  faulty.isAway = false;
+  await clock.advance(20_000);
+  expect(heard).toEqual(["worker/a"]);
+});
+
+test("checked watches: one that has ended leaves no timer", async () => {
+  const { clock, stop, heard, watch } = setup();
+  watch("worker/");
+  watch("queue/", 0, { everyMs: () => 1_000 });
+  await clock.advance(MINUTE);
+  stop.abort();
+  await clock.settle();
+  expect([clock.untilNextTimer(), heard]).toEqual([undefined, []]);
+});
+
+test("checked watches: a lossless store gets none", () => {
+  const { clock, storage } = setup();
+  const lossless = storage.open();
+  expect(withCheckedWatches(lossless, clock)).toBe(lossless);
+});

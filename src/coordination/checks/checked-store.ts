@@ -1,0 +1,129 @@
+/**
+ * The one defence against lost watch events.
+ *
+ * etcd's watches, and those of users' own stores, may lose events or fall silent. This wrapper checks
+ * every watch that stays open (`checked-watch.ts`). So all code above it can trust a watch: it
+ * delivers every change, or ends with `HISTORY_LOST`. A loss only makes either happen late.
+ *
+ * Checks run in rounds, so that their reads can be shared. If a read fails, the next round makes up
+ * for it.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { outside } from "../../base/events/outside.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import { inRange, type KeyRange, keyRange } from "../../store/range.ts";
+import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/store.ts";
+import { CheckedWatch } from "./checked-watch.ts";
+
+const FIRST_KEY = { limit: 1, keysOnly: true };
+
+/**
+ * The store, with checks if its watches need them.
+ *
+ * @param backlogs Where tasks wait. A worker watches many ranges there, which are empty or long.
+ */
+export function withCheckedWatches(store: Store, clock: Clock, backlogs?: KeyRange): Store {
+  return store.hasLosslessWatches ? store : new CheckedStore(store, clock, backlogs);
+}
+
+/** The watches that are checked at the same time. */
+interface Round {
+  readonly at: number;
+  readonly watches: Set<CheckedWatch>;
+  readonly cancel: CancelTimer;
+}
+
+class CheckedStore extends PassingStore {
+  readonly #clock: Clock;
+  readonly #backlogs: KeyRange | undefined;
+  /** The coming rounds, by their time. */
+  readonly #rounds = new Map<number, Round>();
+  /** Each open watch, and its last or next round. */
+  readonly #roundOf = new Map<CheckedWatch, Round>();
+
+  constructor(below: Store, clock: Clock, backlogs: KeyRange | undefined) {
+    super(below);
+    this.#clock = clock;
+    this.#backlogs = backlogs;
+  }
+
+  override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
+    const isBacklog = this.#backlogs !== undefined && inRange(this.#backlogs, range.start);
+    const deps = { store: this.below, clock: this.#clock, isBacklog };
+    const watch = new CheckedWatch(deps, range, options);
+    this.#schedule(watch);
+    try {
+      yield* watch.batches();
+    } finally {
+      this.#forget(watch);
+    }
+  }
+
+  /** Rounds are at multiples of the period, and at least half of it away. */
+  #schedule(watch: CheckedWatch): void {
+    const ms = watch.periodMs;
+    const at = ms * Math.ceil(this.#clock.monotonic() / ms + 0.5);
+    const round = this.#rounds.get(at) ?? this.#addRound(at);
+    round.watches.add(watch);
+    this.#roundOf.set(watch, round);
+  }
+
+  #addRound(at: number): Round {
+    const watches = new Set<CheckedWatch>();
+    const begin = () => {
+      this.#rounds.delete(at);
+      void this.#check([...watches]);
+    };
+    const cancel = outside(() => this.#clock.after(at - this.#clock.monotonic(), begin));
+    const round = { at, watches, cancel };
+    this.#rounds.set(at, round);
+    return round;
+  }
+
+  #forget(watch: CheckedWatch): void {
+    const round = this.#roundOf.get(watch) as Round;
+    this.#roundOf.delete(watch);
+    round.watches.delete(watch);
+    if (round.watches.size > 0 || this.#rounds.get(round.at) !== round) return;
+    round.cancel();
+    this.#rounds.delete(round.at);
+  }
+
+  async #check(watches: readonly CheckedWatch[]): Promise<void> {
+    const mayBeEmpty = watches.filter(({ isEmptyBacklog }) => isEmptyBacklog);
+    const needless = this.#emptyAmong(mayBeEmpty).catch(() => new Set(mayBeEmpty));
+    let revision: Promise<Revision> | undefined;
+    await inLanes(watches, async (watch) => {
+      const currentRevision = () => {
+        revision ??= this.#revisionOf(keyRange(watch.range.start));
+        return revision;
+      };
+      const isEmpty = watch.isEmptyBacklog && (await needless).has(watch);
+      if (!isEmpty) await watch.check(currentRevision).catch(() => {});
+      if (this.#roundOf.has(watch)) this.#schedule(watch);
+    });
+  }
+
+  async #revisionOf(range: KeyRange): Promise<Revision> {
+    return (await this.below.range(range, FIRST_KEY)).revision;
+  }
+
+  /** One read of a key passes any number of empty ranges. */
+  async #emptyAmong(watches: readonly CheckedWatch[]): Promise<Set<CheckedWatch>> {
+    const sorted = watches.toSorted((one, other) => (one.range.start < other.range.start ? -1 : 1));
+    const ends = watches.map(({ range }) => range.end);
+    const end = ends.sort().at(-1) ?? "";
+    const empty = new Set<CheckedWatch>();
+    let nextKey = "";
+    for (const watch of sorted) {
+      const { start } = watch.range;
+      if (nextKey < start) {
+        const { entries } = await this.below.range({ start, end }, FIRST_KEY);
+        nextKey = entries[0]?.key ?? end;
+      }
+      if (!inRange(watch.range, nextKey)) empty.add(watch);
+    }
+    return empty;
+  }
+}
