@@ -43,10 +43,10 @@ export interface FailedPost {
   readonly waitMs?: number | undefined;
 }
 
-/** The failure of a post that has taken too long. */
-export const NO_ALERT_ANSWER: FailedPost = {
-  reason: `no answer within ${ALERT_ANSWER.ms / 1_000} s`,
-};
+/** An answer to a post. It has no body if that is too long or never ends. */
+interface PostAnswer extends Pick<HttpAnswer, "status" | "header"> {
+  readonly body: Buffer | undefined;
+}
 
 /** One alert. `all` has the news' causes, and `quotes` are by id. Users' names mention nobody. */
 export function alertOf(
@@ -108,48 +108,61 @@ function linesOf(
 }
 
 /** Posts once, without redirects, and resolves to why that failed, if it did. Never rejects. */
-export async function postTo(
-  url: string,
-  body: string,
+export function postTo(url: string, body: string, clock: Clock): Promise<FailedPost | undefined> {
+  return tryPost((signal) => post(url, body, signal), reasonWithoutUrl, clock);
+}
+
+/** Limits the time of a post, and judges its answer if it has one. Never rejects. */
+export async function tryPost(
+  send: (signal: AbortSignal) => Promise<PostAnswer | undefined>,
+  reasonOf: (error: unknown) => string,
   clock: Clock,
 ): Promise<FailedPost | undefined> {
   const late = new AbortController();
   const cancel = clock.after(ALERT_ANSWER.ms, () => late.abort());
   try {
-    const { HttpClient, undici } = HTTP_CLIENT.loaded ?? (await HTTP_CLIENT.load());
-    const client = new HttpClient({
-      undici,
-      responseTimeoutMs: 2 * ALERT_ANSWER.ms,
-      responseBytesMax: ALERT_ANSWER.bytesMax,
-    });
-    const request = { method: "POST", url: new URL(url), headers: HEADERS, body };
-    let head: Pick<HttpAnswer, "status" | "header"> | undefined;
-    const answer = await client
-      .send({ ...request, privateHeaders: {}, sign: undefined }, late.signal, (received) => {
-        head = received;
-      })
-      // The status decides, even if the body is too long or never ends.
-      .catch((error) => (head ? { ...head, body: undefined } : Promise.reject(error)));
-    const { status, header } = answer;
-    if (status >= 200 && status < 300) return warnIfRefused(answer.body);
+    const answer = await send(late.signal);
+    if (!answer) return undefined;
+    const { status, header, body } = answer;
+    if (status >= 200 && status < 300) return warnIfRefused(body);
     return { reason: `status ${status}`, waitMs: retryAfterMs(header, clock.now()) };
   } catch (error) {
-    if (late.signal.aborted) return NO_ALERT_ANSWER;
-    if (error instanceof PackageReplacedError) return { reason: `${error.code}: ${error.message}` };
-    // An error with a cause names the URL. One without is about the proxy's variable.
-    const { cause, message } = Object(error);
-    const ofProxy = /^Proxy (response \(\d+\)|Authentication Required)/.exec(cause?.message)?.[0];
-    return { reason: cause ? String(ofProxy ?? cause.code ?? "no connection") : message };
+    if (late.signal.aborted) return { reason: `no answer within ${ALERT_ANSWER.ms / 1_000} s` };
+    return { reason: reasonOf(error) };
   } finally {
     cancel();
   }
+}
+
+async function post(url: string, body: string, signal: AbortSignal): Promise<PostAnswer> {
+  const { HttpClient, undici } = HTTP_CLIENT.loaded ?? (await HTTP_CLIENT.load());
+  const client = new HttpClient({
+    undici,
+    responseTimeoutMs: 2 * ALERT_ANSWER.ms,
+    responseBytesMax: ALERT_ANSWER.bytesMax,
+  });
+  const request = { method: "POST", url: new URL(url), headers: HEADERS, body };
+  let head: Omit<PostAnswer, "body"> | undefined;
+  const sent = client.send({ ...request, privateHeaders: {}, sign: undefined }, signal, (got) => {
+    head = got;
+  });
+  // The status decides, even if the body is too long or never ends.
+  return sent.catch((error) => (head ? { ...head, body: undefined } : Promise.reject(error)));
+}
+
+function reasonWithoutUrl(error: unknown): string {
+  if (error instanceof PackageReplacedError) return `${error.code}: ${error.message}`;
+  // An error with a cause names the URL. One without is about the proxy's variable.
+  const { cause, message } = Object(error);
+  const ofProxy = /^Proxy (response \(\d+\)|Authentication Required)/.exec(cause?.message)?.[0];
+  return cause ? String(ofProxy ?? cause.code ?? "no connection") : message;
 }
 
 /**
  * Warns of an error code in the JSON of a successful answer, which is how DingTalk and Feishu
  * refuse a post. The post is not repeated, because another service may mean success by that code.
  */
-export function warnIfRefused(body: Buffer | undefined): undefined {
+function warnIfRefused(body: Buffer | undefined): undefined {
   const answer = jsonIn(body);
   const field = ["errcode", "code"].find((name) => !SUCCESS_CODES.includes(answer[name] ?? 0));
   if (field === undefined) return;
