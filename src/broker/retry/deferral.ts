@@ -52,7 +52,7 @@ import { giveUpMissing, type MissingSince } from "./missing-hooks.ts";
 import { awaitedHooks, stopHooks } from "./stop-hooks.ts";
 
 /** The tasks below a task that have not ended, as of `since` or later; at most `most` of them. */
-export async function openSteps(
+async function openSteps(
   store: Store,
   id: string,
   since: Revision,

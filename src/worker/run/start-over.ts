@@ -4,7 +4,6 @@ import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts
 import type { Ended, EndingCommit } from "../../broker/moves/finish.ts";
 import { endAttempt } from "../../broker/moves/finish.ts";
 import { placeAgain } from "../../broker/moves/wait-again.ts";
-import { openSteps } from "../../broker/retry/deferral.ts";
 import { nextRunAfterHooks } from "../../broker/retry/forgotten-hooks.ts";
 import type { Way } from "../../broker/retry/next-run.ts";
 import { nextRun, nextRunWrites } from "../../broker/retry/next-run.ts";
@@ -65,17 +64,13 @@ export async function endWithNextRun(
 ): Promise<Ended | undefined> {
   const { id, state, heldAt, fence } = attempt;
   const since = run.journal?.revision ?? fence;
-  // The journal knows the direct children, also those whose start is still in flight.
-  const readDeeper = async () => (await openSteps(store, id, since, 1)).length > 0;
-  const hasOpenSteps =
-    hasSteps(state) &&
-    (!facts.stepsEnded ||
-      (run.journal?.mayHaveGrandchildren === true &&
-        (await untilAnswered(readDeeper, runtime, giveUp))));
+  // The journal knows the direct children, also those whose start is still in flight. Deeper tasks
+  // are found by the search for hooks, because the next run has forgotten every step.
+  const hasOpenSteps = hasSteps(state) && !facts.stepsEnded;
   const last = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
   const sequence = placeAgain(attempt, facts.nextSequence());
   const known = { at: facts.at, since, sequence, hasOpenSteps };
-  const next = run.journal?.mayHaveHooks
+  const next = run.journal?.mayLeaveWork
     ? await untilAnswered(() => nextRunAfterHooks(store, last, way, known), runtime, giveUp)
     : nextRun(last, way, known);
   const startOver = { ...next, writes: nextRunWrites(last, way, next) };

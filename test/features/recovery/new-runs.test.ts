@@ -123,6 +123,42 @@ test.each(["retry", "again"] as const)(
   },
 );
 
+test("again: the new run waits for a grandchild that outlasts its parent", async () => {
+  await using world = createWorld();
+  const log: string[] = [];
+  const undo = async () => {
+    await world.clock.sleep(UNDO_MS);
+    log.push("deleted");
+  };
+  const vm = defineTask({
+    name: "vm",
+    run: async (_: null, ctx) => {
+      await ctx.step("create", () => 1, { undo });
+      await ctx.sleep("boot", "30d");
+    },
+  });
+  const site = defineTask({
+    name: "site",
+    run: async (_: null, ctx) => {
+      await Promise.race([ctx.run(vm, null), ctx.sleep("patience", "1s")]);
+    },
+  });
+  const loop = defineTask({
+    name: "loop",
+    run: async (round: number, ctx) => {
+      if (round === 2) return void log.push("new run");
+      await ctx.run(site, null);
+      log.push("site ended");
+      return again(2);
+    },
+  });
+  const app = await world.app([loop, site, vm]);
+  await app.createWorker({ concurrency: 4 }).start();
+  await loop.delay(1, { id: "w" });
+  await world.drive(app.tasks.wait("w", { timeout: "5m" }));
+  expect(log).toEqual(["site ended", "deleted", "new run"]);
+});
+
 test("an edit does not let a deferred run start, and its time applies afterwards", async () => {
   await using world = createWorld();
   const { app, log } = await runAgain(world, "retry with input");

@@ -301,16 +301,13 @@ export class Journal {
     return openAsksIn(this.#records);
   }
 
-  /** Whether a child may have steps of its own, which can outlast it. */
-  get mayHaveGrandchildren(): boolean {
-    const hasMap = [...this.#records.values()].some(({ record }) => record.kind === "tasks");
-    return hasMap || [...this.tasks.values()].some(({ state }) => hasSteps(state));
-  }
-
-  /** Whether a task below may have failed and got a hook. */
-  get mayHaveHooks(): boolean {
-    const hasHook = [...this.tasks.values()].some(({ state }) => state?.hooks !== undefined);
-    return hasHook || this.#hasForgottenTasks || this.mayHaveGrandchildren;
+  /** Whether a task below may have got a hook, or may outlast the child that has started it. */
+  get mayLeaveWork(): boolean {
+    return (
+      this.#hasForgottenTasks ||
+      [...this.#records.values()].some(({ record }) => record.kind === "tasks") ||
+      [...this.tasks.values()].some(({ state }) => state?.hooks !== undefined || hasSteps(state))
+    );
   }
 
   /** Whether any recorded race satisfies `matches`. */
