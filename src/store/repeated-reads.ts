@@ -6,6 +6,7 @@
  */
 import { inLanes } from "../base/async/lanes.ts";
 import type { Epoch } from "./epochs.ts";
+import { OrderedMap } from "./memory/ordered-map.ts";
 import { PassingStore } from "./passing-store.ts";
 import { afterKey, sizeOf } from "./range.ts";
 import type { Entry, KeyRange, RangeOptions, RangePage } from "./store.ts";
@@ -22,9 +23,9 @@ const OVERHEAD_BYTES = 32;
 export class RepeatedReads extends PassingStore {
   /** What the store has sent in this round. */
   receivedBytes = 0;
-  /** The entries of the previous round's large pages, in the order of their keys. */
-  #known: readonly Entry[] = [];
-  readonly #held = new Map<string, Entry>();
+  /** The entries of the previous round's large pages, and those of this round's. */
+  #known = new OrderedMap<Entry>();
+  #held = new OrderedMap<Entry>();
   #heldBytes = 0;
   #epoch: Epoch | undefined = this.epochs?.current;
   /** The reads that began after the last answer. Sharing them changes no order of reads. */
@@ -33,10 +34,9 @@ export class RepeatedReads extends PassingStore {
   /** Forgets the values that the last round has not used. */
   beginRound(): void {
     // After a restore, the same revision may stand for another value.
-    if (this.#epoch !== this.epochs?.current) this.#held.clear();
+    this.#known = this.#epoch === this.epochs?.current ? this.#held : new OrderedMap();
     this.#epoch = this.epochs?.current;
-    this.#known = [...this.#held.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-    this.#held.clear();
+    this.#held = new OrderedMap();
     this.#begun.clear();
     this.#heldBytes = 0;
     this.receivedBytes = 0;
@@ -53,9 +53,8 @@ export class RepeatedReads extends PassingStore {
   override range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     return this.#shared([range, options], async () => {
       if (options.keysOnly) return this.#read(range, options);
-      const next = this.#knownFrom(range.start);
-      const isKnown = next !== undefined && next.key < range.end;
-      const page = await (isKnown ? this.#readChanged(range, options) : this.#read(range, options));
+      const [known] = this.#known.within(range);
+      const page = await (known ? this.#readChanged(range, options) : this.#read(range, options));
       if (sizeOf(page.entries) >= LARGE_BYTES) this.#hold(page.entries);
       return page;
     });
@@ -76,8 +75,8 @@ export class RepeatedReads extends PassingStore {
     const stretches: { start: string; end: string }[] = [];
     let open: { start: string; end: string } | undefined;
     for (const { key, modRevision } of page.entries) {
-      const known = this.#held.get(key) ?? this.#knownFrom(key);
-      if (known?.key === key && known.modRevision === modRevision) {
+      const known = this.#held.get(key) ?? this.#known.get(key);
+      if (known?.modRevision === modRevision) {
         found.set(key, known);
         open = undefined;
       } else if (open) open.end = afterKey(key);
@@ -112,22 +111,11 @@ export class RepeatedReads extends PassingStore {
 
   #hold(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      if (!this.#held.has(entry.key)) this.#heldBytes += entry.key.length + entry.value.byteLength;
+      if (!this.#held.get(entry.key)) this.#heldBytes += entry.key.length + entry.value.byteLength;
       if (this.#heldBytes > HELD_BYTES_MAX) return;
       // A value may be a part of a whole answer's buffer, which it would keep in memory.
       const isPart = entry.value.byteLength < entry.value.buffer.byteLength;
       this.#held.set(entry.key, isPart ? { ...entry, value: new Uint8Array(entry.value) } : entry);
     }
-  }
-
-  /** The first known entry at or after `key`. */
-  #knownFrom(key: string): Entry | undefined {
-    let [low, high] = [0, this.#known.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#known[middle] as Entry).key < key) low = middle + 1;
-      else high = middle;
-    }
-    return this.#known[low];
   }
 }
