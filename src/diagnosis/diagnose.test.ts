@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { diagnose } from "../../test/support/diagnose.ts";
 import { viewHeldWork } from "../broker/why/why-queue.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
@@ -6,7 +7,7 @@ import { handKey, taskKey, workerKey } from "../task/keys/keyspace.ts";
 import { readyKey, sequenceTime } from "../task/keys/ready-keys.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { createVirtualClock } from "../testing/virtual-clock.ts";
-import { type DiagnoseOptions, diagnose } from "./diagnose.ts";
+import type { DiagnoseOptions } from "./diagnose.ts";
 
 const SEQUENCE = "01J1RXAMZZ8M0S2T0V7Y6C2W5N";
 const NOW = sequenceTime(SEQUENCE);

@@ -8,7 +8,6 @@ import type { See } from "../broker/why/reason.ts";
 import { type HeldWork, viewHeldWork } from "../broker/why/why-queue.ts";
 import type { Store } from "../store/store.ts";
 import { checkAbandonedCalls } from "./abandoned-calls.ts";
-import { whileAvailable } from "./availability.ts";
 import { checkBeat } from "./beat.ts";
 import { withCauses } from "./causes.ts";
 import { clockFindings } from "./clocks.ts";
@@ -25,12 +24,11 @@ import { checkRestarts } from "./restarts.ts";
 import { checkSchedules } from "./schedules.ts";
 import { checkServers, withoutEffects } from "./servers.ts";
 import { checkUnreadSignals } from "./signals.ts";
-import { checkSpace } from "./space.ts";
 import { checkSqlCalls } from "./sql-calls.ts";
 import { checkTasks } from "./tasks.ts";
 import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } from "./workers.ts";
 
-/** Options of {@link diagnose}. */
+/** Options of {@link checkWork}. */
 export interface DiagnoseOptions {
   /** Reduces a task to what the reader may see. Default: everything. */
   readonly see?: See;
@@ -38,24 +36,6 @@ export interface DiagnoseOptions {
   readonly work?: HeldWork;
   /** The time to judge by, if several diagnoses share their reads. Default: now. */
   readonly at?: number;
-}
-
-/**
- * Everything that needs attention, errors first; empty if all is well. A store that does not answer
- * is a finding, too. It writes nothing, and the amount that it reads does not grow with the size of
- * the store.
- */
-export async function diagnose(
-  store: Store,
-  clock: Clock,
-  options: DiagnoseOptions = {},
-): Promise<Finding[]> {
-  const checks = async () => {
-    const work = await checkWork(store, () => clock.now(), options);
-    const servers = await checkServers(store, clock);
-    return problemsIn([...servers, ...work, ...(await checkSpace(store, clock.now()))]);
-  };
-  return orOutage(store, clock, whileAvailable(store, clock, checks()));
 }
 
 /** The findings of `checks`, or that of the outage if the store does not answer them. */

@@ -56,7 +56,7 @@ export async function* examineStore(
 }
 
 /**
- * The findings of `diagnose`, what it found to be fine, and the checks that read too much to run
+ * The findings of `checkWork`, what it found to be fine, and the checks that read too much to run
  * all the time: for damaged records, stranded tasks, silent workers, and times from a wrong clock.
  */
 export async function* examineWork(

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -9,6 +8,7 @@ import { readWorkers } from "../../../src/task/read/live-workers.ts";
 import { readReleases } from "../../../src/task/read/releases.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { resolveRelease } from "../../../src/worker/release.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { openCluster, until } from "../fleets/cluster.ts";
 

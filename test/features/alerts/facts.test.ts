@@ -1,10 +1,10 @@
 /** Findings and reasons state their facts as fields. */
 import { expect, test } from "vitest";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { warning, withKeys } from "../../../src/diagnosis/finding.ts";
 import { defineTask, snooze, type TaskView } from "../../../src/index.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
 import { PAUSE_MARKS, pauseCauseOf, snoozesOf } from "../../../src/task/records/current.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { createWorld } from "../../support/world.ts";
 
 const failing = (name: string, atMostOnce: boolean) =>

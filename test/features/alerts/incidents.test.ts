@@ -1,10 +1,10 @@
 /** An alert tells the whole incident, and its command finishes the job. */
 import { expect, test } from "vitest";
 import { encrypt } from "../../../src/codec/index.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type AlertPost, defineTask, FinalError, type TaskView } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { withoutPayloads } from "../../../src/task/read/without-payloads.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const coded = (code: string, message = "no") => Object.assign(new Error(message), { code });

@@ -1,7 +1,6 @@
 /** Trouble that no waiting task shows is an alert within a minute. Deploys are none. */
 import { expect, test, vi } from "vitest";
 import { type Codec, encrypt } from "../../../src/codec/index.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { defineSignal, defineTask } from "../../../src/index.ts";
 import { HttpClient, loadUndici } from "../../../src/kinds/http/http-client.ts";
 import { Agent } from "../../../src/kinds/rpc/agent.ts";
@@ -10,6 +9,7 @@ import type { LeaseId } from "../../../src/store/store.ts";
 import { nodeKey } from "../../../src/task/keys/node-keys.ts";
 import { agentKey, restartWrite } from "../../../src/task/read/live-agents.ts";
 import { decodeNode } from "../../../src/task/records/decode-members.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { KEY_A } from "../encryption/keys.ts";

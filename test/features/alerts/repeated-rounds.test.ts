@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { forAlerts } from "../../../src/diagnosis/gist.ts";
 import { periodicDiagnosis } from "../../../src/diagnosis/periodic.ts";
 import { type AlertPost, defineTask, type Store } from "../../../src/index.ts";
@@ -7,6 +6,7 @@ import { readScale } from "../../../src/probe/scale.ts";
 import { del, put } from "../../../src/store/part.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { Traffic, TrafficStore } from "../../system/cost/traffic.ts";

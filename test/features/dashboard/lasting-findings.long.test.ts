@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { findingRange } from "../../../src/task/keys/diagnosis-keys.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { defineFailingRefund } from "../../support/failed-refund.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";

@@ -1,9 +1,9 @@
 /** Each way of taking too long is a finding whose remedy works, and healthy work is none. */
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { defineSchedule, defineSignal, defineTask, snooze } from "../../../src/index.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const HOUR = 3_600_000;

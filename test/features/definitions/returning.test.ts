@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { checkDefinitions } from "../../../src/diagnosis/definitions.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { checkUnattended } from "../../../src/diagnosis/unattended.ts";
 import { defineSchedule, defineTask } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { writtenKeys } from "../../support/troubled-store.ts";
 import { createFleet, type Fleet } from "./fleet.ts";

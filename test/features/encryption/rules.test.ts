@@ -1,13 +1,13 @@
 import { setTimeout } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { type Codec, encrypt } from "../../../src/codec/index.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type App, createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { createResolvingStore } from "../../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { upgradeLayout } from "../../../src/task/processes/layout-upgrade.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { useFirstLayout } from "../../support/first-layout.ts";
 import { TroubledStore, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { snooze } from "../../../src/task/define/task-kind.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";

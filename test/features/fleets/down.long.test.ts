@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type AgentOptions, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { readAcceptance } from "../../../src/task/nodes/acceptances.ts";
 import { listNodePermits } from "../../../src/task/nodes/node-permits.ts";
 import { readRestart } from "../../../src/task/read/live-agents.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 

@@ -5,7 +5,6 @@ import type { NodeList } from "../../../src/client/index.ts";
 import { redactionFor } from "../../../src/dashboard/redaction.ts";
 import { Viewer } from "../../../src/dashboard/viewer.ts";
 import { countNodes, NODES } from "../../../src/dashboard/views/nodes.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { forAlerts } from "../../../src/diagnosis/gist.ts";
 import { defineTask, snooze } from "../../../src/index.ts";
 import {
@@ -15,6 +14,7 @@ import {
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { markNotStarted } from "../../../src/kinds/rpc/start-failures.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { createWorld } from "../../support/world.ts";
 import { createFleet } from "./virtual-fleet.ts";
 

@@ -3,7 +3,6 @@ import { z } from "zod";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { failedAtOncePart } from "../../../src/broker/enqueue/enqueue-in-transaction.ts";
 import { chain } from "../../../src/canvas/index.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import {
   createApp,
   defineSignal,
@@ -14,6 +13,7 @@ import {
 import { commandTask } from "../../../src/kinds/command/index.ts";
 import { httpTask } from "../../../src/kinds/http/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { HANG_MS } from "../../support/hang.ts";
 
 const SOON = { timeout: HANG_MS, interval: 20 };

@@ -2,12 +2,12 @@
 import { expect, test } from "vitest";
 import { because } from "../../../src/broker/why/reason.ts";
 import { RULES } from "../../../src/broker/why/rules.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { adviseAs } from "../../../src/diagnosis/finding.ts";
 import { forAlerts } from "../../../src/diagnosis/gist.ts";
 import { defineTask, snooze } from "../../../src/index.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { createFleet } from "../fleets/virtual-fleet.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { Viewer } from "../../../src/dashboard/viewer.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";

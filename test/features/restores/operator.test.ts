@@ -3,7 +3,6 @@
 import { expect, test } from "vitest";
 import { RestoredStore } from "../../../src/app/restore/restored.ts";
 import { type Repeatable, reviewLoss } from "../../../src/app/restore/review.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../../src/index.ts";
 import type { DriverEpochs } from "../../../src/store/epochs.ts";
 import { put } from "../../../src/store/part.ts";
@@ -14,6 +13,7 @@ import {
   readLoss,
 } from "../../../src/task/processes/loss-record.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { restorable } from "../../support/restorable.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

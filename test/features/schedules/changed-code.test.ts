@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { checkUnattended } from "../../../src/diagnosis/unattended.ts";
 import { defineSchedule, defineTask } from "../../../src/index.ts";
 import type { Overlap } from "../../../src/schedule/schedule-record.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createScheduleWorld, type ScheduleWorld } from "../../support/schedules.ts";
 

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { sweepEntries } from "../../../src/broker/sweep-entries.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { put } from "../../../src/store/part.ts";
 import { again } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { removingKey } from "../../../src/task/keys/step-keys.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { noteEvents } from "../../support/events.ts";
 import { extent } from "../../support/extent.ts";
 import { laggingStore } from "../../support/lagging-store.ts";

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { OPERATIONS } from "../../../src/app/operations/table.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type DelayOptions, defineSchedule, defineTask, type Store } from "../../../src/index.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { defineTask, InvalidInputError } from "../../../src/index.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { startRelease } from "../../support/start-release.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type DelayOptions, defineTask, FinalError } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { createWorld } from "../../support/world.ts";
 
 const BUG = new TypeError("total is not a function");

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { noteEvents } from "../../support/events.ts";
 import { startRelease } from "../../support/start-release.ts";
 import { createWorld, type World } from "../../support/world.ts";

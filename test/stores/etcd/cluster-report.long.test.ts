@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { checkEtcd } from "../../../src/diagnosis/etcd.ts";
 import { reportCluster } from "../../../src/store/etcd/cluster-report.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import { parseStoreUrl } from "../../../src/store/store-url.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { type EtcdServer, startEtcdCluster } from "../../support/etcd-server.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 

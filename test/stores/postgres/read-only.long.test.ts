@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { createProbe } from "../../../src/probe/index.ts";
 import { startReceiver } from "../../features/alerts/receiver.ts";
 import { makePlace } from "../../features/cli/command.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { begin } from "./support.ts";

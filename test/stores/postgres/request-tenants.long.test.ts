@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import type { Codec } from "../../../src/codec/index.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type AppOptions, createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { countIn, prefixRange } from "../../../src/store/range.ts";
 import { defineIngest, keysWith } from "../../features/tags/support.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { connect } from "./support.ts";

@@ -4,7 +4,6 @@ import { beforeAll, beforeEach, describe, expect, expectTypeOf, test } from "vit
 import { freePort } from "../../../scripts/etcd.mjs";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import {
   again,
   type BaseTask,
@@ -19,6 +18,7 @@ import { upgradeLayout } from "../../../src/task/processes/layout-upgrade.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { STEP_ROWS_SCHEMA } from "../../../src/worker/steps/transaction/schema.ts";
 import { textOf } from "../../repo/tidy/files.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn } from "../../support/postgres-harness.ts";
 import { dropSessions } from "../../support/sessions.ts";
