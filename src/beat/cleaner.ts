@@ -1,10 +1,10 @@
 /**
  * Deletes what removed tasks have left behind (`task/indexes/cleanup.ts`).
  *
- * While the cleanup index is empty, this costs nothing. From its first entry on, a watch shows every
- * removal of a task, by any process. Removals from
- * before the watch are found by one slow pass over the index. Both continue where they were after
- * an outage, so that pass is repeated only by a new leader, or if the watch has lost its history.
+ * While the cleanup index is empty, this costs nothing. From its first entry on, a watch shows
+ * every removal of a task, by any process. Removals from before the watch are found by one slow
+ * pass over the index. Both continue where they were after an outage, so that pass is repeated only
+ * by a new leader, or if the watch has lost its history.
  * If the last leader has not finished its pass, the next one begins there and wraps around.
  */
 import { pause, runLoop } from "../base/async/loop.ts";

@@ -3,11 +3,11 @@
  *
  * On etcd a read also costs the deleted keys of its range, so a scan covers only what has come due
  * since the previous one. Unless something is known to be due, a single read of the next entry
- * shows that no scan is needed. Then the loop sleeps until the next known entry is due. To notice new
- * entries in time, the near future is watched: an entry that is due before the loop would wake wakes
- * it, and one that is due already makes the next scan start earlier. Every {@link WATCH_MS} the
- * watch is opened again at the newest revision, followed by a scan of everything that is due, so
- * nothing is missed in between. Entries for next week cost nothing: no event, no memory, no read.
+ * shows that no scan is needed. Then the loop sleeps until the next known entry is due. To notice
+ * new entries in time, the near future is watched: an entry that is due before the loop would wake
+ * wakes it, and one that is due already makes the next scan start earlier. Every {@link WATCH_MS}
+ * the watch is opened again at the newest revision, followed by a scan of everything that is due,
+ * so nothing is missed in between. Entries for next week cost nothing: no event, memory or read.
  *
  * Never early: an entry is handled when the wall clock of this process has reached its time. When
  * the store is away, the surrounding loop restarts this one with a scan of everything.

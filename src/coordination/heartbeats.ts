@@ -1,4 +1,4 @@
-/** The leading Beat writes a heartbeat key into some ranges (`beat/heartbeat.ts`). It is no record. */
+/** The heartbeat keys that the Beat writes into some ranges (`beat/heartbeat.ts`). */
 import type { KeyRange } from "../store/range.ts";
 import type { Store, WatchBatch, WatchOptions } from "../store/store.ts";
 

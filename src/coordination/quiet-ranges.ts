@@ -3,8 +3,8 @@ import { heartbeatOf } from "./heartbeats.ts";
 import { untilKeys } from "./until-keys.ts";
 
 /**
- * Tells a periodic reader that some ranges have not changed since its last read, so that it can skip
- * the next one. A watch ends at its first change, so a busy range costs one batch for each read.
+ * Tells a periodic reader that some ranges have not changed since its last read, so that it can
+ * skip the next one. A watch ends at its first change, so a busy range costs one batch a read.
  */
 export class QuietRanges {
   readonly #store: Store;

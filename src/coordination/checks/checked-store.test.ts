@@ -61,7 +61,13 @@ function setup() {
     }
   };
   return {
-    ...{ clock, storage, faulty, store, stop, heard, write },
+    clock,
+    storage,
+    faulty,
+    store,
+    stop,
+    heard,
+    write,
     remove: (key: string) => storage.commit([{ guards: [], writes: [del(key)] }]),
     /** Watches a prefix that has `count` keys. */
     watch(prefix: string, count = 0, check?: WatchCheck) {

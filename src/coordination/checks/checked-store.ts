@@ -1,9 +1,9 @@
 /**
  * The one defence against lost watch events.
  *
- * etcd's watches, and those of users' own stores, may lose events or fall silent. This wrapper checks
- * every watch that stays open (`checked-watch.ts`). So all code above it can trust a watch: it
- * delivers every change, or ends with `HISTORY_LOST`. A loss only makes either happen late.
+ * etcd's watches, and those of users' own stores, may lose events or fall silent. This wrapper
+ * checks every watch that stays open (`checked-watch.ts`). So all code above it can trust a watch:
+ * it delivers every change, or ends with `HISTORY_LOST`. A loss only makes either happen late.
  *
  * Checks run in rounds, so that their reads can be shared. If a read fails, the next round makes up
  * for it.

@@ -1,15 +1,15 @@
 /**
  * One watch on a store that may lose events, and its check.
  *
- * A check reads the range's first keys and counts the others. If the delivered events do not explain
- * that, there are two cases:
+ * A check reads the range's first keys and counts the others. If the delivered events do not
+ * explain that, there are two cases:
  *
  * - They do not explain the range as of the watch's own position either. Then an event was lost
  *   before a later one, and the consumer gets `HISTORY_LOST`.
  * - The watch is silent. It is opened again at its position, and the consumer notices nothing. If
  *   that does not help, it gets `HISTORY_LOST` too.
  *
- * Where a read would cost too much (`next-check.ts`), a silence suffices to open the watch again.
+ * Where a read would cost too much (`choose-check.ts`), a silence suffices to open the watch again.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { publish } from "../../base/events/events.ts";
@@ -20,8 +20,8 @@ import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/stor
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { heartbeatOf } from "../heartbeats.ts";
 import { ignoreLostHistory } from "../until-keys.ts";
+import { chooseCheck, SHORT_RANGE_MAX, SILENCE_MS } from "./choose-check.ts";
 import { type KeySample, KeyTally } from "./key-tally.ts";
-import { nextCheck, SHORT_RANGE_MAX, SILENCE_MS } from "./next-check.ts";
 
 const CHECK_MS = 20_000;
 /** Other workers search a backlog whose owner misses its tasks, so its check may wait longer. */
@@ -138,7 +138,7 @@ export class CheckedWatch {
     const isLongBacklog = isBacklog && count > SHORT_RANGE_MAX;
     const isCheapToReopen =
       isLongBacklog && (await currentRevision()) - this.#resumesAfter <= REPLAYED_MAX;
-    const next = nextCheck({
+    const next = chooseCheck({
       count,
       sinceReadMs: clock.monotonic() - this.#readAt,
       sinceBatchMs: clock.monotonic() - this.#heardAt,

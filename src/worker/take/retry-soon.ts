@@ -2,7 +2,7 @@ import type { Clock } from "../../base/time/clock.ts";
 
 const RETRY_MS = 500;
 
-/** A handler for failed reads. It calls `retry` a moment later, once for all that fail meanwhile. */
+/** Handles failed reads: calls `retry` a moment later, once for all that fail meanwhile. */
 export function retrySoon(clock: Clock, retry: () => void): () => void {
   let isDue = false;
   return () => {

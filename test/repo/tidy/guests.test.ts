@@ -34,7 +34,14 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "store-url",
     "views",
   ],
-  coordination: ["each-epoch", "session", "shared-watch", "until-answered", "until-keys"],
+  coordination: [
+    "checks/checked-store",
+    "each-epoch",
+    "follower",
+    "session",
+    "shared-watch",
+    "until-answered",
+  ],
   task: [
     "attempts/error-fields",
     "attempts/log",

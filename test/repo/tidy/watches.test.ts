@@ -3,18 +3,20 @@ import { expect, test } from "vitest";
 import { filesIn, textOf } from "./files.ts";
 import { lineOf, nodesIn } from "./sources.ts";
 
-/** The stores with their wrappers, the helpers, and the taker's followers. */
+/** The stores with their wrappers, the helpers, and those who need every single change. */
 const HOMES = [
   "src/store/",
   "src/task/codec/decoding-store.ts",
   "src/coordination/",
+  "src/backend/watch-task.ts",
+  "src/beat/cleaner.ts",
   "src/worker/take/apart-gate.ts",
   "src/worker/take/find-queues.ts",
   "src/worker/take/limits/line-follower.ts",
   "src/worker/take/shard-follower.ts",
 ];
 
-const ADVICE = "Use untilKeys, SharedWatch, follow or watchLive of src/coordination/.";
+const ADVICE = "Use untilKeys, SharedWatch, follow or untilGone of src/coordination/.";
 
 /** Of the methods named `watch`, only that of a store takes two arguments. */
 function watchesStore(node: ts.Node): boolean {
@@ -22,7 +24,7 @@ function watchesStore(node: ts.Node): boolean {
   return node.expression.name.text === "watch" && node.arguments.length === 2;
 }
 
-test("tidy: only stores, coordination/ and the taker's followers call store.watch", () => {
+test("tidy: only stores, coordination/ and the listed followers call store.watch", () => {
   const calls = filesIn("src", /(?<!\.test)\.ts$/).flatMap((path) => {
     const text = textOf(path);
     if (!text.includes(".watch(")) return [];

@@ -31,7 +31,7 @@ export interface WatchFacts {
 }
 
 /** `compare`: read the range. `reopen`: replace the watch without a read, if it is silent. */
-export function nextCheck(watch: WatchFacts): "compare" | "reopen" | "none" {
+export function chooseCheck(watch: WatchFacts): "compare" | "reopen" | "none" {
   const { count, sinceReadMs, hasChanges, hasHeartbeat } = watch;
   if (count <= SHORT_RANGE_MAX) {
     const hasOnlyHeartbeats = hasHeartbeat && !hasChanges && watch.sinceBatchMs < SILENCE_MS;
