@@ -148,10 +148,20 @@ export function tiedTo(epoch: Pick<Epoch, "ended"> | undefined, part: Part): Par
   return epoch ? ({ ...part, [ENDS_WITH]: epoch } as TiedPart) : part;
 }
 
-/** The part as it may be sent now; see {@link tiedTo}. */
-export function asSendable(part: TiedPart): Part {
-  const key = part[ENDS_WITH]?.ended.aborted ? part.writes[0]?.key : undefined;
-  return key === undefined ? part : { ...part, guards: [keyPresent(key), keyAbsent(key)] };
+/**
+ * The parts as they may be sent now; see {@link tiedTo}. Usually that is the same array, which the
+ * driver then need not check again.
+ */
+export function asSendable(parts: readonly TiedPart[]): readonly Part[] {
+  if (!parts.some(hasEnded)) return parts;
+  return parts.map((part) => {
+    const key = hasEnded(part) ? part.writes[0]?.key : undefined;
+    return key === undefined ? part : { ...part, guards: [keyPresent(key), keyAbsent(key)] };
+  });
+}
+
+function hasEnded(part: TiedPart): boolean {
+  return part[ENDS_WITH]?.ended.aborted === true;
 }
 
 const ANSWERED_IN: unique symbol = Symbol("answered in");

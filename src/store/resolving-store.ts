@@ -128,7 +128,7 @@ class ResolvingStore extends PassingStore {
   async #try(given: readonly Part[], unknown: boolean): Promise<PartResult[]> {
     const { epochs } = this;
     epochs?.refuseVoided(given);
-    const parts = epochs ? given.map(asSendable) : given;
+    const parts = epochs ? asSendable(given) : given;
     if (!unknown) return this.below.commit(parts);
     const results = await this.below.commit(parts.map(withWitnessRead));
     return results.map((result, index) => ({

@@ -11,6 +11,5 @@ export function remember<Key, Value>(
   // Maps iterate in the order of insertion.
   map.delete(key);
   map.set(key, value);
-  const [oldest] = map.keys();
-  if (map.size > sizeMax) map.delete(oldest as Key);
+  if (map.size > sizeMax) map.delete(map.keys().next().value as Key);
 }

@@ -40,10 +40,16 @@ export function isFromAhead(at: number, now: number): boolean {
   return at > now + 2 * CLOCKS_APART_MS;
 }
 
+/** Without `bigint`, which would be allocated and converted for each call. */
+function highResolutionMs(): number {
+  const time = process.hrtime();
+  return time[0] * 1e3 + time[1] / 1e6;
+}
+
 /** The real clock. */
 export const systemClock: Clock = {
   now: () => Date.now(),
-  monotonic: openBunClock() ?? (() => Number(process.hrtime.bigint()) / 1e6),
+  monotonic: openBunClock() ?? highResolutionMs,
   // Avoids `setTimeout` from timers/promises, which creates an error with a stack for each abort.
   sleep: (ms, signal) =>
     new Promise((resolve, reject) => {

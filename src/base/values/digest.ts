@@ -1,8 +1,8 @@
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 
 /** A hash of 32 characters that does not depend on the order of fields. */
 export function digestOf(value: unknown): string {
-  return createHash("sha256").update(canonical(value)).digest("hex").slice(0, 32);
+  return hash("sha256", canonical(value)).slice(0, 32);
 }
 
 function canonical(value: unknown): string {

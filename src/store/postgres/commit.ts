@@ -10,7 +10,7 @@ import type { SealedHint } from "./hints.ts";
 import { SERVER_PART } from "./sql/common.ts";
 import { HINT_PART, VERSIONS_PART } from "./sql/hints.ts";
 import { isUsedSql } from "./sql/waiting-requests.ts";
-import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
+import { bigints, byteArrays, entriesIn, ints, keyArray, membersIn } from "./wire.ts";
 
 const KINDS: Readonly<Record<Guard["is"], number>> = {
   absent: 0,
@@ -75,13 +75,13 @@ export function commitCall(
     isCommit: true,
     values: [
       ints(guards.map(({ part }) => part)),
-      byteArrays(keys, first),
+      keyArray(keys, first),
       ints(kinds, first),
       bigints(revisions, first),
       ints(readParts),
       byteArrays(readKeys),
       ints(writeParts),
-      byteArrays(writeKeys),
+      keyArray(writeKeys),
       byteArrays(isTwice ? values.slice(1) : values),
       bigints(leases),
     ],

@@ -1,4 +1,5 @@
 /** Arrays in PostgreSQL's binary format, and entries as `packed` in `sql/common.ts` writes them. */
+import { KEY_BYTES_MAX } from "../limits.ts";
 import type { KeyRange } from "../range.ts";
 import type { Entry, WatchEvent } from "../store.ts";
 
@@ -6,54 +7,104 @@ const OID = { bytea: 17, bigint: 20, int: 23 };
 const HEAD_BYTES = 20;
 const ENTRY_HEAD_BYTES = 40;
 const HIGH = 2 ** 32;
+/** The length of NULL. */
+const NULL = -1;
+/** Lengths as four characters of Latin-1. */
+const NULL_TEXT = "\xff".repeat(4);
+const LENGTH_TEXTS = Array.from({ length: KEY_BYTES_MAX + 1 }, (_, length) =>
+  String.fromCharCode(0, 0, length >> 8, length & 0xff),
+);
 
 /** A `bytea[]` with subscripts from `first`. Text is written as UTF-8; `undefined` is NULL. */
 export function byteArrays(items: readonly (string | Uint8Array | undefined)[], first = 1): Buffer {
   let bytes = 0;
-  for (const item of items) bytes += item === undefined ? 0 : Buffer.byteLength(item);
-  return array(OID.bytea, { items, first }, bytes, (item, buffer, at) => {
-    if (typeof item === "string") return buffer.write(item, at);
-    buffer.set(item, at);
-    return item.byteLength;
-  });
+  for (const item of items) {
+    if (item !== undefined)
+      bytes += typeof item === "string" ? Buffer.byteLength(item) : item.length;
+  }
+  const array = new ArrayWriter(OID.bytea, items.length, first, bytes);
+  for (const item of items) {
+    if (item === undefined) array.int(NULL);
+    else array.bytes(item);
+  }
+  return array.written;
+}
+
+/** The same for valid keys. They are ASCII, so all can be copied at once, with their lengths. */
+export function keyArray(keys: readonly (string | undefined)[], first = 1): Buffer {
+  const pieces: string[] = [];
+  for (const key of keys) {
+    if (key === undefined) pieces.push(NULL_TEXT);
+    else pieces.push(LENGTH_TEXTS[key.length] as string, key);
+  }
+  const text = pieces.join("");
+  const array = new ArrayWriter(OID.bytea, keys.length, first, text.length);
+  array.latin1(text);
+  return array.written;
 }
 
 /** An `int[]`. */
 export function ints(items: readonly number[], first = 1): Buffer {
-  return array(OID.int, { items, first }, 4 * items.length, (item, buffer, at) => {
-    buffer.writeInt32BE(item, at);
-    return 4;
-  });
+  const array = new ArrayWriter(OID.int, items.length, first, 4 * items.length);
+  for (const item of items) {
+    array.int(4);
+    array.int(item);
+  }
+  return array.written;
 }
 
 /** A `bigint[]` of safe integers; `undefined` is NULL. */
 export function bigints(items: readonly (number | undefined)[], first = 1): Buffer {
-  return array(OID.bigint, { items, first }, 8 * items.length, (item, buffer, at) => {
-    buffer.writeInt32BE(Math.floor(item / HIGH), at);
-    buffer.writeUInt32BE(item >>> 0, at + 4);
-    return 8;
-  });
+  const array = new ArrayWriter(OID.bigint, items.length, first, 8 * items.length);
+  for (const item of items) {
+    array.int(item === undefined ? NULL : 8);
+    if (item === undefined) continue;
+    array.int(Math.floor(item / HIGH));
+    array.int(item | 0);
+  }
+  return array.written;
 }
 
-function array<Item>(
-  oid: number,
-  { items, first }: { readonly items: readonly (Item | undefined)[]; readonly first: number },
-  bytesMax: number,
-  write: (item: Item, buffer: Buffer, at: number) => number,
-): Buffer {
-  const buffer = Buffer.allocUnsafe(HEAD_BYTES + 4 * items.length + bytesMax);
-  // Dimensions, whether there may be nulls, type, length, first index.
-  for (const [index, field] of [1, 1, oid, items.length, first].entries()) {
-    buffer.writeInt32BE(field, 4 * index);
+/** Writes an array, whose items have `bytesMax` in all. Each is preceded by its length. */
+class ArrayWriter {
+  readonly #buffer: Buffer;
+  #at = 0;
+
+  constructor(oid: number, count: number, first: number, bytesMax: number) {
+    this.#buffer = Buffer.allocUnsafe(HEAD_BYTES + 4 * count + bytesMax);
+    // Dimensions, and whether there may be nulls.
+    this.int(1);
+    this.int(1);
+    this.int(oid);
+    this.int(count);
+    this.int(first);
   }
-  let at = HEAD_BYTES;
-  for (let index = 0; index < items.length; index += 1) {
-    const item = items[index];
-    const length = item === undefined ? -1 : write(item, buffer, at + 4);
-    buffer.writeInt32BE(length, at);
-    at += 4 + Math.max(0, length);
+
+  get written(): Buffer {
+    return this.#buffer.subarray(0, this.#at);
   }
-  return buffer.subarray(0, at);
+
+  int(value: number): void {
+    const buffer = this.#buffer;
+    const at = this.#at;
+    buffer[at] = value >> 24;
+    buffer[at + 1] = value >> 16;
+    buffer[at + 2] = value >> 8;
+    buffer[at + 3] = value;
+    this.#at = at + 4;
+  }
+
+  bytes(item: string | Uint8Array): void {
+    const at = this.#at + 4;
+    const length = typeof item === "string" ? this.#buffer.write(item, at) : item.length;
+    if (typeof item !== "string") this.#buffer.set(item, at);
+    this.int(length);
+    this.#at += length;
+  }
+
+  latin1(text: string): void {
+    this.#at += this.#buffer.write(text, this.#at, "latin1");
+  }
 }
 
 /** The sorted starts and ends of the union of ranges. */
@@ -81,12 +132,13 @@ type Encoding = "hex" | "base64";
 /** The changes in a column. */
 export function eventsIn(text: string | null | undefined, encoding: Encoding): WatchEvent[] {
   const buffer = Buffer.from(text ?? "", encoding);
-  const number = (at: number) => buffer.readInt32BE(at) * HIGH + buffer.readUInt32BE(at + 4);
+  const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
+  const number = (at: number) => view.getInt32(at) * HIGH + view.getUint32(at + 4);
   const events: WatchEvent[] = [];
   for (let at = 0; at < buffer.length; ) {
-    const valueAt = at + ENTRY_HEAD_BYTES + buffer.readInt32BE(at);
-    const length = buffer.readInt32BE(at + 4);
-    const key = buffer.toString("utf8", at + ENTRY_HEAD_BYTES, valueAt);
+    const valueAt = at + ENTRY_HEAD_BYTES + view.getInt32(at);
+    const length = view.getInt32(at + 4);
+    const key = buffer.toString(undefined, at + ENTRY_HEAD_BYTES, valueAt);
     const modRevision = number(at + 16);
     if (length < 0) events.push({ type: "delete", key, modRevision });
     else {

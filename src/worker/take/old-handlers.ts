@@ -14,7 +14,8 @@ export class OldHandlers {
   }
 
   has(id: string): boolean {
-    return this.#handlers.has(id);
+    // A look-up in an empty map would still hash the id.
+    return this.#handlers.size > 0 && this.#handlers.has(id);
   }
 
   /** `done` resolves when the handler has ended. */
