@@ -210,8 +210,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/move-writes.ts",
-        find: "before.filter(({ key }) => !has.has(key))",
-        replace: 'before.filter(({ key }) => !has.has(key) && !key.startsWith("expire/"))',
+        find: "if (!hasKey(after, key))",
+        replace: 'if (!hasKey(after, key) && !key.startsWith("expire/"))',
       },
     ],
     caughtBy: ["once", "I2", "I3"],

@@ -109,6 +109,13 @@ export function requireTimes(request: EnqueueRequest, createdAt: number): void {
   timesOf(request, createdAt);
 }
 
+/** Like {@link specOf}, with the record. */
+export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): EncodedSpec {
+  const spec = specOf(request, facts, seed);
+  const bytes = formOf(spec).encode(spec);
+  return { spec, bytes, debounce: debounceOf(request), caller: request.caller };
+}
+
 /**
  * Makes the spec of a request from {@link takenRequest}. `seed` is for a task that etask itself
  * creates.
@@ -116,7 +123,7 @@ export function requireTimes(request: EnqueueRequest, createdAt: number): void {
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the task would be due in more than 10 years,
  *   or expire before it may start.
  */
-export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): EncodedSpec {
+export function specOf(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): SpecRecord {
   const { name, input, options, claim } = request;
   const { dueAt, expiresAt, deadlineAt } = timesOf(request, facts.createdAt);
   const id = idOf(request, facts.sequence);
@@ -139,8 +146,7 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: See
   if (request.chunk) spec.chunk = true;
   if (request.absent) spec.absent = request.absent;
   if (request.agent !== undefined) spec.agent = request.agent;
-  const bytes = formOf(spec).encode(spec);
-  return { spec, bytes, debounce: debounceOf(request), caller: request.caller };
+  return spec;
 }
 
 /** Whether a time was given as a date; those of schedules count from their instants anyway. */

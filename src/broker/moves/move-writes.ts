@@ -28,17 +28,18 @@ export function moveWrites(
   const attempts = from.state === "running" ? to.attempt - 1 : to.attempt;
   const before = entriesOf(task, from);
   const after = entriesOf(spec, to, attempts);
-  const had = new Set(before.map(({ key }) => key));
-  const has = new Set(after.map(({ key }) => key));
-  return [
-    put(taskKey(task.id, "state"), encodeState(spec, to)),
-    // A ready entry is always written again: it can only be taken if it has the revision of the
-    // state.
-    ...after
-      .filter(({ key, stays }) => !(stays && had.has(key)))
-      .map(({ key, value }) => put(key, value())),
-    ...before.filter(({ key }) => !has.has(key)).map(({ key }) => del(key)),
-    ...findingWrites(spec, from, to),
-    ...(spec.replace ? markDeletes(spec, from, to) : []),
-  ];
+  const writes: Write[] = [put(taskKey(task.id, "state"), encodeState(spec, to))];
+  // A ready entry is always written again: it can only be taken if it has the revision of the
+  // state.
+  for (const { key, stays, value } of after) {
+    if (!(stays && hasKey(before, key))) writes.push(put(key, value()));
+  }
+  for (const { key } of before) if (!hasKey(after, key)) writes.push(del(key));
+  writes.push(...findingWrites(spec, from, to));
+  if (spec.replace) writes.push(...markDeletes(spec, from, to));
+  return writes;
+}
+
+function hasKey(entries: readonly { readonly key: string }[], key: string): boolean {
+  return entries.some((entry) => entry.key === key);
 }

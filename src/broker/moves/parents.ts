@@ -1,4 +1,5 @@
 import { TurnByKey } from "../../base/async/turn-by-key.ts";
+import { remember } from "../../base/collections/remember.ts";
 import type { Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -71,11 +72,7 @@ export class Parents {
   }
 
   #remember(id: string, seen: Promise<ParentSeen>): void {
-    this.#known.delete(id);
-    this.#known.set(id, seen);
-    if (this.#known.size <= KNOWN_MAX) return;
-    const [oldest] = this.#known.keys();
-    if (oldest !== undefined) this.#known.delete(oldest);
+    remember(this.#known, id, seen, KNOWN_MAX);
   }
 }
 

@@ -82,6 +82,7 @@ export class UnusedSlots {
 }
 
 function obstacleFrom(found: StartObstacle | undefined, queue: string): SlotObstacle | undefined {
-  const code = OBSTACLE_CODES.find((each) => each === found?.code);
-  return found && code && { code, text: found.text(queue) };
+  if (!found) return undefined;
+  const code = OBSTACLE_CODES.find((each) => each === found.code);
+  return code && { code, text: found.text(queue) };
 }

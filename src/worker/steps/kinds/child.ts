@@ -1,6 +1,6 @@
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { enqueuePart } from "../../../broker/enqueue/enqueue.ts";
-import { type EncodedSpec, encodeSpec, idOf, withAdditions } from "../../../broker/enqueue/spec.ts";
+import { idOf, specOf, withAdditions } from "../../../broker/enqueue/spec.ts";
 import type { Write } from "../../../store/part.ts";
 import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
@@ -15,6 +15,8 @@ import { expiredFailure, type TaskFailure } from "../../../task/failure.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
 import { usesSeeds } from "../../../task/processes/known-layout.ts";
+import { formOf } from "../../../task/records/form.ts";
+import type { SpecRecord } from "../../../task/records/records.ts";
 import type { StateRecord } from "../../../task/records/state-record.ts";
 import { seedOfChild } from "../../../task/steps/seeds.ts";
 import { tagsFollowInput, withParentTags, withTags } from "../../../task/tags.ts";
@@ -122,18 +124,18 @@ export function surrounded(
 }
 
 /** The spec of a step's task that is created now, from its {@link childRequest}. */
-export function childSpec(host: StepsHost, request: EnqueueRequest): EncodedSpec {
+export function childSpec(host: StepsHost, request: EnqueueRequest): SpecRecord {
   const createdAt = host.runtime.clock.now();
   const sequence = host.nextSequence();
   const id = idOf(request, sequence);
   const seed = usesSeeds(host.store) ? seedOfChild(host.spec, id, request.name) : undefined;
-  return encodeSpec(request, { createdAt, sequence }, seed);
+  return specOf(request, { createdAt, sequence }, seed);
 }
 
 /** Builds the transaction part that creates a task and applies the writes in `also`. */
 export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly Write[]): NewTask {
-  const { spec, bytes } = childSpec(host, request);
-  const part = enqueuePart(spec, bytes);
+  const spec = childSpec(host, request);
+  const part = enqueuePart(spec, formOf(spec).encode(spec));
   return {
     part: { ...part, writes: [...part.writes, ...also] },
     specKey: taskKey(spec.id, "spec"),

@@ -292,7 +292,7 @@ export class TaskWork implements StepWork {
     const isUnderWay = (task: TaskWork) =>
       task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
     if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;
-    const { spec } = childSpec(host, childRequest(this.#request, this.#id, {}));
+    const spec = childSpec(host, childRequest(this.#request, this.#id, {}));
     // These times count from its start, which is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
     // The worker that ends the step before may be too old to store it in its form.
