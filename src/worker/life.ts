@@ -368,8 +368,9 @@ export class Incarnation {
       enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
       hasRoom: () => room.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),
-      canPreempt: () => this.#preemptible.running > 0,
-      canPreemptIn: (queue) => canPreemptIn(queue, this.#executor.attempts),
+      canPreempt: (queue) =>
+        this.#preemptible.running > 0 &&
+        (queue === undefined || canPreemptIn(queue, this.#executor.attempts)),
       preempt: (pressure) => this.#preempt(pressure),
       run: this.#run,
       giveBack: (attempt, reservation) => this.#executor.giveBack(attempt, reservation),

@@ -203,10 +203,8 @@ export class PermitBook {
     const permits = this.#pools.get(pool) ?? this.#untouched;
     const givenBack = permits.preemptible === 0 ? [] : [...permits.held].filter(isPreemptible);
     const free = count - permits.count(0, perMs, now);
-    // After the limit was lowered, no permit is issued while a blocked one is held.
-    const above = permits.count(count, perMs, now);
-    const usable = count - above;
-    const isBlocked = free > 0 && above > 0 && permits.count(usable, perMs, now) > above;
+    const usable = count - permits.count(count, perMs, now);
+    const isBlocked = free > 0 && permits.holdsBlocked(count, perMs, now);
     return {
       free: isBlocked ? 0 : free,
       givenBack: givenBack
@@ -412,10 +410,10 @@ export class PermitBook {
     }
     if (above > ABOVE_MAX || permits.count(0, perMs, now) >= count)
       return lackOf(pool, permits, perMs);
+    if (permits.holdsBlocked(count, perMs, now)) return lackOf(pool, permits, perMs);
     const usable = count - above;
     const keys: Guard[] = above === 0 ? NO_GUARDS : [];
     for (let number = usable; number < count; number += 1) {
-      if (permits.isOut(number, perMs, now)) return lackOf(pool, permits, perMs);
       keys.push(keyUnchanged(permitKey(pool, number), permits.revisionOf(number)));
     }
     const number = permits.choose(usable, perMs, now);

@@ -88,6 +88,15 @@ export class PermitPool {
     return count;
   }
 
+  /**
+   * After a limit was lowered to `count`, each permit above it blocks one of the highest below it.
+   * No permit is issued while a blocked one is held.
+   */
+  holdsBlocked(count: number, perMs: number | undefined, now: number): boolean {
+    const above = this.count(count, perMs, now);
+    return above > 0 && this.count(count - above, perMs, now) > above;
+  }
+
   /** Revision that last wrote a permit; 0 if it is free. */
   revisionOf(number: number): Revision {
     return this.#held.get(number)?.revision ?? 0;

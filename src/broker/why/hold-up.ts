@@ -18,7 +18,7 @@ import { readTimesByType } from "../../task/read/usual-times.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
-import type { LimitRecord } from "../../task/records/limit-record.ts";
+import { hasHolders, type LimitRecord } from "../../task/records/limit-record.ts";
 import { listNodes, type NodeView } from "../nodes/list.ts";
 import { isRebooting } from "../nodes/reboots.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
@@ -218,7 +218,7 @@ function fullLimitOf({ spec, state }: StoredTask, reason: WhyReason): LimitRecor
   const limit = reason.limit
     ? limits.find(({ name }) => name === reason.limit?.name)
     : limitOnceMore({ name: spec.name, limits });
-  return limit?.kind === "running" || limit?.kind === "unfinished" ? limit : undefined;
+  return limit && hasHolders(limit) ? limit : undefined;
 }
 
 function isCalled({ state }: StoredTask, node: NodeView): boolean {

@@ -5,7 +5,11 @@ import { placeText } from "../../task/keys/worker-name.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
-import type { LimitRecord, PermitRecord } from "../../task/records/limit-record.ts";
+import {
+  hasHolders,
+  type LimitRecord,
+  type PermitRecord,
+} from "../../task/records/limit-record.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { lentTo } from "../limits/lent-to.ts";
 
@@ -33,7 +37,7 @@ export async function holdersOf(
   const lent = (await lentTo(store, name, permits)).filter((each) => each.key === key);
   const ids = [...permits, ...lent].flatMap(({ id }) => id ?? []).sort();
   const all = ids.map((id) => ({ id }));
-  if (kind !== "running" && kind !== "unfinished") return all;
+  if (!hasHolders({ kind })) return all;
   const looked = await readBounded(store, entries.slice(0, READS_MAX), async (entry, store) => {
     const permit = readOr(entry, decodePermit);
     if (permit?.id === undefined || !(await hangs(store, permit, kind))) return [];

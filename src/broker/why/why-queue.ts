@@ -14,6 +14,7 @@ import { canRun } from "../../task/keys/canvas-names.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { hasHolders } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { sampleLines } from "../limits/line-limits.ts";
 import { bookOf } from "../limits/permits-of.ts";
@@ -207,11 +208,8 @@ async function groupsIn(store: Store, now: number, seen: readonly Seen[]): Promi
     if (!first) return [];
     const count = own.reduce((sum, task) => sum + task.count, 0);
     const names = await namesOf(store, own, first);
-    const hasHolders = first.limits.some(
-      (each) =>
-        (each.kind === "running" || each.kind === "unfinished") && book.obstacle([each], now),
-    );
-    const others = hasHolders && { [SUSPECTS]: await firstOfOtherKeys(store, own, first) };
+    const isHeld = first.limits.some((each) => hasHolders(each) && book.obstacle([each], now));
+    const others = isHeld && { [SUSPECTS]: await firstOfOtherKeys(store, own, first) };
     return [{ limit: first.limit, first, count, names, ...others }];
   });
   return groups.flat();

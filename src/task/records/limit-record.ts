@@ -15,6 +15,11 @@ export type LimitKind = "running" | "unfinished" | "starts" | "ready";
 /** Every {@link LimitKind}. */
 export const LIMIT_KINDS: readonly LimitKind[] = ["running", "unfinished", "starts", "ready"];
 
+/** Whether tasks hold permits of this limit until they give them back. */
+export function hasHolders({ kind }: Pick<LimitRecord, "kind">): boolean {
+  return kind === "running" || kind === "unfinished";
+}
+
 /** Kinds of fields in these records. */
 export interface LimitKinds extends Kinds {
   readonly limitKind: LimitKind;

@@ -47,8 +47,6 @@ export interface TakerDeps extends Omit<PartsDeps, Created> {
   eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
-  /** Whether an idle task of this queue would give its slot back. */
-  canPreemptIn(queue: string): boolean;
   /** Gives back as many idle tasks as these tasks need slots. */
   preempt(pressure: Pressure): void;
 }
@@ -248,7 +246,7 @@ export class Taker {
     const freeable = canPreempt() ? 1 : 0;
     const isOpen = (queue: string) => {
       const room = roomIn(queue, this.#deps);
-      return room > 0 || (room === 0 && freeable > 0 && this.#deps.canPreemptIn(queue));
+      return room > 0 || (room === 0 && canPreempt(queue));
     };
     this.#asks.update(Math.max(slots.free, freeable), () =>
       followers().flatMap(({ queue, window }) => (window.neededOf && isOpen(queue) ? window : [])),

@@ -5,6 +5,7 @@
  * with at most `open` of them unfinished at a time. Their ids follow from their index, so no
  * attempt starts a task twice. When the last one has ended, the map's event is recorded.
  */
+
 import { AsyncResource } from "node:async_hooks";
 import { inLanes } from "../../../base/async/lanes.ts";
 import { InvalidOptionsError, RecordMalformedError } from "../../../base/errors.ts";
@@ -19,6 +20,7 @@ import type { RegisteredTask } from "../../../task/define/task.ts";
 import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { generationOf } from "../../../task/records/current.ts";
+import { hasHolders } from "../../../task/records/limit-record.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
@@ -342,7 +344,7 @@ export class MapWork implements StepWork {
   /** Marks a task whose permits are held after a failure, until the map has stopped. */
   #stopping(request: EnqueueRequest): EnqueueRequest {
     const { limits = [] } = request.options.settings;
-    const held = limits.filter(({ kind }) => kind === "running" || kind === "unfinished");
+    const held = limits.filter(hasHolders);
     if (this.#collects || held.length === 0 || !request.parent) return request;
     // A workflow that needs such a permit to resume could never stop the map.
     const isShared = this.step.engine.host.spec.limits?.some(

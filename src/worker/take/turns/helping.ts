@@ -52,8 +52,8 @@ export interface HelpingDeps extends Here {
   >;
   /** Whether this worker can run tasks of that kind. */
   knows(entry: ReadyEntry): boolean;
-  /** Whether idle tasks run that can be given back. */
-  canPreempt(): boolean;
+  /** Whether idle tasks run that can be given back, in one queue or in any. */
+  canPreempt(queue?: string): boolean;
 }
 
 /** A position from which tasks may wait in a shard that is not followed. */
