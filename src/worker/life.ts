@@ -83,6 +83,7 @@ import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts"
 const KINDS_REPORTED_MAX = 1_000;
 
 // A worker creates it at its start, when this module is loaded.
+export { RoomWatch } from "../host/room/room-watch.ts";
 export { Isolation };
 
 /** Dependencies that all lives of a worker share. */

@@ -15,7 +15,7 @@ import { startLeaseKeeper } from "../coordination/lease-keeper.ts";
 import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
-import { RoomWatch } from "../host/room/room-watch.ts";
+import type { RoomWatch } from "../host/room/room-watch.ts";
 import { EpochStore } from "../store/epoch-store.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
@@ -85,13 +85,14 @@ export interface WorkerServices {
  * ```
  */
 export class Worker implements AsyncDisposable {
-  readonly #deps: Omit<WorkerDeps, "isolation">;
+  readonly #deps: Omit<WorkerDeps, "isolation" | "room">;
   readonly #stop = new AbortController();
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
   readonly #parts: Pick<WorkerServices, "starting" | "stopped" | "ran" | "layout">;
   /** Created at the start, so that a producer does not load its code. */
   #isolation: Isolation | undefined;
+  #room: RoomWatch | undefined;
   #current: Incarnation | undefined;
   /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
   readonly #reclaiming = new Set<Incarnation>();
@@ -113,13 +114,6 @@ export class Worker implements AsyncDisposable {
     this.#parts = parts;
     const { clock } = parts.runtime;
     this.#scaler = options.scale && new Autoscaler(slots, options.scale, clock);
-    const work = new IdleWork();
-    const room = new RoomWatch({
-      ...parts,
-      limits: options.idle,
-      work,
-      sampled: () => this.#sampled(),
-    });
     const giveUp = this.#giveUp.signal;
     const { middleware = [] } = parts;
     const { coder = new Coder(undefined, clock) } = parts;
@@ -129,8 +123,7 @@ export class Worker implements AsyncDisposable {
       middleware,
       options,
       slots,
-      room,
-      idleWork: work,
+      idleWork: new IdleWork(),
       oldHandlers: new OldHandlers(() => this.#current?.rescan()),
       interruption: new Interruption(clock, this.#stop.signal),
       giveUp,
@@ -276,8 +269,8 @@ export class Worker implements AsyncDisposable {
   }
 
   async #register(): Promise<void> {
-    const { registry, options } = this.#deps;
-    const { Isolation } = LIFE.loaded ?? (await LIFE.load());
+    const { registry, options, idleWork } = this.#deps;
+    const { Isolation, RoomWatch } = LIFE.loaded ?? (await LIFE.load());
     this.#isolation ??= new Isolation({
       ...this.#deps,
       options: options.isolation,
@@ -285,7 +278,13 @@ export class Worker implements AsyncDisposable {
       sizeMax: concurrencyMax(options),
       replaced: (error) => this.#endAsReplaced(error),
     });
-    const deps = { ...this.#deps, isolation: this.#isolation };
+    this.#room ??= new RoomWatch({
+      ...this.#deps,
+      limits: options.idle,
+      work: idleWork,
+      sampled: () => this.#sampled(),
+    });
+    const deps = { ...this.#deps, isolation: this.#isolation, room: this.#room };
     if (!options.rehearsal?.loadsLazily) await deps.isolation.warmUp(registry.tasks);
     const { layout } = this.#parts;
     if (layout?.isStale) await layout.refresh();
@@ -301,7 +300,7 @@ export class Worker implements AsyncDisposable {
 
   /** Handles a new sample of the host. */
   #sampled(): void {
-    const { sample } = this.#deps.room;
+    const sample = this.#room?.sample;
     const current = this.#current;
     if (!current) return;
     if (sample) this.#scaler?.step(sample, current.wantsSlots, current.worker);
@@ -309,7 +308,7 @@ export class Worker implements AsyncDisposable {
   }
 
   async #live(first: Incarnation, deps: WorkerDeps): Promise<void> {
-    const watching = this.#watch();
+    const watching = this.#watch(deps);
     const checking = this.#declarations?.repeat(this.#stop.signal);
     const stopWatching = this.#parts.layout?.onNewer(() => this.#stop.abort());
     await this.#liveOn(first, deps);
@@ -320,8 +319,7 @@ export class Worker implements AsyncDisposable {
   }
 
   /** Samples the host if any option depends on it. */
-  async #watch(): Promise<void> {
-    const { runtime, room, options } = this.#deps;
+  async #watch({ runtime, room, options }: WorkerDeps): Promise<void> {
     if (!options.idle && !options.scale) return;
     await runLoop("room", runtime, this.#stop.signal, (signal) => room.run(signal));
   }
