@@ -87,6 +87,7 @@ export class StreamWatch {
       name: "streams",
       range: streamsRange(),
       rangeOf,
+      checks: { wide: { mustNotSkip: true } },
       background: true,
       currentRevision: () => currentRevision(store),
       apply: (events, { topics }) => {

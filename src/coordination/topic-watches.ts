@@ -24,7 +24,7 @@ const REVIEW_MS = 5_000;
 /** Describes the wide watch, and the narrow ones. Only that of a new topic uses `catchUp`. */
 export interface TopicWatchesOwner<Listener> extends Omit<SharedWatchOwner<Listener>, "check"> {
   rangeOf(topic: string): KeyRange;
-  readonly checks?: { readonly narrow: WatchCheck; readonly wide: WatchCheck };
+  readonly checks?: { readonly narrow?: WatchCheck; readonly wide: WatchCheck };
 }
 
 /** The listeners of many topics, and their watches. */

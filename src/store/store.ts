@@ -239,6 +239,8 @@ export interface WatchCheck {
   everyMs?(): number;
   /** The range may have millions of keys, so it is never read. A silent watch is still replaced. */
   readonly isHuge?: boolean;
+  /** For a huge range without a heartbeat: a long silence is not trusted, and ends the watch. */
+  readonly mustNotSkip?: boolean;
   /** Called in place of each read of the range, if the consumer knows which few keys matter. */
   spotCheck?(): void;
 }

@@ -1,11 +1,15 @@
 import { expect, test } from "vitest";
+import { StreamSubscription, StreamWatch } from "../../backend/stream-watch.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { del, put } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { KeyRange, RangeOptions, WatchCheck, WatchOptions } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
+import { streamsPrefix } from "../../task/keys/stream-keys.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
+import { NARROW_MAX } from "../topic-watches.ts";
 import { withCheckedWatches } from "./checked-store.ts";
 
 const MINUTE = 60_000;
@@ -19,6 +23,9 @@ class FaultyStore extends PassingStore {
   /** This many of the first watches deliver nothing more. */
   silent = 0;
   lostKey: string | undefined;
+  lostRevision: number | undefined;
+  /** Resolves when a batch has arrived. */
+  travel: (() => Promise<void>) | undefined;
   isAway = false;
 
   override get hasLosslessWatches() {
@@ -36,7 +43,10 @@ class FaultyStore extends PassingStore {
   override async *watch(range: KeyRange, options: WatchOptions) {
     const number = ++this.opened;
     for await (const batch of super.watch(range, options)) {
-      const events = batch.events.filter(({ key }) => key !== this.lostKey);
+      await this.travel?.();
+      const events = batch.events.filter(
+        ({ key, modRevision }) => key !== this.lostKey && modRevision !== this.lostRevision,
+      );
       if (number > this.silent && events.length > 0) yield { ...batch, events };
     }
   }
@@ -133,6 +143,75 @@ test("checked watches: one whose replacement is silent too ends", async () => {
   expect([heard, faulty.opened]).toEqual([["HISTORY_LOST"], 2]);
 });
 
+test.each([
+  { prefix: "task/", isHuge: true },
+  { prefix: "schedule/", isHuge: false },
+])("checked watches: several silent ones in a row skip no change: %o", async (range) => {
+  const { clock, faulty, heard, write, watch } = setup();
+  const { prefix, isHuge } = range;
+  const beatFor = async (ms: number) => {
+    for (let at = 0; at < ms; at += 10_000) {
+      write(`${prefix}~`);
+      await clock.advance(10_000);
+    }
+  };
+  watch(prefix, 500, { isHuge });
+  await beatFor(MINUTE);
+  faulty.silent = Number.POSITIVE_INFINITY;
+  write(`${prefix}99`);
+  await beatFor(2 * MINUTE);
+  faulty.silent = faulty.opened;
+  await beatFor(2 * MINUTE);
+  expect(heard.filter((key) => key !== `${prefix}~`)).toEqual([`${prefix}99`]);
+});
+
+test("checked watches: many readers of streams learn that a silence may hide chunks", async () => {
+  const { clock, storage, faulty, store, write } = setup();
+  const streams = new StreamWatch(store, { clock, random: systemRandom });
+  write("other");
+  const last = Object.assign(new StreamSubscription(), { since: storage.revision });
+  for (let number = 0; number <= NARROW_MAX; number += 1) {
+    streams.subscribe({ id: `t${number}` }, last);
+  }
+  await clock.settle();
+  faulty.silent = Number.POSITIVE_INFINITY;
+  write(`${streamsPrefix(`t${NARROW_MAX}`, 1)}chunk`);
+  const writtenAt = storage.revision;
+  await clock.advance(2 * MINUTE);
+  faulty.silent = faulty.opened;
+  await clock.advance(2 * MINUTE);
+  // So the reader finds the chunk in the store.
+  expect(last.since).toBeGreaterThanOrEqual(writtenAt);
+  await streams.close();
+});
+
+test("checked watches: losses that cancel out in a burst end a backlog's watch", async () => {
+  const { clock, storage, faulty, heard, write, remove, watch } = setup();
+  watch("ready/q/", 1);
+  await clock.advance(MINUTE);
+  faulty.lostRevision = storage.revision + 1;
+  storage.commit([{ guards: [], writes: [del("ready/q/0"), put("ready/q/lost", NOTHING)] }]);
+  const burst = Array.from({ length: 300 }, (_, number) => `ready/q/n${number}`);
+  for (const key of burst) write(key);
+  for (const key of burst) remove(key);
+  await clock.advance(2 * MINUTE);
+  expect(heard.at(-1)).toBe("HISTORY_LOST");
+});
+
+test("checked watches: an event on its way to a quiet watch looks like no loss", async () => {
+  const { clock, storage, faulty, heard, write, watch } = setup();
+  watch("task/a", 1);
+  await clock.advance(MINUTE);
+  for (const key of ["other", "another"]) write(key);
+  storage.compact(storage.revision);
+  faulty.travel = () => clock.sleep(100);
+  // The next check is at 80 s.
+  await clock.advance(19_950);
+  write("task/a1");
+  await clock.advance(MINUTE);
+  expect(heard).toEqual(["task/a1"]);
+});
+
 test("checked watches: a deletion that is lost and then compacted ends the watch", async () => {
   const { clock, storage, faulty, heard, write, remove, watch } = setup();
   watch("beat/", 1);
@@ -217,6 +296,16 @@ test("checked watches: one that has ended leaves no timer", async () => {
   stop.abort();
   await clock.settle();
   expect([clock.untilNextTimer(), heard]).toEqual([undefined, []]);
+});
+
+test("checked watches: an aborted one leaves no timer, even if nobody reads on", async () => {
+  const { clock, store, stop, write } = setup();
+  const watch = store.watch(prefixRange("worker/"), { after: 0, signal: stop.signal });
+  write("worker/a");
+  await watch[Symbol.asyncIterator]().next();
+  stop.abort();
+  await clock.advance(MINUTE);
+  expect(clock.untilNextTimer()).toBeUndefined();
 });
 
 test("checked watches: a lossless store gets none", () => {

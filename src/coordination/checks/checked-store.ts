@@ -8,6 +8,7 @@
  * Checks run in rounds, so that their reads can be shared. If a read fails, the next round makes up
  * for it.
  */
+import { onAbort } from "../../base/async/aborted.ts";
 import { inLanes } from "../../base/async/lanes.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
@@ -53,9 +54,12 @@ class CheckedStore extends PassingStore {
     const deps = { store: this.below, clock: this.#clock, isBacklog };
     const watch = new CheckedWatch(deps, range, options);
     this.#schedule(watch);
+    // A consumer that aborts between two batches may never ask for the next one.
+    const unlisten = options.signal && onAbort(options.signal, () => this.#forget(watch));
     try {
       yield* watch.batches();
     } finally {
+      unlisten?.();
       this.#forget(watch);
     }
   }
@@ -82,7 +86,8 @@ class CheckedStore extends PassingStore {
   }
 
   #forget(watch: CheckedWatch): void {
-    const round = this.#roundOf.get(watch) as Round;
+    const round = this.#roundOf.get(watch);
+    if (!round) return;
     this.#roundOf.delete(watch);
     round.watches.delete(watch);
     if (round.watches.size > 0 || this.#rounds.get(round.at) !== round) return;

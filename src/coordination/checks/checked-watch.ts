@@ -15,7 +15,7 @@ import { onAbort } from "../../base/async/aborted.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { KeyRange } from "../../store/range.ts";
-import { requireSince } from "../../store/read-since.ts";
+import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { heartbeatOf } from "../heartbeats.ts";
@@ -184,7 +184,7 @@ export class CheckedWatch {
   }
 
   async #compare(): Promise<void> {
-    const { clock } = this.#deps;
+    const { clock, isBacklog } = this.#deps;
     if (this.#initialCount === undefined) await this.#countAtStart();
     const initialCount = this.#initialCount;
     if (initialCount === undefined) return;
@@ -194,12 +194,18 @@ export class CheckedWatch {
     const isActive = clock.monotonic() - this.#heardAt < ACTIVE_MS && position > this.#start;
     const present = isActive ? undefined : await this.#read(isLong);
     if (present) requireSince(position, present.revision);
-    if (present && tally.explains(present, initialCount)) this.#matchedAt = present.revision;
-    else {
+    if (present && tally.explains(present, initialCount)) {
+      // Two losses can cancel out in the count. A short backlog is cheap to read again.
+      const hasLeftovers = isBacklog && !isLong && !this.#hasChanges;
+      if (hasLeftovers && tally.hasForgotten(present)) return this.#lose();
+      this.#matchedAt = present.revision;
+    } else {
       // If the position is compacted, so is the start of a new watch, which then fails.
       const past = await this.#read(isLong, position).catch(ignoreLostHistory);
       if (past && !tally.explains(past, initialCount)) return this.#lose();
-      if (present && this.#position === position) this.#replaceSilent();
+      // So an event that is on its way gets time to arrive.
+      if (present && !past) clock.after(ACTIVE_MS, () => this.#replaceIfAt(position));
+      else if (present) this.#replaceIfAt(position);
     }
     this.#readAt = clock.monotonic();
     this.#hasChanges = this.#position !== position;
@@ -235,14 +241,24 @@ export class CheckedWatch {
     if (at < (before ? before.at + REOPEN_MS : this.#heardAt + SILENCE_MS)) return;
     const position = this.#position;
     const revision = await currentRevision();
+    const skips = this.#resumesAfter > position && !(await this.#missesHeartbeat(revision));
     if (this.#position !== position) return;
-    this.#position = this.#resumesAfter;
+    if (skips && this.#options.check?.mustNotSkip) return this.#lose();
+    if (skips) this.#position = this.#resumesAfter;
     this.#reopened = { at, revision };
     if (revision > this.#position) this.#reopen();
   }
 
+  /** Whether the silence is proven to hide a change. A backlog has no heartbeat. */
+  async #missesHeartbeat(since: Revision): Promise<boolean> {
+    if (this.#deps.isBacklog) return false;
+    const heartbeat = await getSince(this.#deps.store, heartbeatOf(this.range), since);
+    return (heartbeat?.modRevision ?? 0) > this.#position;
+  }
+
   /** If the replacement is silent too, the consumer can at least read the range again. */
-  #replaceSilent(): void {
+  #replaceIfAt(position: Revision): void {
+    if (this.#position !== position || !this.#listening) return;
     if (this.#silentAt === this.#position) {
       this.#lose();
       return;

@@ -17,9 +17,11 @@ export class KeyTally {
   /** The revisions of the puts after `#putsAfter` whose keys still exist. */
   #puts = new Map<string, Revision>();
   #putsAfter: Revision;
+  readonly #start: Revision;
 
   /** The watch starts after this revision. */
   constructor(after: Revision) {
+    this.#start = after;
     this.#putsAfter = after;
   }
 
@@ -38,7 +40,8 @@ export class KeyTally {
 
   /** A tally that later events do not change. */
   copy(): KeyTally {
-    const copy = new KeyTally(this.#putsAfter);
+    const copy = new KeyTally(this.#start);
+    copy.#putsAfter = this.#putsAfter;
     copy.added = this.added;
     copy.#puts = new Map(this.#puts);
     return copy;
@@ -49,5 +52,10 @@ export class KeyTally {
     const wasDelivered = ({ key, modRevision }: Entry) =>
       modRevision <= this.#putsAfter || this.#puts.get(key) === modRevision;
     return count === initialCount + this.added && entries.every(wasDelivered);
+  }
+
+  /** Whether it no longer knows if the put of one of these keys was delivered. */
+  hasForgotten({ entries }: KeySample): boolean {
+    return entries.some(({ modRevision: at }) => at > this.#start && at <= this.#putsAfter);
   }
 }
