@@ -414,7 +414,7 @@ export class App implements AsyncDisposable {
     };
     const logFindings: typeof runTicker = async (beat, signal) => {
       const { logFindings, periodicDiagnosis } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
-      return logFindings(periodicDiagnosis(this.store, this.#runtime.clock), beat, signal);
+      return logFindings(periodicDiagnosis(this.checkedStore, this.#runtime.clock), beat, signal);
     };
     const beat = new Beat(
       this.checkedStore,

@@ -56,7 +56,7 @@ export class StoreGauges {
   }
 
   async #findings(): Promise<readonly Measured[]> {
-    const findings = await periodicDiagnosis(this.#app.store, this.#clock).ownFindings();
+    const findings = await periodicDiagnosis(this.#app.checkedStore, this.#clock).ownFindings();
     const labels = findings.map(({ check, code = check, level, queue = "" }) => [
       code,
       level,

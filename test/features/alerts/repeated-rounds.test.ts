@@ -8,6 +8,7 @@ import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { noteEvents } from "../../support/events.ts";
+import { LossyStore } from "../../support/lossy-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { Traffic, TrafficStore } from "../../system/cost/traffic.ts";
 
@@ -214,4 +215,26 @@ test("an autoscaler that asks again receives the keys of a backlog, but no input
   traffic.clear();
   expect(await ask("default")).toMatchObject({ tasks: 100, tasksExact: true });
   expect(traffic.read().bytes, traffic.read().table).toBeLessThan(100 * 1_000);
+});
+
+test("the log and alerts share one diagnosis, also where watches are checked", async () => {
+  await using world = createWorld();
+  // Without a listener, the log asks for no diagnosis.
+  using _logged = noteEvents("etask:beat:finding");
+  let rounds = 0;
+  const decorate = (below: Store) => {
+    const store = new LossyStore(below);
+    store.range = (range, options) => {
+      if (range.start === "node/") rounds += 1;
+      return below.range(range, options);
+    };
+    return store;
+  };
+  const mail = defineTask({ name: "mail", run: () => {} });
+  const app = await world.app([mail], { beat: true, alerts: { send() {} }, decorate });
+  await world.drive(app.createWorker({ idle: false }).start());
+  await world.clock.advance(60_000);
+  rounds = 0;
+  await world.clock.advance(300_000);
+  expect(rounds).toBe(30);
 });
