@@ -11,13 +11,13 @@ const RESCUE_MS = 2_000;
 /** Judges what has followed each attempt. */
 export function checkAttempts(journal: Journal, verdicts: Verdicts): void {
   for (const task of journal.tasks) {
-    for (const attempt of attemptsOf(journal, task)) checkOutcome(attempt, verdicts);
+    for (const attempt of attemptsOf(journal, task)) checkOutcome(journal, attempt, verdicts);
     if (task.runs[0]?.asked.atMostOnce) checkAtMostOnce(journal, task, verdicts);
     else for (const phase of task.phases.filter(isLost)) checkRescue(journal, phase, verdicts);
   }
 }
 
-function checkOutcome(attempt: Attempt, verdicts: Verdicts): void {
+function checkOutcome(journal: Journal, attempt: Attempt, verdicts: Verdicts): void {
   const { run, next, outcome, used } = attempt;
   // `once-check.ts` judges whether a cancel was wanted.
   if (outcome === "unsure" || next.state === "cancelled") return;
@@ -26,7 +26,12 @@ function checkOutcome(attempt: Attempt, verdicts: Verdicts): void {
     `it is ${actual} (${next.reason}) at ${timeText(next.from)} after "${outcome}", with ` +
       `${used.min} of ${run.asked.attempts} attempts used`,
     (next.reason === "worker-lost" && isLost(run.phase) && "crashing task") ||
-      (next.reason === "total-timeout" && "total timeout"),
+      (next.reason === "total-timeout" && "total timeout") ||
+      // The store may have lost the record of the handler's start.
+      (run.asked.atMostOnce &&
+        outcome === "given back" &&
+        hadFault(journal, "restore", run.phase) &&
+        "restore"),
   ]);
 }
 
