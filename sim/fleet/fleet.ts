@@ -77,7 +77,7 @@ function createActor(world: NodeWorld, name: string, role: Role, define = fleetT
     const dial = world.wires.dialFor(process);
     return {
       tasks: define(life, world.journal),
-      opened: ({ store }) => AgentDirectory.of(store, { clock, random, dial }),
+      opened: ({ checkedStore }) => AgentDirectory.of(checkedStore, { clock, random, dial }),
     };
   };
   return new Actor({ ...world, ledger: new Ledger(), program }, name, role);

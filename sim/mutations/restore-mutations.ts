@@ -57,7 +57,7 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/old-handlers.ts",
-        find: "return this.#handlers.has(id);",
+        find: "return this.#handlers.size > 0 && this.#handlers.has(id);",
         replace: 'return id === "";',
       },
     ],

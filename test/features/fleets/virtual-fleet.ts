@@ -91,7 +91,7 @@ export function createFleet(world: World) {
 
   const startWorker = async (tasks: readonly RegisteredTask[], decorate = (it: Store) => it) => {
     const app = await world.app(tasks, { decorate });
-    AgentDirectory.of(app.store, { clock, random, dial });
+    AgentDirectory.of(app.checkedStore, { clock, random, dial });
     const worker = app.createWorker({ concurrency: 10, drain: 0, idle: false });
     await world.drive(worker.start());
     return { app, worker };
