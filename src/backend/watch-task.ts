@@ -1,4 +1,5 @@
 /** Follows the records of one task. */
+import { isDeepStrictEqual } from "node:util";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
@@ -14,7 +15,7 @@ interface WatchTaskOptions {
 
 /**
  * A task as it is now, and after each revision that changed it. Ends when `signal` aborts. If
- * history is lost, it begins again with the task as it is then.
+ * history is lost, it continues with the task as it is then, if that differs.
  *
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it does not exist or is removed meanwhile.
  */
@@ -23,14 +24,24 @@ export async function* watchTask(
   id: string,
   options: WatchTaskOptions,
 ): AsyncGenerator<StoredTask, void> {
+  let last: StoredTask | undefined;
   while (!options.signal?.aborted) {
     try {
-      yield* watchOnce(store, id, options);
+      for await (const task of watchOnce(store, id, options)) {
+        if (!last || !isUnchanged(last, task)) yield task;
+        last = task;
+      }
       return;
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
     }
   }
+}
+
+/** A deleted record leaves no revision, and a restore may use one again. */
+function isUnchanged(before: StoredTask, now: StoredTask): boolean {
+  if (before.revision !== now.revision) return false;
+  return isDeepStrictEqual({ ...before, readRevision: 0 }, { ...now, readRevision: 0 });
 }
 
 async function* watchOnce(

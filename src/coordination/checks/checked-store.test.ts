@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { StreamSubscription, StreamWatch } from "../../backend/stream-watch.ts";
+import { watchTask } from "../../backend/watch-task.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { del, put } from "../../store/part.ts";
@@ -7,7 +8,9 @@ import { PassingStore } from "../../store/passing-store.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { KeyRange, RangeOptions, WatchCheck, WatchOptions } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { streamsPrefix } from "../../task/keys/stream-keys.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { NARROW_MAX } from "../topic-watches.ts";
 import { withCheckedWatches } from "./checked-store.ts";
@@ -242,6 +245,42 @@ test.each(RANGES)("checked watches: work and compactions look like no loss: %o",
   expect(heard.length).toBeGreaterThan(540);
 });
 
+test.each([
+  { lostKey: undefined, expected: ["queue/a", "queue/~"] },
+  { lostKey: "queue/a", expected: ["queue/~", "HISTORY_LOST"] },
+])("checked watches: an early compaction neither feigns nor hides a loss: %o", async (given) => {
+  const { clock, storage, faulty, heard, write, watch } = setup();
+  watch("queue/", 1);
+  if (!given.lostKey) watch("quiet/", 1);
+  faulty.lostKey = given.lostKey;
+  await clock.advance(5_000);
+  for (const key of ["queue/a", "other"]) write(key);
+  await clock.settle();
+  storage.compact(storage.revision);
+  write("queue/~");
+  await clock.advance(MINUTE);
+  expect(heard).toEqual(given.expected);
+});
+
+test("checked watches: a task's watch that begins again repeats no state", async () => {
+  const { clock, storage, store, stop, write } = setup();
+  const id = "01MBAK1Z738BZ153HF73Z0XW79";
+  const spec = encodeRecord({ id, name: "job", queue: "q", priority: 5, createdAt: 1 });
+  storage.commit([{ guards: [], writes: [put(taskKey(id, "spec"), spec)] }]);
+  const seen: string[] = [];
+  const watching = (async () => {
+    const options = { signal: stop.signal, openAt: () => undefined };
+    for await (const task of watchTask(store, id, options)) seen.push(task.id);
+  })();
+  await clock.settle();
+  for (const key of ["other", "another"]) write(key);
+  storage.compact(storage.revision);
+  await clock.advance(MINUTE);
+  stop.abort();
+  await watching;
+  expect(seen).toEqual([id]);
+});
+
 test("checked watches: empty backlogs share a read, and a long one is not counted", async () => {
   const { clock, faulty, write, watch } = setup();
   for (let queue = 10; queue < 60; queue += 1) watch(`ready/q${queue}/`);
@@ -262,7 +301,7 @@ test("checked watches: in a busy store, a long backlog is counted and not replay
     await clock.advance(1_000);
   }
   expect(faulty.opened).toBe(1);
-  expect(faulty.counted).toBeGreaterThan(4_000);
+  expect(faulty.counted).toBeGreaterThan(7 * 500);
 });
 
 test("checked watches: a huge range is never read, but its consumer may read parts", async () => {

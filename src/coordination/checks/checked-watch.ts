@@ -23,6 +23,8 @@ import { ignoreLostHistory } from "../until-keys.ts";
 import { chooseCheck, SHORT_RANGE_MAX, SILENCE_MS } from "./choose-check.ts";
 import { type KeySample, KeyTally } from "./key-tally.ts";
 
+/** The first check needs the history of the start. Most watches end sooner, and cost nothing. */
+const FIRST_CHECK_MS = 1_000;
 const CHECK_MS = 20_000;
 /** Other workers search a backlog whose owner misses its tasks, so its check may wait longer. */
 const BACKLOG_CHECK_MS = 40_000;
@@ -52,6 +54,7 @@ export class CheckedWatch {
   #tally: KeyTally;
   /** The number of keys at `#start`, from the first check on. */
   #initialCount: number | undefined;
+  #isNew = true;
   #readAt = Number.NEGATIVE_INFINITY;
   /** The last revision at which a read has found the range as the events say. */
   #matchedAt: Revision = 0;
@@ -77,11 +80,17 @@ export class CheckedWatch {
     this.#heardAt = deps.clock.monotonic();
   }
 
-  /** The time between two checks. The first one needs the history since the start. */
+  /** The time until the next check. */
   get periodMs(): number {
+    if (this.#isNew && this.#isCompared) return FIRST_CHECK_MS;
     const usualMs = this.#deps.isBacklog ? BACKLOG_CHECK_MS : CHECK_MS;
-    const ms = this.#options.check?.everyMs?.() ?? usualMs;
-    return this.#initialCount === undefined ? Math.min(ms, CHECK_MS) : ms;
+    return this.#options.check?.everyMs?.() ?? usualMs;
+  }
+
+  /** Whether its checks compare events with keys. */
+  get #isCompared(): boolean {
+    const { isHuge, spotCheck } = this.#options.check ?? {};
+    return !isHuge && !spotCheck;
   }
 
   /** Whether it is a backlog that should be empty. If it is, no check is needed. */
@@ -128,6 +137,10 @@ export class CheckedWatch {
 
   /** Checks the watch once. Throws what the store throws. */
   async check(currentRevision: () => Promise<Revision>): Promise<void> {
+    if (this.#isNew && this.#isCompared) {
+      this.#isNew = false;
+      return this.#countAtStart();
+    }
     if (!this.#listening) return;
     const { isHuge, spotCheck } = this.#options.check ?? {};
     spotCheck?.();
@@ -173,8 +186,7 @@ export class CheckedWatch {
     this.#position = revision;
     this.#heardAt = this.#deps.clock.monotonic();
     this.#reopened = undefined;
-    const { isHuge, spotCheck } = this.#options.check ?? {};
-    if (isHuge || spotCheck) return;
+    if (!this.#isCompared) return;
     const heartbeat = heartbeatOf(this.range);
     for (const event of events) {
       this.#tally.note(event);
@@ -211,15 +223,14 @@ export class CheckedWatch {
     this.#hasChanges = this.#position !== position;
   }
 
-  /** If the start is compacted, the events until now have to be trusted, but a silence is not. */
+  /** If the start is compacted, nothing can show any more that no event was lost. */
   async #countAtStart(): Promise<void> {
     const start = this.#start;
     const first = await this.#read(false, start).catch(ignoreLostHistory);
     const sample = first && first.count > SHORT_RANGE_MAX ? await this.#read(true, start) : first;
     if (this.#start !== start) return;
     if (sample) this.#initialCount = sample.count;
-    else if (this.#position > start) this.#startAt(this.#position);
-    else this.#reopen();
+    else this.#lose();
   }
 
   /** Without `counts`, a count above {@link SHORT_RANGE_MAX} only means that there are more. */
