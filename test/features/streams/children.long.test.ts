@@ -39,7 +39,7 @@ function show(ctx: TaskContext, as: string, words: string, options = {}): Promis
   return ctx.run(child, words, { as, streams: true, ...options });
 }
 
-async function start(handler: Handler, options: Partial<AppOptions> = {}) {
+async function start(handler: Handler, options: Partial<AppOptions> & { isLossy?: boolean } = {}) {
   const world = createWorld();
   onTestFinished(async () => world[Symbol.asyncDispose]());
   const job = defineTask({ name: "job", run: (input: number, ctx) => handler(ctx, input, world) });
@@ -244,11 +244,12 @@ test("a live reader follows a long loop, and one that has missed too much is tol
 });
 
 test("a reader whose watch has gone silent finds the first child, and follows it", async () => {
-  const { world, store, live } = await start(async (ctx) => {
+  const handler: Handler = async (ctx) => {
     await ctx.sleep("pause", 100);
     await show(ctx, "a", "a wait b");
     await ctx.sleep("long", "1d");
-  });
+  };
+  const { world, store, live } = await start(handler, { isLossy: true });
   store.late = store.watches.find((start) => start.startsWith("stream/"));
   const { watchCount } = store;
   await world.until(() => store.watchCount > watchCount);
