@@ -19,7 +19,10 @@ const WAIT = { timeout: HANG_MS };
 
 /** Lets a test decide the races of a worker. */
 class SteeredStore extends PassingStore {
-  /** Another task gets the permit that the next take asks for, and gives it back. */
+  /**
+   * Another task gets the permit that the next take asks for, and gives it back. The take counts as
+   * sent twice, so that the worker makes it void.
+   */
   losesNextPermit = false;
 
   override async commit(parts: readonly Part[]) {
@@ -30,7 +33,7 @@ class SteeredStore extends PassingStore {
     await this.below.commit([{ guards: [], writes: [other] }]);
     const results = await this.below.commit(parts);
     await this.below.commit([{ guards: [], writes: [del(permit.key)] }]);
-    return results;
+    return results.map((result) => ({ ...result, resent: true as const }));
   }
 }
 
