@@ -15,6 +15,8 @@ const PERIOD_MS = 2_000;
 const PERIODS_MAX = 20;
 /** After this many periods without a failure, earlier failures no longer count. */
 const RECOVERED_PERIODS = 10;
+/** After this many, it is no longer blamed for an outage that the others may have forgotten. */
+const RECOVERING_PERIODS = 5;
 const KEPT_MS = 600_000;
 const REPORT_MS = 10_000;
 const SUBJECTS_MAX = 2_000;
@@ -166,7 +168,7 @@ function countsOf(subject: Subject, now: number): OutcomeCounts | undefined {
     ...shares,
     succeeded,
     failed,
-    tasks: tasks.slice(0, failed),
+    tasks: recovered.length >= RECOVERING_PERIODS ? [] : tasks.slice(0, failed),
     othersSucceeded: others("succeeded"),
     othersFailed: others("failed"),
     failedAt: since[0]?.at ?? 0,

@@ -64,8 +64,10 @@ test("clusters: a worker is named although retries succeed elsewhere, until it i
   expect(await reports()).toEqual([]);
 });
 
-test.each([1, 3])("clusters: an outage of all %i workers names nothing", async (count) => {
-  await using world = createWorld();
+const OUTAGES = [[1, 1], ...[1, 2, 3, 4, 5].map((seed) => [3, seed])] as [number, number][];
+
+test.each(OUTAGES)("clusters: an outage of %i workers names nothing: %i", async (count, seed) => {
+  await using world = createWorld(seed);
   const { start, work } = await openFleet(world);
   let isDown = false;
   for (let n = 0; n < count; n += 1) await start(`w${n}`, () => isDown, "v1");
