@@ -1,5 +1,4 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Events } from "../../../src/base/events/event-payloads.ts";
@@ -290,7 +289,6 @@ test("options that cannot work are refused before anything is sent", async () =>
   const mixed = { endpoints, tls: { cert: serverCert, key: clientKey } };
   await expect(openEtcdStore(mixed)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   const garbage = join(serverCert, "..", "garbage.pem");
-  await writeFile(garbage, "no certificate");
   const broken = { endpoints, tls: { cert: garbage, key: clientKey } };
   await expect(openEtcdStore(broken)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
 });
