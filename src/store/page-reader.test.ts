@@ -73,6 +73,25 @@ test("pages: each shows one revision, also when its keys are read in several ste
   expect(page).toEqual(await store.range({ start: "k/node-1", end: "l" }, { limit: 3, revision }));
 });
 
+test("pages: a range that has become short takes one read again", async () => {
+  const keys = Array.from({ length: 20 }, (_, n) => `k/a-long-name-of-a-limit/${1_000 + n}`);
+  const { store, write } = openStore(keys);
+  let reads = 0;
+  const counted: RangeSource = {
+    range: (range, options) => {
+      reads += 1;
+      return store.range(range, options);
+    },
+  };
+  const firstPage = () => new PageReader(counted).range(prefixRange("k/"), { limit: 5 });
+  await firstPage();
+  write(...keys.slice(1).map(del));
+  await firstPage();
+  reads = 0;
+  expect((await firstPage()).entries).toHaveLength(1);
+  expect(reads).toBe(1);
+});
+
 test("pages: after large entries a read asks for fewer, and the page is the same", async () => {
   const keys = Array.from({ length: 300 }, (_, n) => `k/${1_000 + n}`);
   const { store, write } = openStore(keys);

@@ -18,7 +18,7 @@
  * each in time.
  *
  * At first nobody knows where the entries of a range begin, so the first page from its start costs
- * the whole range, once per program; then the place is remembered.
+ * the whole range, once per program; then the place is remembered while the range is long.
  */
 import { remember } from "../base/collections/remember.ts";
 import { PAGE_BYTES, RANGE_LIMIT_MAX } from "./limits.ts";
@@ -113,7 +113,8 @@ export class PageReader implements RangeSource {
       const more = read.more || entries.length > limit;
       if (more || to === end) {
         if (known !== undefined || (more && from === start && to === end)) {
-          this.#remember(start, entries.at(-1));
+          // A range that fits into one page is cheaper to read at once.
+          this.#remember(start, more ? entries.at(-1) : undefined);
         }
         entries.splice(limit);
         this.#stretch = stretchOver(entries) ?? this.#stretch;
