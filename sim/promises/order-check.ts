@@ -81,6 +81,11 @@ function isRestarted({ task, from }: Phase): boolean {
   );
 }
 
+/** A restart keeps them if its limits stay the same. Then it starts like a plain task. */
+function mayHaveKeptPermits(phase: Phase): boolean {
+  return phase.limits.some(({ kind }) => kind === "unfinished") && isRestarted(phase);
+}
+
 function poolsOf(phase: Phase): string {
   return neededLimits(phase).map(poolOf).join();
 }
@@ -119,6 +124,7 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
       );
     const isClose =
       youngerMs <= APPROXIMATE_MS ||
+      left.until - taken.from <= UNRESPONSIVE_MS ||
       (keyOf(left) === "" && kindsAlternate(room, pass, APPROXIMATE_MS));
     return [
       `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
@@ -166,11 +172,14 @@ function checkTurns(
 ): void {
   const left = passes[0]?.left;
   if (!left) return;
+  const mayBeOwn = (phase: Phase) =>
+    groupOf(phase) === groupOf(left) || (keyOf(left) === "" && mayHaveKeptPermits(phase));
   const ownTurns = room.waits
-    .filter((wait) => wait.queue === left.queue && groupOf(wait) === groupOf(left))
+    .filter((wait) => wait.queue === left.queue && mayBeOwn(wait))
     .map(({ until }) => until);
   const others = passes.filter(
-    ({ taken }) => groupOf(taken) !== groupOf(left) && !isOlderAndPlain(room, taken, left),
+    ({ taken }) =>
+      !mayBeOwn(taken) && !mayHaveKeptPermits(taken) && !isOlderAndPlain(room, taken, left),
   );
   const byGroup = groupBy(others, ({ taken, worker }) => `${worker.name} ${groupOf(taken)}`);
   for (const its of byGroup.values()) {
