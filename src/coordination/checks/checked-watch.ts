@@ -229,8 +229,10 @@ export class CheckedWatch {
     const first = await this.#read(false, start).catch(ignoreLostHistory);
     const sample = first && first.count > SHORT_RANGE_MAX ? await this.#read(true, start) : first;
     if (this.#start !== start) return;
-    if (sample) this.#initialCount = sample.count;
-    else this.#lose();
+    if (!sample) return this.#lose();
+    this.#initialCount = sample.count;
+    // A long range need not be counted again at once.
+    if (sample.count > SHORT_RANGE_MAX) this.#readAt = this.#deps.clock.monotonic();
   }
 
   /** Without `counts`, a count above {@link SHORT_RANGE_MAX} only means that there are more. */
