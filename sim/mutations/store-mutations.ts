@@ -131,8 +131,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/checks/checked-watch.ts",
-        find: "this.#resumesAfter;\n    this.#reopened = { at, revision };",
-        replace: "revision;\n    this.#reopen();",
+        find: "if (skips) this.#position = this.#resumesAfter;",
+        replace: "this.#position = revision;\n    this.#reopen();",
       },
     ],
     caughtBy: ["I15"],

@@ -124,7 +124,7 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
       );
     const isClose =
       youngerMs <= APPROXIMATE_MS ||
-      left.until - taken.from <= UNRESPONSIVE_MS ||
+      isLeftToPeer(room, pass) ||
       (keyOf(left) === "" && kindsAlternate(room, pass, APPROXIMATE_MS));
     return [
       `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
@@ -133,6 +133,14 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
         ageExcuse(room, pass),
     ];
   });
+}
+
+/** Another worker has just taken a task with the same permits, and is first for the next one. */
+function isLeftToPeer(room: Room, { taken, left, worker }: Pass): boolean {
+  const isJustBefore = ({ from }: Phase) => taken.from - PROMPT_MS <= from && from <= taken.from;
+  const isOfPeer = (take: Phase) =>
+    take.holder?.process !== worker && isJustBefore(take) && poolsOf(take) === poolsOf(left);
+  return poolsOf(left) !== "" && room.takes.some(isOfPeer);
 }
 
 /** A task's age is by the clock of its caller. */
