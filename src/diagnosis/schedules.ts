@@ -3,7 +3,7 @@
 import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
-import { readDeclarers } from "../broker/declarations/live-declarers.ts";
+import { declaredIn } from "../broker/declarations/live-declarers.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
@@ -54,11 +54,7 @@ interface ScheduleProblem {
 
 /** At most one finding for each of the first 1,000 schedules. */
 export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> {
-  let declarers: ReturnType<typeof readDeclarers> | undefined;
-  const isDeclared = async (name: string) => {
-    declarers ??= readDeclarers(store);
-    return (await declarers).has(scheduleKey(name));
-  };
+  const isDeclared = declaredIn(store);
   const found = await readBounded(
     store,
     await readSchedules(store),
@@ -66,7 +62,7 @@ export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> 
       const problem = problemOf(name, record, now);
       if (!problem) return [];
       const { kind, since, what, cause, advice } = problem;
-      if (kind === "dropped" && (await isDeclared(name))) return [];
+      if (kind === "dropped" && (await isDeclared(scheduleKey(name)))) return [];
       const statement: ProblemStatement = {
         headline: `schedule ${name} ${what}`,
         ...(cause && { cause: `${CAUSES[cause]}${byWhom(record.paused ?? {})}` }),

@@ -12,10 +12,10 @@
  */
 import { inLanes } from "../base/async/lanes.ts";
 import { publish } from "../base/events/events.ts";
-import { readDeclarers } from "../broker/declarations/live-declarers.ts";
+import { type IsDeclared, readDeclarers } from "../broker/declarations/live-declarers.ts";
 import type { Store } from "../store/store.ts";
 import { scheduleKey } from "../task/keys/keyspace.ts";
-import { readWorkers } from "../task/read/live-workers.ts";
+import { kindsKnownTo, readWorkers } from "../task/read/live-workers.ts";
 import { amendDeclared, readSchedules, type StoredSchedule } from "./change-schedule.ts";
 import { NAMELESS } from "./declare-schedules.ts";
 
@@ -67,9 +67,12 @@ export async function reviewSchedules(store: Store, now: number, code: AppCode):
 }
 
 /** Whether a schedule is marked as dropped, and no live worker or Beat contradicts that. */
-export async function isDropped(store: Store, { name, record }: StoredSchedule): Promise<boolean> {
+export async function isDropped(
+  { name, record }: StoredSchedule,
+  isDeclared: IsDeclared,
+): Promise<boolean> {
   if (record.declared?.droppedAt === undefined) return false;
-  return !(await readDeclarers(store)).has(scheduleKey(name));
+  return !(await isDeclared(scheduleKey(name)));
 }
 
 /** Those of the first 1,000 schedules that will start another run. */
@@ -83,7 +86,7 @@ export function withoutWorker(
   schedules: readonly StoredSchedule[],
   workers: readonly { readonly kinds: readonly string[] }[],
 ): StoredSchedule[] {
-  const known = new Set(workers.flatMap(({ kinds }) => kinds));
+  const known = kindsKnownTo(workers);
   return schedules.filter(({ record }) => !known.has(record.definition.task));
 }
 

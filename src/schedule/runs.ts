@@ -3,7 +3,7 @@
 import { readBounded } from "../store/bounded-reads.ts";
 import { StoreSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
-import { readWorkers } from "../task/read/live-workers.ts";
+import { kindsKnownTo, readWorkers } from "../task/read/live-workers.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
@@ -54,9 +54,7 @@ export async function withOrphans(
 ): Promise<readonly RunNow[]> {
   if (record.definition.overlap === "allow") return runs;
   if (!runs.some((run) => waitsAsFormerTask(record, run))) return runs;
-  const known = new Set<string | undefined>(
-    (await readWorkers(store)).flatMap(({ kinds }) => kinds),
-  );
+  const known: ReadonlySet<string | undefined> = kindsKnownTo(await readWorkers(store));
   return runs.map((run) => ({
     ...run,
     isOrphan: waitsAsFormerTask(record, run) && !known.has(run.task),

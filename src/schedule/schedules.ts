@@ -8,6 +8,7 @@ import {
   requireNoOptions,
   shown,
 } from "../base/values/options.ts";
+import { declaredIn } from "../broker/declarations/live-declarers.ts";
 import { type EnqueueReceipt, receiptOf } from "../broker/enqueue/enqueue.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import { whoAndWhy } from "../broker/moves/cancel.ts";
@@ -195,10 +196,11 @@ export class Schedules {
     const page = await reader.range({ start, end: SCHEDULES_RANGE.end }, { limit });
     const stored = schedulesIn(page.entries);
     const last = page.more ? page.entries.at(-1) : undefined;
+    const isDeclared = declaredIn(store);
     const items = await readBounded(
       store,
       stored,
-      (each, store) => viewed(store, each),
+      (each, store) => viewed(store, each, isDeclared),
       stored.length,
     );
     const next = last && nameOfKey(last.key);
@@ -393,10 +395,14 @@ export class Schedules {
 }
 
 /** The view of a schedule, with the stored states of its last runs. */
-async function viewed(store: Store, stored: StoredSchedule): Promise<ScheduleView> {
+async function viewed(
+  store: Store,
+  stored: StoredSchedule,
+  isDeclared = declaredIn(store),
+): Promise<ScheduleView> {
   const runs: RunNow[] = await readRuns(store, stored.record.runs);
   const view = scheduleView(stored, runs);
-  if (!view.declared?.droppedAt || (await isDropped(store, stored))) return view;
+  if (!view.declared?.droppedAt || (await isDropped(stored, isDeclared))) return view;
   return { ...view, declared: { ...view.declared, droppedAt: undefined } };
 }
 

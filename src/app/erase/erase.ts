@@ -18,6 +18,7 @@ import { durationMs } from "../../base/time/duration.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 import type { BeatOptions } from "../../beat/beat-options.ts";
 import { historyMsMax } from "../../beat/compactor.ts";
+import { declaredIn } from "../../broker/declarations/live-declarers.ts";
 import { cancelTask } from "../../broker/moves/cancel.ts";
 import { deleteRequest } from "../../broker/requests/remove-requests.ts";
 import { type StoredSchedule, schedulesIn } from "../../schedule/change-schedule.ts";
@@ -345,6 +346,7 @@ class Erasure {
   }
 }
 
+/** Reads the declarers anew for each schedule, because a removal cannot be undone. */
 async function isDeclared(store: Store, schedule: StoredSchedule): Promise<boolean> {
-  return schedule.record.declared !== undefined && !(await isDropped(store, schedule));
+  return schedule.record.declared !== undefined && !(await isDropped(schedule, declaredIn(store)));
 }

@@ -13,6 +13,18 @@ export const DEFAULTS_HASH: string = digestOf({});
 /** The declarations of all live workers and Beats, by the key of the record that they declare. */
 type LiveDeclarers = ReadonlyMap<string, readonly Declarer[]>;
 
+/** Whether a live worker or Beat declares the record with this key. */
+export type IsDeclared = (key: string) => Promise<boolean>;
+
+/** For one operation on many records: the declarers are read once, when they are first needed. */
+export function declaredIn(store: Store): IsDeclared {
+  let declarers: Promise<LiveDeclarers> | undefined;
+  return async (key) => {
+    declarers ??= readDeclarers(store);
+    return (await declarers).has(key);
+  };
+}
+
 /** Reads the workers and the Beats that declare something, each in one list. */
 export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
   const [workers, beats] = await Promise.all([

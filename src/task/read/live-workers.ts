@@ -24,6 +24,11 @@ export async function readWorkers(store: Store): Promise<LiveWorker[]> {
     .sort((a, b) => a.revision - b.revision);
 }
 
+/** The task types that at least one of these workers has. */
+export function kindsKnownTo(workers: readonly Pick<LiveWorker, "kinds">[]): ReadonlySet<string> {
+  return new Set(workers.flatMap(({ kinds }) => kinds));
+}
+
 /** Most tasks of a queue that its workers can run at once. */
 export function slotsOf(
   workers: readonly Pick<LiveWorker, "queues" | "concurrency" | "hanging">[],

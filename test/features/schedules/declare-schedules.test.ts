@@ -7,7 +7,9 @@ import {
 import { type DeclaredSchedule, defineSchedule } from "../../../src/schedule/define-schedule.ts";
 import type { ScheduleOptions } from "../../../src/schedule/schedule-options.ts";
 import { put } from "../../../src/store/part.ts";
-import { prefixRange } from "../../../src/store/range.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
+import { type KeyRange, prefixRange } from "../../../src/store/range.ts";
+import type { RangeOptions, Store } from "../../../src/store/store.ts";
 import { withoutCodec } from "../../../src/store/views.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { noteEvents } from "../../support/events.ts";
@@ -272,4 +274,31 @@ test.each([
     await s.world.clock.advance(90_000);
   }
   expect(moves.seen).toEqual(Array(count).fill({ schedule: "s" }));
+});
+
+test("a list reads the workers once, and only if a schedule is marked as dropped", async () => {
+  await using s = await setup();
+  const task = defineTask({ name: "t", run: () => {} });
+  const deploy = (...names: string[]) => {
+    const schedules = names.map((name) => defineSchedule({ name, task, every: "1m" }));
+    return s.world.app([task], { name: "shop", beat: false, schedules });
+  };
+  let reads = 0;
+  class CountingStore extends PassingStore {
+    override range(range: KeyRange, options?: RangeOptions) {
+      if (range.start === "worker/") reads += 1;
+      return super.range(range, options);
+    }
+  }
+  const decorate = (store: Store) => new CountingStore(store);
+  const reader = await s.world.app([], { beat: false, decorate });
+  const list = async () => {
+    reads = 0;
+    const { items } = await reader.schedules.list();
+    return { dropped: items.filter(({ declared }) => declared?.droppedAt).length, reads };
+  };
+  await deploy("a", "b", "c", "d");
+  expect(await list()).toEqual({ dropped: 0, reads: 0 });
+  await deploy("a");
+  expect(await list()).toEqual({ dropped: 3, reads: 1 });
 });
