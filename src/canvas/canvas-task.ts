@@ -1,5 +1,6 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../base/errors.ts";
+import { CANVAS } from "../base/values/canvas-names.ts";
 import { hash } from "../base/values/hash.ts";
 import { bindLike } from "../task/define/bindings.ts";
 import type { TaskContext } from "../task/define/context.ts";
@@ -11,7 +12,6 @@ import {
 import type { TaskHandle } from "../task/define/handle.ts";
 import { resolveStoredRetry, type StoredRetryOptions } from "../task/define/retry-policy.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
-import { CANVAS } from "../task/keys/canvas-names.ts";
 import { claimText, definitionOf, type SharedOptions, sharedIn } from "./part.ts";
 import { type CanvasInput, canvasInput, type Plan, play } from "./plan.ts";
 

@@ -2,7 +2,7 @@
 import { remember } from "../base/collections/remember.ts";
 import { logWithoutLogger } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
-import { CANVAS } from "../task/keys/canvas-names.ts";
+import { CANVAS } from "../base/values/canvas-names.ts";
 
 const WARNED_MAX = 100;
 const WARNED = new Map<string, true>();

@@ -1,9 +1,9 @@
+import { CANVAS, kindOf, standInOf } from "../base/values/canvas-names.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { TaskHeaders } from "../task/define/headers.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
-import { CANVAS, kindOf, standInOf } from "../task/keys/canvas-names.ts";
 import { type SharedOptions, sharedIn, stepOf, type TaskPlan, taskPlan } from "./part.ts";
 
 /** Combined tasks as data: the plan travels with the input, and any worker can execute it. */

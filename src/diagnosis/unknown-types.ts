@@ -3,10 +3,10 @@
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { shellOption } from "../base/text/shell-word.ts";
+import { canRun } from "../base/values/canvas-names.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { sampleSize } from "../store/sampling.ts";
-import { canRun } from "../task/keys/canvas-names.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { missingWhenDue, workersOf } from "../task/read/missing-worker.ts";
 import { readOutline } from "../task/read/outline.ts";

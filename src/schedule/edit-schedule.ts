@@ -3,13 +3,13 @@
  * without the task's code loses none of the defaults that came from it.
  */
 import { InvalidOptionsError } from "../base/errors.ts";
+import { CANVAS } from "../base/values/canvas-names.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys } from "../base/values/options.ts";
 import { DecodeFailedError } from "../task/codec/codec.ts";
 import { OPTION_TABLE } from "../task/define/enqueue-options.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
-import { CANVAS } from "../task/keys/canvas-names.ts";
 import { RHYTHM_MEMBERS, requireExpiryAfterJitter, resolveSchedule } from "./resolve-schedule.ts";
 import type { RhythmRecord } from "./rhythm.ts";
 import type { ScheduleEdit, ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";

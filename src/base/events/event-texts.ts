@@ -1,6 +1,7 @@
 import { firstFew } from "../text/first-few.ts";
 import { lostWritesText } from "../text/lost-writes.ts";
 import { ageText } from "../time/duration.ts";
+import { CANVAS } from "../values/canvas-names.ts";
 import type { Events } from "./event-payloads.ts";
 
 /** The level and the text of a log message. */
@@ -341,7 +342,7 @@ export const LOG_LINES: {
 
 /** What the user has enqueued. A canvas runs as a built-in task, whose name would say little. */
 function subjectOf(name: string): string {
-  return name === "etask.canvas" ? "a canvas" : name;
+  return name === CANVAS ? "a canvas" : name;
 }
 
 /** The code that reads a field by its path, such as `.user["first-name"]`. */

@@ -7,6 +7,7 @@
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { CANVAS } from "../../base/values/canvas-names.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
@@ -20,7 +21,6 @@ import {
   factsOf,
   type PublishedDefinition,
 } from "../../task/enqueue/published-definition.ts";
-import { CANVAS } from "../../task/keys/canvas-names.ts";
 import { DEFINITIONS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";

@@ -1,7 +1,7 @@
 /** What follows in a task's spec from another input or time, for an edit and for every new run. */
 
 import { isDeepStrictEqual } from "node:util";
-import { kindOf } from "../../task/keys/canvas-names.ts";
+import { kindOf } from "../../base/values/canvas-names.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasBegun, hasSteps, roundOf } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";

@@ -1,6 +1,7 @@
 /** What follows from the new input of an edit or a retry: the keys of limits, and the agent. */
 
 import { isDeepStrictEqual } from "node:util";
+import { kindOf } from "../../base/values/canvas-names.ts";
 import type { Store } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf, resolveClaim } from "../../task/define/claim.ts";
@@ -9,7 +10,6 @@ import { parseWith } from "../../task/define/input.ts";
 import { declaredLimits, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
 import { warnOfOption } from "../../task/define/option-warning.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { kindOf } from "../../task/keys/canvas-names.ts";
 import { CLAIM_KINDS, claimKey } from "../../task/keys/claim-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";

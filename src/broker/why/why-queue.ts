@@ -6,11 +6,11 @@
 
 import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
+import { canRun } from "../../base/values/canvas-names.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { onceMoreName } from "../../task/define/limit-options.ts";
-import { canRun } from "../../task/keys/canvas-names.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";

@@ -1,7 +1,7 @@
 import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
+import { CANVAS } from "../../base/values/canvas-names.ts";
 import { shown } from "../../base/values/options.ts";
-import { CANVAS } from "../keys/canvas-names.ts";
 import { hookedType, hookNameOf } from "../keys/hook-names.ts";
 import { hookTaskOf } from "./hook-task.ts";
 import { checkTask, type RegisteredTask } from "./task.ts";

@@ -1,6 +1,6 @@
 /** Checks whether any live worker could take a task. Used by `why`, the diagnosis and the log. */
 
-import { canRun, kindOf } from "../keys/canvas-names.ts";
+import { canRun, kindOf } from "../../base/values/canvas-names.ts";
 import { hookedType } from "../keys/hook-names.ts";
 import { takesFrom } from "../keys/names.ts";
 import { currentState } from "../records/current.ts";

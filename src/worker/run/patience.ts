@@ -1,8 +1,8 @@
 /** Decides how long a workflow waits for its steps in memory before it goes to sleep. */
 
+import { kindOf } from "../../base/values/canvas-names.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
-import { kindOf } from "../../task/keys/canvas-names.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 

@@ -12,10 +12,10 @@
  * (`run/steps-ended.ts`).
  */
 
+import { CANVAS } from "../../base/values/canvas-names.ts";
 import { type CanvasInput, partsOf } from "../../canvas/plan.ts";
 import { getSince } from "../../store/read-since.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
-import { CANVAS } from "../../task/keys/canvas-names.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";

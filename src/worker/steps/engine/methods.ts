@@ -8,6 +8,7 @@ import {
   parseDuration,
   TEN_YEARS_MS,
 } from "../../../base/time/duration.ts";
+import { kindOf } from "../../../base/values/canvas-names.ts";
 import {
   requireBoolean,
   requireKnownKeys,
@@ -31,7 +32,6 @@ import type {
 } from "../../../task/define/steps.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { isTask } from "../../../task/define/task-module.ts";
-import { kindOf } from "../../../task/keys/canvas-names.ts";
 import {
   CALLBACK_SEED,
   callbackSignal,

@@ -1,7 +1,7 @@
 /** Counts the steps of a round against their limit, and warns before it is reached. */
 import { publish } from "../../../base/events/events.ts";
+import { CANVAS } from "../../../base/values/canvas-names.ts";
 import type { StepMisusedError } from "../../../task/define/steps.ts";
-import { CANVAS } from "../../../task/keys/canvas-names.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import { turnStartOf } from "../../../task/steps/step-names.ts";
 import { STEPS_MAX } from "../../../task/steps/step-record.ts";

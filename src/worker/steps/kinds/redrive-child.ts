@@ -1,3 +1,4 @@
+import { kindOf } from "../../../base/values/canvas-names.ts";
 import { digestOf } from "../../../base/values/digest.ts";
 import { choiceBelow } from "../../../broker/retry/decision.ts";
 import { retryPart } from "../../../broker/retry/retry.ts";
@@ -9,7 +10,6 @@ import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
-import { kindOf } from "../../../task/keys/canvas-names.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
 import { isUndoing } from "../../../task/records/current.ts";
