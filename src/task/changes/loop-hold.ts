@@ -1,3 +1,10 @@
+/**
+ * Lets a caller change a task that loops faster than the caller can read it and commit.
+ *
+ * A caller that keeps losing to new rounds writes `hold/{id}#{lease}`. The worker looks for such
+ * keys between rounds, and starts the next round only when they are gone. The key is on a lease, so
+ * a caller that dies holds the loop only until that expires.
+ */
 import { untilGone } from "../../coordination/follower.ts";
 import { put } from "../../store/part.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";

@@ -1,3 +1,8 @@
+/**
+ * The agents in the store: live ones, those that are away, the tasks that wait for them, and the
+ * outcomes of calls that stopped an agent. `src/kinds/rpc/` describes agents and how they are
+ * called.
+ */
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
