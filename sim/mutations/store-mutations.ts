@@ -131,8 +131,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/checks/checked-watch.ts",
-        find: "if (skips) this.#position = this.#resumesAfter;",
-        replace: "this.#position = revision;\n    this.#reopen();",
+        find: "if (heartbeat && heartbeat.modRevision > this.#position) this.#reopen();",
+        replace: "this.#position = heartbeat?.modRevision ?? this.#position;\n    this.#reopen();",
       },
     ],
     caughtBy: ["I15"],

@@ -87,7 +87,7 @@ export class StreamWatch {
       name: "streams",
       range: streamsRange(),
       rangeOf,
-      checks: { wide: { mustNotSkip: true } },
+      checks: { wide: { lacksHeartbeat: true } },
       background: true,
       currentRevision: () => currentRevision(store),
       apply: (events, { topics }) => {

@@ -45,7 +45,9 @@ export async function replay(
   };
   let cancel = listen();
   try {
-    for await (const batch of store.watch(range, { after, signal: silence.signal })) {
+    // The range may be the whole store, which no check should count.
+    const options = { after, signal: silence.signal, check: { isHuge: true } };
+    for await (const batch of store.watch(range, options)) {
       events.push(...batch.events);
       if (batch.revision >= until) break;
       cancel();

@@ -237,10 +237,10 @@ export interface WatchOptions {
 export interface WatchCheck {
   /** The time until the next check, if a loss must be noticed sooner or may be noticed later. */
   everyMs?(): number;
-  /** The range may have millions of keys, so it is never read. A silent watch is still replaced. */
+  /** The range may have millions of keys, so only its heartbeat is read. */
   readonly isHuge?: boolean;
   /** For a huge range without a heartbeat: a long silence is not trusted, and ends the watch. */
-  readonly mustNotSkip?: boolean;
+  readonly lacksHeartbeat?: boolean;
   /** Called in place of each read of the range, if the consumer knows which few keys matter. */
   spotCheck?(): void;
 }

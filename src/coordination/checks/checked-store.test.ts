@@ -1,17 +1,21 @@
 import { expect, test } from "vitest";
 import { StreamSubscription, StreamWatch } from "../../backend/stream-watch.ts";
 import { watchTask } from "../../backend/watch-task.ts";
+import { within } from "../../base/async/within.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { del, put } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import { prefixRange } from "../../store/range.ts";
+import { replay } from "../../store/replay.ts";
 import type { KeyRange, RangeOptions, WatchCheck, WatchOptions } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { streamsPrefix } from "../../task/keys/stream-keys.ts";
+import { AwaitedKeys } from "../../task/read/awaited-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
+import { untilGone } from "../follower.ts";
 import { NARROW_MAX } from "../topic-watches.ts";
 import { withCheckedWatches } from "./checked-store.ts";
 
@@ -28,7 +32,7 @@ class FaultyStore extends PassingStore {
   lostKey: string | undefined;
   lostRevision: number | undefined;
   /** Resolves when a batch has arrived. */
-  travel: (() => Promise<void>) | undefined;
+  travel: ((signal?: AbortSignal) => Promise<void>) | undefined;
   isAway = false;
 
   override get hasLosslessWatches() {
@@ -46,7 +50,7 @@ class FaultyStore extends PassingStore {
   override async *watch(range: KeyRange, options: WatchOptions) {
     const number = ++this.opened;
     for await (const batch of super.watch(range, options)) {
-      await this.travel?.();
+      await this.travel?.(options.signal);
       const events = batch.events.filter(
         ({ key, modRevision }) => key !== this.lostKey && modRevision !== this.lostRevision,
       );
@@ -106,11 +110,12 @@ test.each([...RANGES, { prefix: "task/", count: 500, isHuge: true }])(
     write(`${prefix}a`);
     await clock.advance(1);
     faulty.silent = faulty.opened;
-    for (const name of ["b", "c"]) write(prefix + name);
+    const missed = "isHuge" in check ? ["b", "c", "~"] : ["b", "c"];
+    for (const name of missed) write(prefix + name);
     await clock.advance(10_000);
     expect(heard).toEqual([`${prefix}a`]);
     await clock.advance(prefix.startsWith("ready/") ? 50_000 : 30_000);
-    expect(heard).toEqual(["a", "b", "c"].map((name) => prefix + name));
+    expect(heard).toEqual(["a", ...missed].map((name) => prefix + name));
   },
 );
 
@@ -168,6 +173,97 @@ test.each([
   expect(heard.filter((key) => key !== `${prefix}~`)).toEqual([`${prefix}99`]);
 });
 
+test("checked watches: a long stall skips no change, even without a Beat", async () => {
+  const { clock, faulty, heard, write, watch } = setup();
+  watch("task/", 1, { isHuge: true });
+  const stall = clock.sleep(3 * MINUTE);
+  // A watch that is aborted meanwhile ends at once.
+  faulty.travel = (signal) => within(stall, { signals: [signal] });
+  write("task/a");
+  await clock.advance(MINUTE);
+  write("task/b");
+  await clock.advance(3 * MINUTE);
+  expect(heard).toEqual(["task/a", "task/b"]);
+});
+
+test.each([
+  { name: "while all watches are silent", isRead: false },
+  { name: "that a read has shown", isRead: true },
+])("checked watches: a long backlog skips no change $name", async ({ isRead }) => {
+  const { clock, faulty, heard, write, watch } = setup();
+  watch("ready/q/", 20);
+  watch("other", 0, { spotCheck() {} });
+  await clock.advance(5_000);
+  // After a change, the next check is a read.
+  if (isRead) write("ready/q/heard");
+  await clock.settle();
+  if (isRead) faulty.lostKey = "ready/q/new";
+  else faulty.silent = Number.POSITIVE_INFINITY;
+  write("ready/q/new");
+  for (let ms = 0; ms < 3 * MINUTE; ms += 10_000) {
+    write("other");
+    await clock.advance(10_000);
+  }
+  expect(heard).toContain("HISTORY_LOST");
+});
+
+test("checked watches: an awaited key is checked soon after many other waits end", async () => {
+  const { clock, storage, faulty, store, heard, write, remove } = setup();
+  await using keys = new AwaitedKeys(store, { clock, random: systemRandom }, (id) =>
+    heard.push(id),
+  );
+  const many = Array.from({ length: 200 }, (_, number) => `b/${number}`);
+  for (const key of ["a/1", ...many]) write(key);
+  keys.set("one", ["a/1"], storage.revision);
+  keys.set("many", many, storage.revision);
+  await clock.advance(5_000);
+  keys.delete("many");
+  faulty.silent = faulty.opened;
+  remove("a/1");
+  await clock.advance(1_000);
+  expect(heard).toEqual(["one"]);
+});
+
+test("checked watches: an awaited key that comes and goes in a silence is noticed", async () => {
+  const { clock, storage, faulty, store, heard, write, remove } = setup();
+  await using keys = new AwaitedKeys(store, { clock, random: systemRandom }, (id) =>
+    heard.push(id),
+  );
+  write("other");
+  const after = storage.revision;
+  write("a/1");
+  faulty.silent = 1;
+  keys.set("one", ["a/1"], after);
+  await clock.advance(500);
+  remove("a/1");
+  await clock.advance(5_000);
+  expect(heard).toContain("one");
+});
+
+test("checked watches: a new one notices a lost event within its period", async () => {
+  const { clock, faulty, store, stop, heard, write, remove } = setup();
+  write("key");
+  await clock.advance(5_200);
+  faulty.silent = 1;
+  void untilGone(store, { key: "key", checkMs: 10_000 }, stop.signal).then(() =>
+    heard.push("gone"),
+  );
+  await clock.settle();
+  remove("key");
+  await clock.advance(10_000);
+  expect(heard).toEqual(["gone"]);
+});
+
+test("checked watches: a slow replay does not count its range", async () => {
+  const { clock, storage, faulty, store, write } = setup();
+  for (let number = 0; number < 100; number += 1) write(`task/${number}`);
+  faulty.travel = () => clock.sleep(3_000);
+  const last = { after: storage.revision - 1, until: storage.revision, silenceMs: 5_000 };
+  const replayed = replay(store, clock, prefixRange(""), last);
+  await clock.advance(5_000);
+  expect([(await replayed).events.length, faulty.counted]).toEqual([1, 0]);
+});
+
 test("checked watches: many readers of streams learn that a silence may hide chunks", async () => {
   const { clock, storage, faulty, store, write } = setup();
   const streams = new StreamWatch(store, { clock, random: systemRandom });
@@ -207,7 +303,7 @@ test("checked watches: an event on its way to a quiet watch looks like no loss",
   await clock.advance(MINUTE);
   for (const key of ["other", "another"]) write(key);
   storage.compact(storage.revision);
-  faulty.travel = () => clock.sleep(100);
+  faulty.travel = () => clock.sleep(5_000);
   // The next check is at 80 s.
   await clock.advance(19_950);
   write("task/a1");
@@ -285,6 +381,8 @@ test("checked watches: empty backlogs share a read, and a long one is not counte
   const { clock, faulty, write, watch } = setup();
   for (let queue = 10; queue < 60; queue += 1) watch(`ready/q${queue}/`);
   watch("ready/q9/", 500);
+  // This one shows that watches deliver, and reads nothing.
+  watch("other", 0, { spotCheck() {} });
   await clock.advance(MINUTE);
   Object.assign(faulty, { reads: 0, counted: 0 });
   write("other");

@@ -4,6 +4,8 @@
  * etcd's watches, and those of users' own stores, may lose events or fall silent. This wrapper
  * checks every watch that stays open (`checked-watch.ts`). So all code above it can trust a watch:
  * it delivers every change, or ends with `HISTORY_LOST`. A loss only makes either happen late.
+ * The checks are not complete: they miss changes that cancel out in the count of a long range, and
+ * single events of a huge one.
  *
  * Checks run in rounds, so that their reads can be shared. If a read fails, the next round makes up
  * for it.
@@ -18,6 +20,8 @@ import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/stor
 import { CheckedWatch } from "./checked-watch.ts";
 
 const FIRST_KEY = { limit: 1, keysOnly: true };
+/** The least time until the next check of a watch. */
+const PAUSE_MS = 500;
 
 /**
  * The store, with checks if its watches need them.
@@ -42,6 +46,7 @@ class CheckedStore extends PassingStore {
   readonly #rounds = new Map<number, Round>();
   /** Each open watch, and its last or next round. */
   readonly #roundOf = new Map<CheckedWatch, Round>();
+  #lastDelivered: Revision = 0;
 
   constructor(below: Store, clock: Clock, backlogs: KeyRange | undefined) {
     super(below);
@@ -51,23 +56,27 @@ class CheckedStore extends PassingStore {
 
   override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
     const isBacklog = this.#backlogs !== undefined && inRange(this.#backlogs, range.start);
-    const deps = { store: this.below, clock: this.#clock, isBacklog };
+    const lastDelivered = () => this.#lastDelivered;
+    const deps = { store: this.below, clock: this.#clock, isBacklog, lastDelivered };
     const watch = new CheckedWatch(deps, range, options);
     this.#schedule(watch);
     // A consumer that aborts between two batches may never ask for the next one.
     const unlisten = options.signal && onAbort(options.signal, () => this.#forget(watch));
     try {
-      yield* watch.batches();
+      for await (const batch of watch.batches()) {
+        this.#lastDelivered = batch.revision;
+        yield batch;
+      }
     } finally {
       unlisten?.();
       this.#forget(watch);
     }
   }
 
-  /** Rounds are at multiples of the period, and at least half of it away. */
+  /** Rounds are at multiples of the period, so that watches share them. */
   #schedule(watch: CheckedWatch): void {
     const ms = watch.periodMs;
-    const at = ms * Math.ceil(this.#clock.monotonic() / ms + 0.5);
+    const at = ms * Math.ceil((this.#clock.monotonic() + Math.min(ms / 2, PAUSE_MS)) / ms);
     const round = this.#rounds.get(at) ?? this.#addRound(at);
     round.watches.add(watch);
     this.#roundOf.set(watch, round);

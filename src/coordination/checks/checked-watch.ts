@@ -9,13 +9,14 @@
  * - The watch is silent. It is opened again at its position, and the consumer notices nothing. If
  *   that does not help, it gets `HISTORY_LOST` too.
  *
- * Where a read would cost too much (`choose-check.ts`), a silence suffices to open the watch again.
+ * Where that read would cost too much (`choose-check.ts`), a missed heartbeat shows the silence. If
+ * the range has no heartbeat, a silence suffices to open the watch again.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { KeyRange } from "../../store/range.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
+import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { heartbeatOf } from "../heartbeats.ts";
@@ -30,6 +31,8 @@ const CHECK_MS = 20_000;
 const BACKLOG_CHECK_MS = 40_000;
 /** A watch that has delivered something within this time is not silent. */
 const ACTIVE_MS = 1_000;
+/** An event may be on its way for this long, unless the consumer asks for frequent checks. */
+const ARRIVAL_MS = 10_000;
 /** The least time between two replacements without a read. The Beat keeps 3 minutes of history. */
 const REOPEN_MS = 55_000;
 /** A new watch is cheap if it has to pass at most this many revisions. */
@@ -41,6 +44,8 @@ interface CheckedWatchDeps {
   readonly clock: Clock;
   /** Whether the range is one in which many tasks may wait for long. */
   readonly isBacklog: boolean;
+  /** The revision of the last batch that any watch of the store has delivered. */
+  lastDelivered(): Revision;
 }
 
 /** A watch that a check can replace or end. */
@@ -58,10 +63,11 @@ export class CheckedWatch {
   #readAt = Number.NEGATIVE_INFINITY;
   /** The last revision at which a read has found the range as the events say. */
   #matchedAt: Revision = 0;
-  /** Whether anything but heartbeats has arrived since the last read. */
+  /** Whether anything but heartbeats has arrived since the last read, or is known to be missing. */
   #hasChanges = false;
   #hasHeartbeat = false;
   #heardAt: number;
+  #heartbeatReadAt = Number.NEGATIVE_INFINITY;
   /** When it was last replaced because of a silence, and the store's revision then. */
   #reopened: { readonly at: number; readonly revision: Revision } | undefined;
   /** The position at which a read has last shown it to be silent. */
@@ -142,15 +148,18 @@ export class CheckedWatch {
       return this.#countAtStart();
     }
     if (!this.#listening) return;
-    const { isHuge, spotCheck } = this.#options.check ?? {};
+    const { isHuge, lacksHeartbeat, spotCheck } = this.#options.check ?? {};
     spotCheck?.();
-    if (isHuge) return this.#reopenIfSilent(currentRevision);
+    if (lacksHeartbeat) return this.#reopenIfSilent(currentRevision);
+    if (isHuge) return this.#checkHeartbeat();
     if (spotCheck) return;
     const { clock, isBacklog } = this.#deps;
     const count = this.#count ?? 0;
     const isLongBacklog = isBacklog && count > SHORT_RANGE_MAX;
     const isCheapToReopen =
-      isLongBacklog && (await currentRevision()) - this.#resumesAfter <= REPLAYED_MAX;
+      isLongBacklog &&
+      !this.#mayAllBeStalled &&
+      (await currentRevision()) - this.#resumesAfter <= REPLAYED_MAX;
     const next = chooseCheck({
       count,
       sinceReadMs: clock.monotonic() - this.#readAt,
@@ -160,6 +169,7 @@ export class CheckedWatch {
       isCheapToReopen,
     });
     if (next === "compare") await this.#compare();
+    else if (next === "heartbeat") await this.#checkHeartbeat();
     else if (next === "reopen") await this.#reopenIfSilent(currentRevision);
   }
 
@@ -173,6 +183,12 @@ export class CheckedWatch {
    */
   get #resumesAfter(): Revision {
     return Math.max(this.#position, this.#reopened?.revision ?? 0, this.#matchedAt);
+  }
+
+  /** Watches share a connection, so a second silence means nothing unless others have delivered. */
+  get #mayAllBeStalled(): boolean {
+    const proven = Math.max(this.#position, this.#matchedAt, this.#deps.lastDelivered());
+    return this.#resumesAfter > proven;
   }
 
   #startAt(revision: Revision): void {
@@ -206,7 +222,8 @@ export class CheckedWatch {
     const isActive = clock.monotonic() - this.#heardAt < ACTIVE_MS && position > this.#start;
     const present = isActive ? undefined : await this.#read(isLong);
     if (present) requireSince(position, present.revision);
-    if (present && tally.explains(present, initialCount)) {
+    const isBehind = present !== undefined && !tally.explains(present, initialCount);
+    if (present && !isBehind) {
       // Two losses can cancel out in the count. A short backlog is cheap to read again.
       const hasLeftovers = isBacklog && !isLong && !this.#hasChanges;
       if (hasLeftovers && tally.hasForgotten(present)) return this.#lose();
@@ -216,11 +233,12 @@ export class CheckedWatch {
       const past = await this.#read(isLong, position).catch(ignoreLostHistory);
       if (past && !tally.explains(past, initialCount)) return this.#lose();
       // So an event that is on its way gets time to arrive.
-      if (present && !past) clock.after(ACTIVE_MS, () => this.#replaceIfAt(position));
+      const arrivalMs = this.#options.check?.everyMs ? ACTIVE_MS : ARRIVAL_MS;
+      if (present && !past) clock.after(arrivalMs, () => this.#replaceIfAt(position));
       else if (present) this.#replaceIfAt(position);
     }
     this.#readAt = clock.monotonic();
-    this.#hasChanges = this.#position !== position;
+    this.#hasChanges = isBehind || this.#position !== position;
   }
 
   /** If the start is compacted, nothing can show any more that no event was lost. */
@@ -254,19 +272,21 @@ export class CheckedWatch {
     if (at < (before ? before.at + REOPEN_MS : this.#heardAt + SILENCE_MS)) return;
     const position = this.#position;
     const revision = await currentRevision();
-    const skips = this.#resumesAfter > position && !(await this.#missesHeartbeat(revision));
     if (this.#position !== position) return;
-    if (skips && this.#options.check?.mustNotSkip) return this.#lose();
-    if (skips) this.#position = this.#resumesAfter;
+    // Only a backlog may skip: it is counted now and then, and other workers search it.
+    if (this.#resumesAfter > position && !this.#deps.isBacklog) return this.#lose();
+    this.#position = this.#resumesAfter;
     this.#reopened = { at, revision };
     if (revision > this.#position) this.#reopen();
   }
 
-  /** Whether the silence is proven to hide a change. A backlog has no heartbeat. */
-  async #missesHeartbeat(since: Revision): Promise<boolean> {
-    if (this.#deps.isBacklog) return false;
-    const heartbeat = await getSince(this.#deps.store, heartbeatOf(this.range), since);
-    return (heartbeat?.modRevision ?? 0) > this.#position;
+  /** A silence alone proves nothing, because there may be no Beat. */
+  async #checkHeartbeat(): Promise<void> {
+    const { store, clock } = this.#deps;
+    if (clock.monotonic() < Math.max(this.#heardAt, this.#heartbeatReadAt) + SILENCE_MS) return;
+    this.#heartbeatReadAt = clock.monotonic();
+    const heartbeat = await store.get(heartbeatOf(this.range));
+    if (heartbeat && heartbeat.modRevision > this.#position) this.#reopen();
   }
 
   /** If the replacement is silent too, the consumer can at least read the range again. */

@@ -23,21 +23,25 @@ export interface WatchFacts {
   /** The times since its range was last read, and since its last batch. */
   readonly sinceReadMs: number;
   readonly sinceBatchMs: number;
-  /** Whether it has delivered anything but heartbeats since that read. */
+  /** Whether it has delivered anything but heartbeats since that read, or has missed a change. */
   readonly hasChanges: boolean;
   readonly hasHeartbeat: boolean;
   /** Whether it is a backlog, and a new watch would have few revisions to pass. */
   readonly isCheapToReopen: boolean;
 }
 
-/** `compare`: read the range. `reopen`: replace the watch without a read, if it is silent. */
-export function chooseCheck(watch: WatchFacts): "compare" | "reopen" | "none" {
+/**
+ * `compare`: read the range. If the watch is silent, `heartbeat` reads only that key, and `reopen`
+ * replaces the watch without a read.
+ */
+export function chooseCheck(watch: WatchFacts): "compare" | "heartbeat" | "reopen" | "none" {
   const { count, sinceReadMs, hasChanges, hasHeartbeat } = watch;
   if (count <= SHORT_RANGE_MAX) {
     const hasOnlyHeartbeats = hasHeartbeat && !hasChanges && watch.sinceBatchMs < SILENCE_MS;
     return hasOnlyHeartbeats && sinceReadMs < REREAD_MS ? "none" : "compare";
   }
   const isUnchanged = !hasChanges && sinceReadMs < RECOUNT_MS;
-  if (isUnchanged && (hasHeartbeat || watch.isCheapToReopen)) return "reopen";
+  if (isUnchanged && hasHeartbeat) return "heartbeat";
+  if (isUnchanged && watch.isCheapToReopen) return "reopen";
   return sinceReadMs < Math.min(count, COUNT_PAUSE_MS_MAX) ? "none" : "compare";
 }

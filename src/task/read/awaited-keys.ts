@@ -46,6 +46,7 @@ export class AwaitedKeys implements AsyncDisposable {
   readonly #wakeup = new Wakeup();
   readonly #ending = new AbortController();
   readonly #checking: Promise<void>;
+  #doubtedAt = Number.NEGATIVE_INFINITY;
 
   /** `changed` may be called more often than keys change. */
   constructor(
@@ -119,14 +120,12 @@ export class AwaitedKeys implements AsyncDisposable {
   }
 
   #createWatches(family: string): TopicWatches<Wait> {
+    const check = { everyMs: () => this.#checkMs, spotCheck: () => this.#doubtNext() };
     return new TopicWatches<Wait>(this.#store, this.#runtime, {
       name: "awaited keys",
       range: prefixRange(family),
       rangeOf,
-      checks: {
-        narrow: { everyMs: () => this.#checkMs * Math.max(1, this.#turns.size) },
-        wide: { everyMs: () => this.#checkMs, spotCheck: () => this.#doubtNext() },
-      },
+      checks: { narrow: check, wide: check },
       background: true,
       currentRevision: () => currentRevision(this.#store),
       apply: (events, { topics }): undefined => {
@@ -147,15 +146,15 @@ export class AwaitedKeys implements AsyncDisposable {
     });
   }
 
-  /** Doubts the wait whose turn it is, unless it has a watch of its own, which is checked too. */
+  /** Doubts the wait whose turn it is. Each watch asks for that, and one in each period counts. */
   #doubtNext(): void {
+    const now = this.#runtime.clock.monotonic();
     const [next] = this.#turns;
-    if (!next) return;
+    if (!next || now - this.#doubtedAt < this.#checkMs / 2) return;
+    this.#doubtedAt = now;
     this.#turns.delete(next);
     this.#turns.add(next);
-    const watches = this.#watchesOf(next.key);
-    const watch = watches.of(next.key);
-    if (watch && watches.isWide(watch)) this.#doubt(next);
+    this.#doubt(next);
   }
 
   async #checkUntil(signal: AbortSignal): Promise<void> {
