@@ -178,7 +178,7 @@ test("checked watches: a long stall skips no change, even without a Beat", async
   watch("task/", 1, { isHuge: true });
   const stall = clock.sleep(3 * MINUTE);
   // A watch that is aborted meanwhile ends at once.
-  faulty.travel = (signal) => within(stall, { signals: [signal] });
+  faulty.travel = (signal) => within(stall, { signals: signal ? [signal] : [] });
   write("task/a");
   await clock.advance(MINUTE);
   write("task/b");
