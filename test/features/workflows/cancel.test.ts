@@ -189,3 +189,24 @@ test("cancel: a chunk whose worker has not heard of it stops at its next record"
   expect(started).toBeLessThanOrEqual(13);
   store.late = undefined;
 });
+
+test.each([
+  { ioMs: 400, when: "is known" },
+  { ioMs: 1_200, when: "is yet to be requested" },
+])("cancel: a replay's function does not overtake a winner that $when", async ({ ioMs }) => {
+  await using world = createWorld();
+  const winners: unknown[] = [];
+  let calls = 0;
+  const { handle, paid, end } = await play(world, async (ctx, pay) => {
+    const isReplay = ++calls > 1;
+    const timer = world.clock.sleep(ioMs).then(() => ctx.sleep("timer", 100));
+    const payment = pay("a", isReplay ? 1_000 : 60_000);
+    const winner = await Promise.race([timer.then(() => "timer"), payment]);
+    winners.push(winner);
+    if (winner === "timer") await ctx.step("remind", () => {});
+    return isReplay ? winner : snooze(100);
+  });
+  await world.until(() => paid.length === 2);
+  await handle.cancel();
+  expect([await end(), winners]).toEqual(["cancelled", ["timer"]]);
+});

@@ -276,9 +276,19 @@ function afterCancel<S extends StepStatus>(all: readonly S[], run: RunStatus): A
   );
   const [race] = inState(steps, "decided");
   if (race && step?.kind !== "race") return { do: "record", step: race, cause: "arrival" };
-  if (step) return { do: "deliver", step };
+  if (step && !wouldPassHistory(step, steps, run)) {
+    const ms = run.holdMs(step.state.position);
+    return ms === 0 ? { do: "deliver", step } : { do: "wait", ms, rests: false };
+  }
   if (!run.isWorking && waitsForSteps(all.filter(isWanted))) return { do: "cancel" };
   return WAIT;
+}
+
+/** Rule 1: a cancel ends a replay, and no new event may take the place of a recorded one. */
+function wouldPassHistory<S extends StepStatus>(step: S, steps: readonly S[], run: RunStatus) {
+  const first = earliest(inState(steps, "ended"));
+  if (!first || first === step) return false;
+  return first.state.revision < run.fence && compare(first.state.position, run.historyEnd) <= 0;
 }
 
 /** Rule 11: the whole history is replayed. A branch may still be on its way to a step. */
