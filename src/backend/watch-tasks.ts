@@ -8,7 +8,8 @@
  *
  * The records of recently seen tasks are cached, at most {@link KNOWN_MAX} of them and none with a
  * large input. Others are read as of the event's revision, so that a change is never shown with
- * later data. Only if that revision has already been compacted is the current state read.
+ * later data. Only if that revision has already been compacted are the current records read, in
+ * place of those that the change has not written.
  */
 
 import { limitWait } from "../base/async/wait-limit.ts";
@@ -259,13 +260,10 @@ async function taskAfter(
 ): Promise<TaskView | undefined> {
   let records = known.get(id);
   if (kind === "enqueued") records = new Map();
-  if (records) {
-    for (const event of events) {
-      if (event.type === "put") records.set(event.key, event.entry);
-      else records.delete(event.key);
-    }
-  } else {
-    records = await recordsAt(store, id, revision);
+  records ??= await recordsAt(store, id, revision);
+  for (const event of events) {
+    if (event.type === "put") records.set(event.key, event.entry);
+    else records.delete(event.key);
   }
   note(known, id, records);
   const task = joinTask([...records.values()], revision);
