@@ -27,7 +27,8 @@ export const UNRESPONSIVE_MS = 2_000;
 const REQUEST_MS = 5;
 /** The time for which a worker leaves a retry to the others. */
 export const HANDOFF_MS = 1_500;
-/** The longest margin of a start under a rate limit. */
+/** The usual margin of a start under a rate limit, and the longest. */
+const MARGIN_MS_MIN = 25;
 const MARGIN_MS_MAX = 10_000;
 /** A task with this many lost workers may run alone. */
 const SUSPECT_FROM = 2;
@@ -101,7 +102,7 @@ export class Room {
     return hasFailed && this.workersOf(wait).length > 1;
   }
 
-  /** When a rate of the task may be used up by starts that have more than the usual margin. */
+  /** When a rate of the task may be used up by starts, including their margins. */
   margins({ limits }: Phase): Span[] {
     const rates = limits.filter(({ kind }) => kind === "starts");
     return rates.flatMap((limit) =>
@@ -128,7 +129,7 @@ export class Room {
     const waits = earlier
       .filter(({ from, task }) => isBatched || from >= since.from || task === take.task)
       .map(({ from, until, runs }) => ({ from, until: runs[0]?.from ?? until }));
-    return Math.min(MARGIN_MS_MAX, 2 * longest(waits));
+    return Math.min(MARGIN_MS_MAX, Math.max(MARGIN_MS_MIN, 2 * longest(waits)));
   }
 
   /** When faults may delay a worker's take of a task. Any worker may hold up a permit. */
