@@ -58,7 +58,9 @@ function passOf(room: Room, taken: Phase, left: Phase): Omit<Pass, "firstPassed"
   // A task that joins a batch needs no slot.
   if (taken.runs[0]?.isBatched && taken.task.name !== left.task.name) return [];
   const worker = taken.holder.process;
-  const spans = needsSamePermits(taken, left) ? room.unpaused(left) : room.allowed(left);
+  // A take shows that permits were free, unless its task had them already.
+  const hadRoom = needsSamePermits(taken, left) && !mayHaveKeptPermits(taken);
+  const spans = hadRoom ? room.unpaused(left) : room.allowed(left);
   return within(servingSpan(worker, left.task), spans)
     .filter(({ from, until }) => from + PROMPT_MS <= at && at + TOGETHER_MS <= until)
     .map(({ from }) => ({ taken, left, worker, waited: { from, until: at } }));
