@@ -99,8 +99,8 @@ export async function runStages(
     if (isStopped) return { kind: "released" };
     const refused = refusedStart(run, spec, deps);
     if (refused) return refused;
-    if (needsBeginMark(run, task, runner)) await markBegun(run, deps);
-    if (run.reservation?.begin() === false) return { kind: "released" };
+    const isLate = needsBeginMark(run, task, runner) && !(await markBegunInTime(run, deps));
+    if (isLate || run.reservation?.begin() === false) return { kind: "released" };
     if (!middlewareContext) armLimits(run, deps);
     const context = middlewareContext ?? new AttemptContext(run, spec, deps);
 
@@ -171,6 +171,16 @@ function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outc
  */
 function needsBeginMark(run: AttemptRun, task: RegisteredTask, runner: Runner): boolean {
   return run.isAtMostOnce && (runner !== undefined || !task.callsAgent);
+}
+
+/** Records the begin. Returns false if the permit for the start has passed during that write. */
+async function markBegunInTime(run: AttemptRun, deps: StagesDeps): Promise<boolean> {
+  const { hasBegun } = run;
+  await markBegun(run, deps);
+  if (!run.reservation?.isLate()) return true;
+  // The handler is not called, so the task may be given back. That removes the record.
+  run.hasBegun = hasBegun;
+  return false;
 }
 
 /** Replays the handler of a workflow that has failed or was cancelled, and runs its undos. */

@@ -121,6 +121,36 @@ describe.each([
     expect([delays, await usedOf(world, app)]).toEqual([[], 1]);
   });
 
+  test("keeps its rate if the begin of an atMostOnce task is recorded slowly", async () => {
+    await using world = createWorld();
+    const delays = [800, 800];
+    class SlowStore extends PassingStore {
+      override async commit(parts: readonly Part[]) {
+        const isMark = parts.some(
+          ({ witness, writes }) => witness === "task/slow#state" && writes.length === 1,
+        );
+        if (isMark) await world.clock.sleep(delays.pop() ?? 0);
+        return super.commit(parts);
+      }
+    }
+    const starts: number[] = [];
+    const task = defineTask<void>({
+      name: "call",
+      atMostOnce: true,
+      limit: { ...limit, starts: "1/1s" },
+      run: () => void starts.push(world.clock.now()),
+    });
+    const app = await world.app([task], { decorate: (store) => new SlowStore(store) });
+    await world.drive(app.createWorker().start());
+    for (const id of ["slow", "next"]) {
+      const handle = await world.drive(task.delay(undefined, { id }));
+      await world.drive(handle.result());
+    }
+    const [first = 0, second = 0] = starts;
+    expect(second - first).toBeGreaterThanOrEqual(1_000);
+    expect([delays, starts.length]).toEqual([[], 2]);
+  });
+
   test.each([
     ["does not count an attempt that middleware refuses", [REFUSING], 0],
     ["counts a handler that throws", [], 1],
