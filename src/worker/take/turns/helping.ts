@@ -232,7 +232,7 @@ export class Helping {
     // Without a read, nothing tells the next search which tasks are new.
     this.#revision = found.length === 0 ? Number.POSITIVE_INFINITY : 0;
     for (const { revision } of found) this.#revision = Math.max(this.#revision, revision);
-    turns.storeTimes.read(this.#search.readMs);
+    if (found.length > 0) turns.storeTimes.read(this.#search.readMs);
     const oldest = found.reduce((least, { revision }) => Math.min(least, revision), this.#revision);
     if (found.length > 0) following.searchedAt(oldest);
     // A store that answers slowly gets a rest between two searches.

@@ -10,3 +10,10 @@ test("store times: one slow take counts little, and several make a slow store", 
   });
   expect(estimates).toEqual([2, 20, 80, 320, 900]);
 });
+
+test("store times: a quick take outdates a slow read", () => {
+  const times = new StoreTimes(createVirtualClock());
+  times.read(1_000);
+  times.took(2);
+  expect(times.takeMs).toBe(2);
+});

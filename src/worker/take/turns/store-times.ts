@@ -29,6 +29,8 @@ export class StoreTimes {
     if (ms > CALL_MS_MAX) return;
     const mostMs = Math.max(BELIEVED_MS, RISE_MAX * this.takeMs);
     this.#takeMs = Math.max(Math.min(ms, mostMs), this.#takeMs / 2);
+    // A quick take shows that a slow read is outdated. The next search may be long in coming.
+    this.#readMs = Math.min(this.#readMs, ms);
     this.#takenAt = this.#clock.monotonic();
   }
 
