@@ -74,3 +74,36 @@ test("unread lines: a task that comes while a worker reads many lines does not w
   await world.until(() => ran.length === KEYS + 1);
   expect(ran.toSorted((a, b) => a - b)).toEqual([...Array(KEYS).keys(), 7].sort((a, b) => a - b));
 });
+
+test("unread lines: a task that comes while a full worker reads them keeps its priority", async () => {
+  await using world = createWorld();
+  const ran: string[] = [];
+  const free = createDeferred<void>();
+  const run = (name: string) => {
+    ran.push(name);
+    return free.promise;
+  };
+  const bill = defineTask({
+    name: "bill",
+    limit: { key: (name: string) => name, running: 1 },
+    run,
+  });
+  const limited = defineTask({ name: "limited", limit: { running: 5 }, run });
+  const plain = defineTask({ name: "plain", run });
+  const told = createDeferred<void>();
+  const app = await world.app([bill, limited, plain], {
+    decorate: (store) => new SlowStore(store, told.promise),
+  });
+  await world.drive(app.limits.pause("bill"));
+  await bill.delayMany(Array.from({ length: KEYS }, (_, customer) => `c${customer}`));
+  await plain.delayMany(["first", "ordinary"]);
+  await app.createWorker({ concurrency: 1 }).start();
+  await world.until(() => ran.length === 1);
+  await limited.delay("urgent", { priority: 9 });
+  await world.clock.advance(100);
+  told.resolve(undefined);
+  await world.clock.advance(5_000);
+  free.resolve(undefined);
+  await world.until(() => ran.length === 3);
+  expect(ran).toEqual(["first", "urgent", "ordinary"]);
+});

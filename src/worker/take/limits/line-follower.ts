@@ -135,6 +135,9 @@ export class LineFollower implements TakingSource {
       changed();
     }
     this.window.allRead();
+    // Lines that got their first event meanwhile are unread. A full worker would read them only
+    // when it has a slot again, and give that slot to a less urgent task.
+    this.refillSoon();
     this.#firstHeads.resolve();
   }
 
