@@ -45,7 +45,7 @@ import type { Sending } from "./enqueue/enqueue-batch.ts";
 import { enqueueClaimed } from "./enqueue/enqueue-claimed.ts";
 import { enqueueEach } from "./enqueue/enqueue-each.ts";
 import { depositTasks, inboxFor } from "./enqueue/enqueue-in-transaction.ts";
-import { enqueueMany, type HandleMaker } from "./enqueue/enqueue-many.ts";
+import { enqueueMany, type HandleMaker, listSequences } from "./enqueue/enqueue-many.ts";
 import { signalIn, signalOrStart } from "./enqueue/signal-or-start.ts";
 import {
   type EncodedSpec,
@@ -168,19 +168,25 @@ export class Producer {
         const request = coming instanceof Promise ? await coming : coming;
         checked.push(this.#taken(request, `[${checked.length}]`));
         requireTimes(request, createdAt);
-        const { limits } = request.options.settings;
-        if (limits && request.tx === undefined) await store.until(() => this.#limits.use(limits));
         if (breather.isDue) await store.until(() => breather.breathe());
       }
       if (!checked[0]) return [];
       if (checked.some(({ tx }) => tx !== undefined)) {
         return (await this.#deposit(checked, store)).map((receipt) => handleOf(receipt));
       }
+      // Before the waits for limits and middleware, during which a later call could pass this one.
+      const sequenceAt = listSequences(checked, this.#nextSequence);
+      for (const { options } of checked) {
+        const { limits } = options.settings;
+        if (!limits) continue;
+        await store.until(() => this.#limits.use(limits));
+        if (breather.isDue) await store.until(() => breather.breathe());
+      }
       const enqueue = (added: Additions) => {
         const deps = {
           sending: this.#sending,
           clock: this.#runtime.clock,
-          nextSequence: this.#nextSequence,
+          sequenceAt,
           encode: (request: EnqueueRequest, sequence: string) =>
             encodeSpec(withAdditions(request, added), { createdAt, sequence }),
           handleOf,
@@ -357,6 +363,7 @@ export class Producer {
   async #deposit(requests: readonly EnqueueRequest[], store: BoundedStore) {
     const inbox = inboxFor(store, this.#layout, requests);
     const [first] = requests as readonly [EnqueueRequest];
+    const sequenced = requests.map((given) => ({ given, sequence: this.#nextSequence() }));
     const get = async (key: string) => (await inbox.read(first.tx, [key])).map(unwritten)[0];
     for (const { options } of requests) {
       const { limits } = options.settings;
@@ -367,8 +374,7 @@ export class Producer {
     }
     const enqueue = async (added: Additions) => {
       const createdAt = this.#runtime.clock.now();
-      const tasks = requests.map((given) => {
-        const sequence = this.#nextSequence();
+      const tasks = sequenced.map(({ given, sequence }) => {
         const request = withAdditions(given, added);
         const signal = signalIn(request, sequence, this.#payloadBytesMax);
         return { ...encodeSpec(request, { createdAt, sequence }), sequence, request, signal };

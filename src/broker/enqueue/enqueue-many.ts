@@ -37,13 +37,30 @@ interface EnqueueManyDeps {
   /** For `resume()`. */
   readonly sending: Sending;
   readonly clock: Clock;
-  readonly nextSequence: IdSource;
+  /** See {@link listSequences}. */
+  readonly sequenceAt: (index: number) => string;
   /**
    * Encodes a request; must return the same for the same arguments, because tasks may be sent
    * again.
    */
   readonly encode: (request: EnqueueRequest, sequence: string) => EncodedSpec;
   readonly handleOf: HandleMaker;
+}
+
+/**
+ * The sequence of each request, which determines its id and its place in the queue. Those of the
+ * first batch are generated at once, and the others when they are needed.
+ */
+export function listSequences(
+  requests: readonly EnqueueRequest[],
+  next: IdSource,
+): (index: number) => string {
+  const batchFrom = (from: number) => bulkSequences(requests.slice(from, from + BATCH_TASKS), next);
+  const sequences = batchFrom(0);
+  return (index) => {
+    while (sequences.length <= index) sequences.push(...batchFrom(sequences.length));
+    return sequences[index] as string;
+  };
 }
 
 /**
@@ -71,8 +88,6 @@ export function enqueueMany(
 class EnqueueList {
   readonly #deps: EnqueueManyDeps;
   readonly #requests: readonly EnqueueRequest[];
-  /** The sequences of the first requests, generated when needed; they determine ids and places. */
-  readonly #sequences: string[] = [];
   /** The handle of each task that was sent, or whether it may have been applied. */
   readonly #known: (TaskHandle | MissingTask["applied"])[] = [];
 
@@ -91,7 +106,7 @@ class EnqueueList {
       for (; from < this.#requests.length && places.length < BATCH_TASKS; from += 1) {
         if (bytes >= BATCH_BYTES) break;
         if (typeof this.#known[from] === "object") continue;
-        const encoded = this.#deps.encode(this.#request(from), this.#sequence(from));
+        const encoded = this.#deps.encode(this.#request(from), this.#deps.sequenceAt(from));
         places.push(from);
         specs.push(encoded);
         bytes += encoded.bytes.byteLength;
@@ -128,7 +143,7 @@ class EnqueueList {
       const known = this.#known[index] ?? "no";
       if (typeof known === "object") landed.push(known);
       else {
-        const id = idOf(this.#request(index), this.#sequence(index));
+        const id = idOf(this.#request(index), this.#deps.sequenceAt(index));
         missing.push({ index, id, applied: known });
         if (breather.isDue) await breather.breathe();
       }
@@ -138,14 +153,5 @@ class EnqueueList {
 
   #request(index: number): EnqueueRequest {
     return this.#requests[index] as EnqueueRequest;
-  }
-
-  #sequence(index: number): string {
-    while (this.#sequences.length <= index) {
-      const from = this.#sequences.length;
-      const some = this.#requests.slice(from, from + BATCH_TASKS);
-      this.#sequences.push(...bulkSequences(some, this.#deps.nextSequence));
-    }
-    return this.#sequences[index] as string;
   }
 }

@@ -6,7 +6,7 @@ import { tagsOfDefinition, withTags } from "../tags.ts";
 import { examineClaim } from "./claim.ts";
 import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqueue-options.ts";
 import type { EnqueueRequest } from "./enqueuer.ts";
-import { parseWith } from "./input.ts";
+import { schemaOutput } from "./input.ts";
 import { resolveLimits, withOnceMore } from "./limit-options.ts";
 import { withChanges } from "./variant.ts";
 
@@ -23,9 +23,9 @@ export interface RequestedTask extends TaskOptions {
 /**
  * Creates the request for one call of a task, or of a name without a definition.
  *
- * Without a schema this is synchronous, so the broker gets the input before the caller can mutate
- * it. Validation may be asynchronous, so the input is first copied as JSON. The schema then sees
- * what the worker will see: an input that passes here passes there.
+ * This is synchronous if the schema is, or without one. So the broker gets calls in order, and each
+ * input before the caller can mutate it. For a schema, the input is first copied as JSON. The
+ * schema then sees what the worker will see: an input that passes here passes there.
  *
  * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError.
  */
@@ -82,6 +82,9 @@ export function requestsOf(
     if (!task.input) return requested(given, given);
     const what = `input${at} of ${name}`;
     const input = inputOf(given, bytesMax, name, at);
-    return parseWith(task.input, what, input).then((checked) => requested(input, checked));
+    const validated = (result: StandardSchemaV1.Result<unknown>) =>
+      requested(input, schemaOutput(result, what));
+    const outcome = task.input["~standard"].validate(input);
+    return outcome instanceof Promise ? outcome.then(validated) : validated(outcome);
   };
 }

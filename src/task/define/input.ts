@@ -41,7 +41,15 @@ export async function parseWith(
 ): Promise<unknown> {
   if (schema === undefined) return value;
   const outcome = schema["~standard"].validate(value);
-  const result = outcome instanceof Promise ? await outcome : outcome;
+  return schemaOutput(outcome instanceof Promise ? await outcome : outcome, what, errorOf);
+}
+
+/** The output of a validation that has ended. Throws like {@link parseWith}. */
+export function schemaOutput(
+  result: StandardSchemaV1.Result<unknown>,
+  what: string,
+  errorOf: (message: string) => Error = invalidInput,
+): unknown {
   if (result.issues === undefined) return result.value;
   const texts = result.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
   const more = result.issues.length - texts.length;

@@ -1,8 +1,11 @@
 // A limit of one starts the tasks of a key in order, however many workers compete for its permit.
 import { expect, test } from "vitest";
+import { z } from "zod";
 import { del, type Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { PartResult } from "../../../src/store/store.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { testApp } from "../../../src/testing/index.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { laggingStore } from "../../support/lagging-store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -80,4 +83,25 @@ test.each(LIMITS)("limits: workers with slow commits keep the order: %o", async 
   await world.drive(task.delayMany(tenants.map((tenant) => ({ tenant, ms: 1 }))));
   await world.until(() => order.length === tenants.length);
   expect(order).toEqual(tenants);
+});
+
+test.each([
+  ["alone", {}, {}],
+  ["with a schema", { input: z.string() }, {}],
+  ["in a transaction", {}, { tx: {} }],
+])("limits: later calls wait behind a list, %s", async (_, definition, options) => {
+  const ran: string[] = [];
+  const run = (letter: string) => void ran.push(letter);
+  const task = defineTask({ name: "order", limit: { running: 1 }, run, ...definition });
+  await using t = await testApp({ tasks: [task] });
+  await t.until(t.app.limits.pause("order"));
+  const calls = [
+    task.delayMany([..."abcd"], options),
+    task.delayMany([..."ef"], options),
+    task.delay("g", options),
+  ];
+  const handles = (await t.until(Promise.all(calls))).flat();
+  await t.until(t.app.limits.resume("order"));
+  await t.until(Promise.all(handles.map((handle) => handle.result())));
+  expect(ran.join("")).toBe("abcdefg");
 });
