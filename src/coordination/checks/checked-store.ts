@@ -2,10 +2,10 @@
  * The one defence against lost watch events.
  *
  * etcd's watches, and those of users' own stores, may lose events or fall silent. This wrapper
- * checks every watch that stays open (`checked-watch.ts`). So all code above it can trust a watch:
- * it delivers every change, or ends with `HISTORY_LOST`. A loss only makes either happen late.
- * The checks are not complete: they miss changes that cancel out in the count of a long range, and
- * single events of a huge one.
+ * checks every watch that stays open (`checked-watch.ts`). When it finds a loss, the watch
+ * delivers the missing changes or ends with `HISTORY_LOST`, so code above it needs no checks of its
+ * own. It does not find changes that cancel out in the count of a long range, or single events of a
+ * huge one.
  *
  * Checks run in rounds, so that their reads can be shared. If a read fails, the next round makes up
  * for it.

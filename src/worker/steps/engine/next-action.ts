@@ -160,8 +160,10 @@ function deliverStored<S extends StepStatus>(
   run: RunStatus,
 ): Action<S> | undefined {
   const step = earliest(inState(steps, "ended"));
-  if (!step) return undefined;
-  const ms = run.holdMs(step.state.position);
+  return step && deliverOrWait(step, run.holdMs(step.state.position));
+}
+
+function deliverOrWait<S extends StepStatus>(step: S, ms: number): Action<S> {
   return ms === 0 ? { do: "deliver", step } : { do: "wait", ms, rests: false };
 }
 
@@ -277,8 +279,7 @@ function afterCancel<S extends StepStatus>(all: readonly S[], run: RunStatus): A
   const [race] = inState(steps, "decided");
   if (race && step?.kind !== "race") return { do: "record", step: race, cause: "arrival" };
   if (step && !wouldPassHistory(step, steps, run)) {
-    const ms = run.holdMs(step.state.position);
-    return ms === 0 ? { do: "deliver", step } : { do: "wait", ms, rests: false };
+    return deliverOrWait(step, run.holdMs(step.state.position));
   }
   if (!run.isWorking && waitsForSteps(all.filter(isWanted))) return { do: "cancel" };
   return WAIT;
