@@ -2,7 +2,7 @@
  * Gives the tasks of vanished workers back (see `broker/moves/rescue-worker.ts`).
  *
  * When a worker's key under `worker/` goes, the worker that rendezvous hashing prefers rescues its
- * tasks at once; the others follow one to two seconds later if anything is left. Every rescue is
+ * tasks at once; the others follow about a second later if anything is left. Every rescue is
  * guarded by the worker's absence and by the task's fence. So several rescuers and a late outcome
  * of the vanished worker do no harm: only one of their writes succeeds.
  *
@@ -32,7 +32,8 @@ import type { WorkerRecord } from "../../task/records/member-records.ts";
 import type { Roster } from "./roster.ts";
 
 const AUDIT_MS = 10_000;
-const SECOND_MS = 1_000;
+/** When the other workers follow. The rest of the manual's 2 s is for the rescue itself. */
+const FOLLOW_MS = { min: 1_000, jitter: 500 };
 
 /** Dependencies of a {@link Rescuer}. */
 interface RescuerDeps {
@@ -69,7 +70,7 @@ export class Rescuer {
   vanished(worker: string, known: WorkerRecord | undefined = this.#spared.get(worker)): void {
     const wait = this.#deps.roster.prefersRescue(worker)
       ? 0
-      : SECOND_MS * (1 + this.#deps.runtime.random.next());
+      : FOLLOW_MS.min + FOLLOW_MS.jitter * this.#deps.runtime.random.next();
     const at = this.#deps.runtime.clock.monotonic() + wait;
     this.#vanished.set(worker, { at, ...(known && { known }) });
     this.#audits.require();

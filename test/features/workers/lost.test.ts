@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { laggingStore } from "../../support/lagging-store.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";
@@ -39,4 +40,29 @@ test("worker: a name has letters, digits and _ . -", async () => {
   expect(() => app.createWorker({ name: "media 1" })).toThrow(
     /^name must be 1 to 64 characters .* got "media 1"/,
   );
+});
+
+test("lost workers: tasks return within 2 s although their first rescuer is cut off", async () => {
+  await using world = createWorld();
+  const { task, calls } = defineHeldTask<number>("held");
+  const { kill } = await startMortalWorker(world, [task]);
+  await task.delay(1);
+  await world.until(() => calls.length === 1);
+  const others = [];
+  for (let count = 0; count < 8; count += 1) {
+    others.push(await startMortalWorker(world, [task], { queues: ["other"] }));
+  }
+  // This one waits for as long as chance allows.
+  const random = { ...world.random, next: () => 0.999 };
+  const decorate = laggingStore(world, { ms: 10 });
+  const app = await world.app([task], { beat: false, random, decorate });
+  await world.drive(app.createWorker().start());
+  for (const { cutOff } of others) cutOff();
+  await kill();
+  const lostAt = world.clock.now();
+  await world.until(() => calls.length === 2);
+  const waitedMs = world.clock.now() - lostAt;
+  for (const { end } of calls) end.resolve("done");
+  expect(waitedMs).toBeGreaterThanOrEqual(1_000);
+  expect(waitedMs).toBeLessThan(2_000);
 });
