@@ -223,3 +223,30 @@ test.for([0, 1])("turns: after a slow spell, frozen worker %i is passed in 2 s",
   travelMs.fill(2);
   expect((await task.state()).state).toBe("succeeded");
 });
+
+test.each([{}, { limit: { running: 1_000 } }])(
+  "turns: a worker avoids a race only with a task of about the same age: %o",
+  async (options) => {
+    await using world = createWorld();
+    const started: number[] = [];
+    const work = defineTask({
+      name: "work",
+      ...options,
+      run(minute: number) {
+        started.push(minute);
+        return world.clock.sleep(300 + Math.ceil(100 * world.random.next()));
+      },
+    });
+    await world.app([work], { beat: false });
+    const minutes = [...Array(60).keys()];
+    for (const minute of minutes) {
+      await work.delay(minute);
+      await world.clock.advance(60_000);
+    }
+    await start(world, [work], FOUR_SMALL);
+    await world.until(() => started.length === minutes.length);
+    // Workers that have just started have not read all shards.
+    const later = started.slice(8);
+    expect(later).toEqual(later.toSorted((a, b) => a - b));
+  },
+);

@@ -2,7 +2,7 @@
  * The tasks of other workers in one shard, as a window that shows those whose turn has come.
  *
  * The owner takes from the head of the shard. So while other workers take from it too, this one
- * chooses at random among the later tasks of the same priority.
+ * chooses at random among the later tasks of the same priority that are not much younger.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -145,8 +145,8 @@ export class HelpedShard implements TakingSource, TakingWindow {
     if (this.#first?.entry !== first) this.#first = { entry: first, since: now };
     if (now - takenByOthers.at >= turns.contestedMs) return first;
     window.grow(Math.min(KNOWN_MAX, 8 * takenByOthers.count));
-    const level = levelOf(first.position);
-    const end = window.entries.findLastIndex(({ position }) => levelOf(position) === level) + 1;
+    const last = amongOwn(readyOrder(first.key));
+    const end = window.entries.findLastIndex(({ key }) => readyOrder(key) <= last) + 1;
     // If the first task stays, its owner is not among those that take.
     const start = now - this.#first.since < turns.patienceMs ? Math.floor(end / 2) : 0;
     const entry = window.entries[start + Math.floor(runtime.random.next() * (end - start))];

@@ -241,9 +241,9 @@ export class LineChoice<Line extends SharedLine> {
       const [oldest] = open;
       if (turn.at > now) {
         if (!soonest || turn.at < soonest.turn.at) soonest = { entry, turn };
-      } else if (!turn.isFirst) open.push({ entry, turn });
-      else if (oldest && amongOwn(readyOrder(oldest.entry.key)) < readyOrder(entry.key)) break;
-      else return { entry, turn };
+      } else if (oldest && amongOwn(readyOrder(oldest.entry.key)) < readyOrder(entry.key)) break;
+      else if (turn.isFirst) return { entry, turn };
+      else open.push({ entry, turn });
     }
     if (open.length > 1 && this.#isContested(now)) return this.#anyOf(open);
     return open[0] ?? soonest ?? { entry: head, turn: AT_ONCE };
