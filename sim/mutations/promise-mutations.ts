@@ -109,8 +109,8 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/turns/helping.ts",
-        find: "  return !lead.isHorizon &&",
-        replace: "  return false &&",
+        find: "return amongOwn(lead.order) < aheadOfOwn(order);",
+        replace: "return false;",
       },
     ],
     caughtBy: ["order"],

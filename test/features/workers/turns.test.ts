@@ -250,3 +250,25 @@ test.each([{}, { limit: { running: 1_000 } }])(
     expect(later).toEqual(later.toSorted((a, b) => a - b));
   },
 );
+
+test("turns: after its part of a long backlog, a worker takes that of a full one", async () => {
+  await using world = createWorld();
+  const started: string[] = [];
+  const work = defineTask({
+    name: "work",
+    run(age: string, { signal }) {
+      started.push(age);
+      return world.clock.sleep(started.length === 1 ? 600_000 : 1, signal);
+    },
+  });
+  const { producer } = await start(world, [work], [{ concurrency: 1 }, { concurrency: 1 }]);
+  await producer.queues.pause("default");
+  await world.clock.advance(1_000);
+  await work.delayMany(Array(400).fill("old"));
+  await world.clock.advance(60_000);
+  await work.delayMany(Array(16).fill("new"));
+  await producer.queues.resume("default");
+  await world.until(() => started.includes("new"));
+  // Its own part is about half. The order is approximate, so a few may be passed.
+  expect(started.indexOf("new")).toBeGreaterThan(350);
+});

@@ -106,7 +106,10 @@ export class Helping {
     const late = this.#now - GRACE_MS;
     if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= late) return false;
     const isBefore = (lead: Lead) =>
-      lead.at <= late && lead.queue === queue && mustGoBefore(lead, order) && this.#isOpen(lead);
+      lead.at <= late &&
+      lead.queue === queue &&
+      this.#mustGoBefore(lead, order) &&
+      this.#isOpen(lead);
     if (this.#dueAt > late && !this.#leads.some(isBefore)) return false;
     this.#begin();
     turns.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
@@ -143,6 +146,23 @@ export class Helping {
   /** Whether this worker may start tasks at that position when it has a slot. */
   #isOpen({ queue, order }: Omit<Lead, "at">): boolean {
     return roomIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasRoom());
+  }
+
+  /**
+   * Whether a lead is worth a search before a task at `order` is taken. In a long backlog, the
+   * worker passes the horizons of its last search at once, so their age can wait for the next one.
+   */
+  #mustGoBefore(lead: Lead, order: string): boolean {
+    if (lead.order >= order) return false;
+    if (readyLevel(lead.order) < readyLevel(order)) return true;
+    if (lead.isHorizon && this.#isLong(lead.queue)) return false;
+    return amongOwn(lead.order) < aheadOfOwn(order);
+  }
+
+  /** Whether this worker may have more tasks in a queue than it has read. */
+  #isLong(queue: string): boolean {
+    const { followers } = this.#deps.following;
+    return followers.some((it) => it.queue === queue && it.window.knownBefore);
   }
 
   /** The position of the first task that this worker has, or may have, in each queue. */
@@ -247,11 +267,9 @@ export class Helping {
 
   /** In a queue with a backlog, only what goes before this worker's own tasks is read. */
   async #read(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
-    const { followers } = this.#deps.following;
     const bounds = new Map<string, string>();
     for (const [queue, first] of this.#ownFirst()) {
-      const isLong = followers.some((it) => it.queue === queue && it.window.knownBefore);
-      if (isLong && first !== "") bounds.set(queue, aheadOfOwn(first));
+      if (this.#isLong(queue) && first !== "") bounds.set(queue, aheadOfOwn(first));
     }
     const bounded = shards.filter(({ queue }) => bounds.has(queue));
     const found = await Promise.all([
@@ -279,14 +297,4 @@ export class Helping {
       leads.push({ queue, order: readyOrder(horizon), at: LONG_AGO, isHorizon: true });
     return leads;
   }
-}
-
-/**
- * Whether a lead is worth a search before a task at `order` is taken. In a long backlog, the worker
- * passes the horizons of its last search at once, so their age can wait for the next one.
- */
-function mustGoBefore(lead: Lead, order: string): boolean {
-  if (lead.order >= order) return false;
-  if (readyLevel(lead.order) < readyLevel(order)) return true;
-  return !lead.isHorizon && amongOwn(lead.order) < aheadOfOwn(order);
 }
