@@ -83,6 +83,7 @@ async function measure(comparison: Comparison): Promise<void> {
     ...preset,
     rounds: rounds ?? preset.rounds,
     sideRounds: sideRounds ?? preset.sideRounds,
+    minutesMax: preset.minutesMax * Math.max(1, (rounds ?? 0) / preset.rounds),
   };
   if (values["one-core"]) await pinToOneCore();
   const place = values.docs ? await placeOf(comparison) : undefined;
