@@ -235,15 +235,19 @@ export class LineChoice<Line extends SharedLine> {
     const shares = turns.candidates.ofLimited(head.position.queue);
     const open: ChosenTask[] = [];
     let soonest: ChosenTask | undefined;
+    /** The last position that may pass the oldest open task. */
+    let last: string | undefined;
     for (const entry of entries) {
       if (!this.#mayStartBeside(head, entry) || this.#isLeftRetry(entry)) continue;
       const turn = turns.turnAt(entry, listFor(entry, shares), since);
-      const [oldest] = open;
       if (turn.at > now) {
         if (!soonest || turn.at < soonest.turn.at) soonest = { entry, turn };
-      } else if (oldest && amongOwn(readyOrder(oldest.entry.key)) < readyOrder(entry.key)) break;
-      else if (turn.isFirst) return { entry, turn };
-      else open.push({ entry, turn });
+        continue;
+      }
+      if (last !== undefined && last < readyOrder(entry.key)) break;
+      if (turn.isFirst) return { entry, turn };
+      last ??= amongOwn(readyOrder(entry.key));
+      open.push({ entry, turn });
     }
     if (open.length > 1 && this.#isContested(now)) return this.#anyOf(open);
     return open[0] ?? soonest ?? { entry: head, turn: AT_ONCE };
