@@ -18,9 +18,11 @@ export class CommandCheck {
     this.#journal = journal;
     this.#storage = storage;
     journal.events.on("accept", ({ agent, id }) => {
-      if (storage.get(drainKey(agent)) && journal.kindOf(id) !== "service") {
-        journal.fail("A9", id, `${agent} is drained`);
-      }
+      if (!storage.get(drainKey(agent)) || journal.kindOf(id) === "service") return;
+      // If a restore has lost the record of a running method, its agent writes the record again.
+      const run = journal.runs.findLast((each) => each.node === agent && each.id === id);
+      const isRecordedAgain = run?.isUnrecorded && !run.end && !run.life.dead;
+      if (!isRecordedAgain) journal.fail("A9", id, `${agent} is drained`);
     });
     journal.events.on("change", ({ id, next }) => {
       const [, node] = /^Node (\w+) was forgotten/.exec(next?.cancel?.reason ?? "") ?? [];
