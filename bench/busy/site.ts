@@ -36,10 +36,14 @@ export class Site implements AsyncDisposable {
   async startWorker(...flags: "--silent"[]): Promise<ChildProcess> {
     const worker = fork(new URL("./worker.ts", import.meta.url), [this.#server.url, ...flags], {
       execArgv: ["--import", "tsx"],
-      stdio: ["ignore", "ignore", "ignore", "ipc"],
+      stdio: ["ignore", "ignore", "pipe", "ipc"],
     });
     this.#workers.push(worker);
+    // This shows why a start fails. Later warnings and crashes are part of the scenarios.
+    const show = (text: Buffer) => process.stderr.write(text);
+    worker.stderr?.on("data", show);
     await this.reported(worker, "started");
+    worker.stderr?.off("data", show).resume();
     return worker;
   }
 
