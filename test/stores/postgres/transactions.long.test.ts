@@ -187,10 +187,12 @@ test("tx: a rollback to a savepoint removes only what followed it", async () => 
 });
 
 test("tx: a call that the rollback overtakes enqueues nothing", async () => {
-  await using shop = await openShop();
+  const input = z.string().refine(async () => true);
+  const checked = defineTask({ name: "checked", input, run: () => {} });
+  await using shop = await openShop({ tasks: [checked] });
   await using tx = await begin(shop.store);
   // As when another statement in the same Promise.all has failed. The input is still being checked.
-  const late = shop.mail.delay("late", { tx });
+  const late = checked.delay("late", { tx });
   await Promise.all([expect(late).rejects.toThrow("open transaction"), tx.query("ROLLBACK")]);
   expect((await shop.app.tasks.list()).items).toEqual([]);
 });
