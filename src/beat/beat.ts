@@ -16,7 +16,6 @@ import { publish } from "../base/events/events.ts";
 import { PackageReplacedError } from "../base/package-folder.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
-import { VERSION } from "../base/version.ts";
 import type { Compare } from "../broker/declarations/declaration-check.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { standForElection } from "../coordination/election.ts";
@@ -150,9 +149,7 @@ export class Beat implements AsyncDisposable {
     const value = () => {
       id = random.hex(8);
       const at = clock.now();
-      // compat(live, 0.7): its processes refuse a cancel without undos if `version` is missing.
-      const release = { version: VERSION, layout: LAYOUT_MAX };
-      return encodeRecord({ id, host: hostname(), pid: process.pid, at, ...release });
+      return encodeRecord({ id, host: hostname(), pid: process.pid, at, layout: LAYOUT_MAX });
     };
     const election = { key: LEADER_KEY, value, ttlMs: this.#options.leaseTtlMs };
     for (let restedAt = Number.NEGATIVE_INFINITY; !signal.aborted; restedAt = clock.monotonic()) {

@@ -5,7 +5,6 @@
 import { hostname } from "node:os";
 import { runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
-import { VERSION } from "../base/version.ts";
 import {
   type Compare,
   type DeclarationCheck,
@@ -42,7 +41,7 @@ async function checkInSession(
 ): Promise<void> {
   const { declares } = check;
   const { pid } = process;
-  const record: DeclaringBeatRecord = { host: hostname(), pid, version: VERSION, declares };
+  const record: DeclaringBeatRecord = { host: hostname(), pid, declares };
   const key = declaringBeatKey(beat.random.hex(8));
   const options = { key, value: encodeRecord(record), ttlMs, here: true };
   await using session = await openSession(beat.store, beat, options);

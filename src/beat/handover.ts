@@ -121,7 +121,7 @@ export function createHandoverReader(store: Store, clock: Clock): () => Promise<
 async function readHandover(store: Store, clock: Clock): Promise<Handover> {
   const entry = await store.get(HANDOVER_KEY);
   const { waits }: Fields = fieldsIn(entry?.value);
-  // compat(live, 0.7): its leaders write only the heartbeat, and a wait may have ended under them.
+  // compat(data): a wait may have ended under a leader of 0.7.0, which wrote only the heartbeat.
   const heartbeat = waits ? await store.get(heartbeatKey(PREFIX.task)) : undefined;
   return new Handover(clock, entry, heartbeat?.modRevision === entry?.modRevision);
 }

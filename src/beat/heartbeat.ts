@@ -3,7 +3,7 @@
  *
  * One commit every {@link HEARTBEAT_MS} puts the key `~` into each range that is watched for a long
  * time, so that a silent watch can be told from a dead one without a read (`coordination/checks/`).
- * Version 0.7.0 has no other check of these watches; compat(live, 0.7).
+ * compat(live, 0.8): the checks of 0.8.0 rely on these keys, too.
  *
  * These are the only writes of an idle system. They need no guard: with two leaders there are more
  * of them, and a late one does no harm. Readers that do not know them skip them, because no id and

@@ -8,7 +8,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireBoolean, shown } from "../../base/values/options.ts";
-import { isOlderVersion } from "../../base/version.ts";
 import { put, type Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
@@ -16,7 +15,6 @@ import { ChangedSinceError } from "../../task/changes/if-revision.ts";
 import type { ManualRetryOptions, RetryDivergence } from "../../task/define/control.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { WITH_STEPS } from "../../task/records/form.ts";
@@ -59,16 +57,6 @@ export function resolveAccept({ acceptCode = false, ifDivergence }: AcceptOption
 export function hasDiverged({ state }: StoredTask): boolean {
   const isReplayed = state?.state === "running" && state.pausedAt !== undefined;
   return isReplayed || (isPaused(state) && state?.error?.code === "REPLAY_DIVERGED");
-}
-
-/** compat(live, 0.7): its workers ignore an acceptance, and miss the divergences behind it. */
-export async function requireAcceptingWorkers(store: Store): Promise<void> {
-  const old = (await readWorkers(store)).find(({ version }) => isOlderVersion(version, "0.8.0"));
-  if (!old) return;
-  throw new InvalidOptionsError(
-    `Worker ${old.id} runs etask ${old.version}, which cannot replay accepted code. Upgrade or ` +
-      "stop it first; nothing was changed.",
-  );
 }
 
 /**

@@ -31,12 +31,7 @@ import { isUndoing } from "../../task/records/current.ts";
 import { FINAL_STATES, type FinalState } from "../../task/records/state.ts";
 import { resolveEdit } from "../moves/edit.ts";
 import { type DeadLetterFilter, FILTER_OPTIONS } from "../queues/dead-letters.ts";
-import {
-  hasDiverged,
-  planAcceptance,
-  requireAcceptingWorkers,
-  resolveAccept,
-} from "./accept-code.ts";
+import { hasDiverged, planAcceptance, resolveAccept } from "./accept-code.ts";
 import { planRetry } from "./plan.ts";
 
 /** Which failed tasks to retry, and how. */
@@ -199,7 +194,6 @@ async function acceptMany(
   }
   const state = ["scheduled", "pending", "running"] as const;
   const selection = selectionOf({ ...filter, state }, clock.now(), hasDiverged);
-  await requireAcceptingWorkers(store);
   const divergences: (RetryDivergence & { id: string })[] = [];
   const warned: { id: string; warnings: string[] }[] = [];
   const refused: { id: string; message: string }[] = [];

@@ -26,7 +26,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts";
-import { planAcceptance, requireAcceptingWorkers, resolveAccept } from "./accept-code.ts";
+import { planAcceptance, resolveAccept } from "./accept-code.ts";
 import type { Amendment } from "./amendment.ts";
 import { type BackoffPlan, retryBackoffs } from "./backoffs.ts";
 import { type BeginFacts, beginRun } from "./begin-run.ts";
@@ -90,7 +90,6 @@ export async function planAndRetry(
 ): Promise<Decision<PlanAndAdvice & BackoffPlan>> {
   const { dryRun } = edit;
   if (edit.acceptCode) {
-    await requireAcceptingWorkers(store);
     const { write, ...accepted } = await planAcceptance(store, task, edit);
     const replay = replayPausedPart(task, edit, facts.clock.now());
     const part = { ...replay, writes: [...replay.writes, write] };

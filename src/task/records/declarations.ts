@@ -35,8 +35,6 @@ export type Declarations = Readonly<Record<string, Declaration>>;
 export interface DeclaringBeatRecord {
   readonly host: string;
   readonly pid: number;
-  /** The version of etask. compat(live, 0.7): its processes take a Beat without it for older. */
-  readonly version?: string;
   readonly declares: Declarations;
 }
 
@@ -50,5 +48,5 @@ export function isDeclarations(value: unknown): boolean {
 /** Reads a {@link DeclaringBeatRecord}. */
 export const decodeDeclaringBeat: Decoder<DeclaringBeatRecord> = decoder(
   { ...COMMON, declarations: isDeclarations },
-  { host: "text", pid: "number", version: "text?", declares: "declarations" },
+  { host: "text", pid: "number", declares: "declarations" },
 );

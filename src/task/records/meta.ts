@@ -25,7 +25,7 @@ export const SEED_LAYOUT = 3;
 
 /**
  * A layout that the previous release reads, so that a rollback can open a new store;
- * compat(live, 0.7).
+ * compat(live, 0.8).
  */
 const LAYOUT_OF_PREVIOUS = 3;
 
@@ -60,7 +60,7 @@ export class StoreMovedError extends SchemaVersionError {
 }
 
 /**
- * Checks the store's layout, and returns `meta`. compat(live, 0.7): an empty store gets a layout
+ * Checks the store's layout, and returns `meta`. compat(live, 0.8): an empty store gets a layout
  * that the previous release reads, or a newer one for `needs`.
  *
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.

@@ -1,9 +1,7 @@
 /** Rule 17: an operator accepts the present code for a paused workflow. */
 import { expect, test } from "vitest";
-import { fieldsIn } from "../../../src/base/values/json.ts";
 import { defineTask, FinalError } from "../../../src/index.ts";
-import { del, put } from "../../../src/store/part.ts";
-import { WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
+import { del } from "../../../src/store/part.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
 import { PASSED_STEPS } from "../../../src/task/steps/step-record.ts";
 import { createWorld } from "../../support/world.ts";
@@ -173,17 +171,11 @@ test.each<[string, Code, string]>([
   expect(await order.world.drive(order.app.tasks.retryMany(ACCEPT))).toMatchObject({ retried: 0 });
 });
 
-test("accept code: it refuses a pause of 0.7.0, and while such a worker is live", async () => {
+test("accept code: it refuses a pause of 0.7.0", async () => {
   await using order = await paused(RENAMED);
-  const { store, drive } = order.world;
+  const { store } = order.world;
   await store.commit([{ guards: [], writes: [del(stepKey(order.handle.id, PASSED_STEPS))] }]);
   await expect(order.accept()).rejects.toThrow("needs another replay");
-  const writes = (await store.range(WORKERS_RANGE)).entries.map(({ key, value }) =>
-    put(`${key}-old`, Buffer.from(JSON.stringify({ ...fieldsIn(value), version: "0.7.0" }))),
-  );
-  await store.commit([{ guards: [], writes }]);
-  await expect(order.accept()).rejects.toThrow("runs etask 0.7.0");
-  await expect(drive(order.app.tasks.retryMany(ACCEPT))).rejects.toThrow("runs etask 0.7.0");
 });
 
 test("accept code: retryMany shows and accepts only paused workflows", async () => {

@@ -2,7 +2,7 @@
  * # How a schema is installed and upgraded
  *
  * One statement does whatever is missing, so all or nothing, and under a lock, so once.
- * compat(live, 0.7): an upgrade runs beside processes of the previous release, and beside open
+ * compat(live, 0.8): an upgrade runs beside processes of the previous release, and beside open
  * transactions of the application:
  *
  * - Functions are replaced in place, with the same parameters. So they keep their owner and grants.

@@ -4,7 +4,7 @@
  *
  * Workers of a queue that know the same task types form a team. Each team divides all tasks among
  * its members, so that every type has candidates that know it. A task's first candidate is its
- * owner. compat(live, 0.7): workers of 0.7.0 must compute the same lists.
+ * owner. compat(live, 0.8): workers of 0.8.0 must compute the same lists.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
