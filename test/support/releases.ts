@@ -13,10 +13,11 @@ const COMMITS = {
   "0.5.0": "cfc0747b",
   "0.6.0": "7ab7035f",
   "0.7.0": "4a27ab9f",
+  "0.8.0": "2b19580e",
 } as const;
 
 /** The release whose processes share a store with ours during a rolling deploy. */
-export const PREVIOUS_RELEASE = "0.7.0";
+export const PREVIOUS_RELEASE = "0.8.0";
 
 const run = promisify(execFile);
 

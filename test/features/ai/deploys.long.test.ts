@@ -14,93 +14,109 @@ import { BOB, DEPLOYS, paying, plain } from "./deploys.ts";
 const releases: Record<string, Release> = { current: CURRENT };
 
 beforeAll(async () => {
-  for (const version of ["0.5.0", "0.6.0", PREVIOUS_RELEASE] as const) {
+  for (const version of ["0.5.0", "0.6.0", "0.7.0", PREVIOUS_RELEASE] as const) {
     const agents = await import(`${await buildRelease(version)}/dist/ai/index.js`);
     releases[version] = { ...(await loadRelease(version)), ...agents };
   }
 }, 2 * HANG_MS);
 
-describe.each(["current", PREVIOUS_RELEASE, "0.6.0", "0.5.0"])("recorded by %s", (version) => {
-  const start = (...[code, plan]: Parameters<typeof startDeployed>) =>
-    startDeployed(code, plan, releases[version]);
-  const some = /default changes|Date|stricter|the tool is removed|dynamic tool/;
-  const deploys = Object.entries(DEPLOYS).filter(([it]) => version === "current" || some.test(it));
-
-  test.each(deploys)("a finished call keeps its result: %s", async (_, it) => {
-    await using turn = await start(it.before, { state: "finished" });
-    await turn.deploy(it.after);
-    await turn.approve();
-    expect(await turn.task()).toMatchObject({ state: "succeeded" });
-    expect(turn.ran).toEqual([it.input ?? BOB]);
-    expect(await turn.savedCall()).toMatchObject({ state: "output-available", output: "paid" });
-    expect(turn.told()).toContain("paid");
-  });
-
-  test.each(deploys)("an approved call runs as shown, or fails: %s", async (_, it) => {
-    await using turn = await start(it.before, { state: "approved" });
-    await turn.deploy(it.after);
-    await turn.approve();
-    expect(turn.ran).toEqual(it.refusal ? [] : [it.input ?? BOB]);
-    const refusal = expect.stringContaining(it.refusal ?? "");
-    if (it.failsTurn) {
-      expect(await turn.task()).toMatchObject({ state: "failed", error: { message: refusal } });
-      await turn.deploy(it.before);
-      await turn.retry();
-      expect(turn.ran).toEqual([BOB]);
-    }
-    expect(await turn.task()).toMatchObject({ state: "succeeded" });
-    const isRefused = it.refusal && !it.failsTurn;
-    expect(await turn.savedCall()).toMatchObject(
-      isRefused ? { errorText: refusal } : { output: "paid" },
+describe.each(["current", PREVIOUS_RELEASE, "0.7.0", "0.6.0", "0.5.0"])(
+  "recorded by %s",
+  (version) => {
+    const start = (...[code, plan]: Parameters<typeof startDeployed>) =>
+      startDeployed(code, plan, releases[version]);
+    const some = /default changes|Date|stricter|the tool is removed|dynamic tool/;
+    const deploys = Object.entries(DEPLOYS).filter(
+      ([it]) => version === "current" || some.test(it),
     );
-    expect(turn.told()).toContain(isRefused ? it.refusal : "paid");
-  });
 
-  test.each([
-    ["its input", plain(z.object({ to: z.email() })), undefined, "Invalid input for tool pay"],
-    ["its JSON", plain(paying(1)), callOf("pay", "{to"), "JSON parsing failed"],
-    ["its tool", () => ({}), undefined, "unavailable tool 'pay'"],
-    ["an inactive tool", plain(paying(1), {}, { activeTools: ["gate"] }), undefined, "unavailable"],
-    ["a strange name", plain(paying(1)), callOf("__proto__", {}), "unavailable tool"],
-  ])("a call stays invalid because of %s", async (_, before, parts, text) => {
-    await using turn = await start(before, { state: "finished", ...(parts && { parts }) });
-    const repairToolCall = vi.fn();
-    await turn.deploy(plain(paying(100), {}, { repairToolCall }));
-    await turn.approve();
-    expect([turn.ran, repairToolCall.mock.calls]).toEqual([[], []]);
-    expect(await turn.savedCall()).toMatchObject({ errorText: expect.stringContaining(text) });
-    expect(turn.told()).toContain(text);
-  });
-
-  test.each(["approved", "finished"] as const)("a repaired call is %s as shown", async (state) => {
-    const repairToolCall = vi.fn(async ({ toolCall, inputSchema, error }) => {
-      expect(ai.InvalidToolInputError.isInstance(error)).toBe(true);
-      expect(await inputSchema(toolCall)).toMatchObject({ required: ["to"] });
-      return { ...toolCall, input: '{"to":"Bob"}' };
+    test.each(deploys)("a finished call keeps its result: %s", async (_, it) => {
+      await using turn = await start(it.before, { state: "finished" });
+      await turn.deploy(it.after);
+      await turn.approve();
+      expect(await turn.task()).toMatchObject({ state: "succeeded" });
+      expect(turn.ran).toEqual([it.input ?? BOB]);
+      expect(await turn.savedCall()).toMatchObject({ state: "output-available", output: "paid" });
+      expect(turn.told()).toContain("paid");
     });
-    const parts = callOf("pay", { to: 1 });
-    await using turn = await start(plain(paying(100), {}, { repairToolCall }), { state, parts });
-    await turn.deploy(plain(paying(900).extend({ to: z.coerce.string() })));
-    await turn.approve();
-    expect(turn.ran).toEqual([BOB]);
-    expect(repairToolCall).toHaveBeenCalledTimes(1);
-    expect(await turn.savedCall()).toMatchObject({ input: BOB, output: "paid" });
-  });
 
-  test.each([true, false])("a provider's call keeps its result; dynamic: %s", async (dynamic) => {
-    const inputSchema = paying(100);
-    const search = { type: "provider", id: "mock.search", args: {}, inputSchema } as never;
-    const parts = [
-      ...callOf("search", { to: "Bob" }, { providerExecuted: true, dynamic }),
-      { type: "tool-result", toolCallId: "search", toolName: "search", result: "found", dynamic },
-    ];
-    const before = () => ({ tools: dynamic ? {} : { search } });
-    await using turn = await start(before, { state: "finished", parts });
-    await turn.deploy(() => ({}));
-    await turn.approve();
-    expect(await turn.savedCall()).toMatchObject({ output: "found", providerExecuted: true });
-  });
-});
+    test.each(deploys)("an approved call runs as shown, or fails: %s", async (_, it) => {
+      await using turn = await start(it.before, { state: "approved" });
+      await turn.deploy(it.after);
+      await turn.approve();
+      expect(turn.ran).toEqual(it.refusal ? [] : [it.input ?? BOB]);
+      const refusal = expect.stringContaining(it.refusal ?? "");
+      if (it.failsTurn) {
+        expect(await turn.task()).toMatchObject({ state: "failed", error: { message: refusal } });
+        await turn.deploy(it.before);
+        await turn.retry();
+        expect(turn.ran).toEqual([BOB]);
+      }
+      expect(await turn.task()).toMatchObject({ state: "succeeded" });
+      const isRefused = it.refusal && !it.failsTurn;
+      expect(await turn.savedCall()).toMatchObject(
+        isRefused ? { errorText: refusal } : { output: "paid" },
+      );
+      expect(turn.told()).toContain(isRefused ? it.refusal : "paid");
+    });
+
+    test.each([
+      ["its input", plain(z.object({ to: z.email() })), undefined, "Invalid input for tool pay"],
+      ["its JSON", plain(paying(1)), callOf("pay", "{to"), "JSON parsing failed"],
+      ["its tool", () => ({}), undefined, "unavailable tool 'pay'"],
+      [
+        "an inactive tool",
+        plain(paying(1), {}, { activeTools: ["gate"] }),
+        undefined,
+        "unavailable",
+      ],
+      ["a strange name", plain(paying(1)), callOf("__proto__", {}), "unavailable tool"],
+    ])("a call stays invalid because of %s", async (_, before, parts, text) => {
+      await using turn = await start(before, { state: "finished", ...(parts && { parts }) });
+      const repairToolCall = vi.fn();
+      await turn.deploy(plain(paying(100), {}, { repairToolCall }));
+      await turn.approve();
+      expect([turn.ran, repairToolCall.mock.calls]).toEqual([[], []]);
+      expect(await turn.savedCall()).toMatchObject({ errorText: expect.stringContaining(text) });
+      expect(turn.told()).toContain(text);
+    });
+
+    test.each(["approved", "finished"] as const)(
+      "a repaired call is %s as shown",
+      async (state) => {
+        const repairToolCall = vi.fn(async ({ toolCall, inputSchema, error }) => {
+          expect(ai.InvalidToolInputError.isInstance(error)).toBe(true);
+          expect(await inputSchema(toolCall)).toMatchObject({ required: ["to"] });
+          return { ...toolCall, input: '{"to":"Bob"}' };
+        });
+        const parts = callOf("pay", { to: 1 });
+        await using turn = await start(plain(paying(100), {}, { repairToolCall }), {
+          state,
+          parts,
+        });
+        await turn.deploy(plain(paying(900).extend({ to: z.coerce.string() })));
+        await turn.approve();
+        expect(turn.ran).toEqual([BOB]);
+        expect(repairToolCall).toHaveBeenCalledTimes(1);
+        expect(await turn.savedCall()).toMatchObject({ input: BOB, output: "paid" });
+      },
+    );
+
+    test.each([true, false])("a provider's call keeps its result; dynamic: %s", async (dynamic) => {
+      const inputSchema = paying(100);
+      const search = { type: "provider", id: "mock.search", args: {}, inputSchema } as never;
+      const parts = [
+        ...callOf("search", { to: "Bob" }, { providerExecuted: true, dynamic }),
+        { type: "tool-result", toolCallId: "search", toolName: "search", result: "found", dynamic },
+      ];
+      const before = () => ({ tools: dynamic ? {} : { search } });
+      await using turn = await start(before, { state: "finished", parts });
+      await turn.deploy(() => ({}));
+      await turn.approve();
+      expect(await turn.savedCall()).toMatchObject({ output: "found", providerExecuted: true });
+    });
+  },
+);
 
 test("an older worker that takes over a turn runs the defaults that were approved", async () => {
   await using turn = await startDeployed(plain(paying(100)), { state: "approved" });

@@ -18,6 +18,7 @@ import { CODEC_KEY, defineHalfWay040 } from "./half-way-040-tasks.ts";
 import { defineHalfWay050 } from "./half-way-050-tasks.ts";
 import { defineHalfWay060 } from "./half-way-060-tasks.ts";
 import { defineHalfWay070 } from "./half-way-070-tasks.ts";
+import { defineHalfWay080 } from "./half-way-080-tasks.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
 import { leftBy } from "./left-records.ts";
 
@@ -152,6 +153,20 @@ const STORES: Readonly<Record<string, Stored>> = {
       "trip/trip/trip": { state: "cancelled" },
       order: succeeded("order ends"),
       invoice: succeeded("invoice sends"),
+    },
+  },
+  "0.8.0": {
+    write: workflowsOf("2b19580e"),
+    options: (did) => ({ tasks: defineHalfWay080(etask, { did, isRepaired: true }) }),
+    async act(app) {
+      await app.tasks.retry("mail");
+      await app.tasks.cancel("paused", { undo: false });
+    },
+    ends: {
+      accepted: succeeded("accepted does send"),
+      resumed: succeeded("resumed does send"),
+      mail: succeeded("mail is posted"),
+      paused: { state: "cancelled" },
     },
   },
 };

@@ -48,8 +48,8 @@ test("types: code of 0.5.0 meets only the changes that upgrading.md names", asyn
   expect(changes.filter((change) => !named.test(change))).toEqual([]);
 });
 
-test("types: code of 0.6.0 meets no change", async () => {
-  const before = readUserTypes(await buildRelease("0.6.0"));
+test.each(["0.6.0", "0.7.0"] as const)("types: code of %s meets no change", async (release) => {
+  const before = readUserTypes(await buildRelease(release));
   expect(breakingChanges(before, readUserTypes(ROOT, { like: before }))).toEqual([]);
 });
 

@@ -1,4 +1,4 @@
-/** A PostgreSQL schema that 0.7.0 has installed, with version 7 of the SQL functions. */
+/** A PostgreSQL schema with version 7 of the SQL functions, as 0.7.0 and 0.8.0 install it. */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { FUNCTIONS_VERSION } from "../../../src/store/postgres/sql/install.ts";
@@ -10,7 +10,7 @@ const server = postgresForFile();
 
 let old: typeof current;
 beforeAll(async () => {
-  old = await loadRelease("0.7.0");
+  old = await loadRelease("0.8.0");
 });
 
 async function install() {
@@ -22,7 +22,7 @@ async function install() {
 test.each([
   { role: "its owner", login: "admin@", version: FUNCTIONS_VERSION },
   { role: "a role that cannot upgrade it", login: "shop:shop@", version: 7 },
-])("schema of 0.7.0: $role carries out the requests that wait", async ({ login, version }) => {
+])("schema of 0.8.0: $role carries out the requests that wait", async ({ login, version }) => {
   const { store, schema } = await install();
   await server().sql(`select ${schema}.enqueue('order', '"tea"', '{"id": "paid"}');
     select ${schema}.signal('paid', 'payment', '3');
@@ -45,7 +45,7 @@ test.each([
   expect(await server().sql(`select ${schema}.functions_version() v`)).toEqual([{ v: version }]);
 });
 
-test("schema of 0.7.0: once opened, it has the functions of a new schema", async () => {
+test("schema of 0.8.0: once opened, it has the functions of a new schema", async () => {
   const { store, schema } = await install();
   const functionsOnceOpened = async () => {
     await (await current.openStore(store)).close();
@@ -58,7 +58,7 @@ test("schema of 0.7.0: once opened, it has the functions of a new schema", async
   expect(upgraded).toEqual(await functionsOnceOpened());
 });
 
-test("schema of 0.7.0: its worker carries out our cancel with tx and undo", async () => {
+test("schema of 0.8.0: its worker carries out our cancel with tx and undo", async () => {
   const { store } = await install();
   await using app = await current.createApp({ store, logger: false });
   const handle = await app.tasks.enqueue("order", null, { in: "1d" });
