@@ -20,6 +20,7 @@ export const CORE = [
   "test/system/compat/copied-stores.long.test.ts",
   "test/system/compat/surface.long.test.ts",
   "test/repo/package/package.long.test.ts",
+  "test/features/cli/first-hour.long.test.ts",
   "test/features/dashboard/page.browser.test.ts",
   "test/system/sim/modes.test.ts",
   // Killed and frozen workers on each store.

@@ -183,9 +183,10 @@ class LeaseThread {
       ready.reject(new StoreUnavailableError(message, "no", cause));
     };
     const cancel = this.#clock.after(READY_MS_MAX + (postgres?.connectTimeoutMs ?? 0), fail);
-    thread.on("message", (answer: LeaseThreadAnswer) => {
+    // Under `--watch`, Node itself posts messages from a thread that shares the environment.
+    thread.on("message", (answer: LeaseThreadAnswer | object) => {
       if (answer === "ready") ready.resolve();
-      else this.#retire();
+      else if (answer === "unusable") this.#retire();
     });
     // If the thread fails after startup, the sessions notice the missing renewals.
     thread.on("error", fail).once("exit", () => fail());

@@ -27,6 +27,8 @@ export interface CommandOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Default: the place's directory. */
   readonly cwd?: string;
+  /** The program that runs the command. Default: this Node. */
+  readonly node?: string;
 }
 
 /** A directory of its own for one test, with a store in it. */
@@ -94,11 +96,11 @@ export async function makePlace(store?: string): Promise<Place> {
 
 function startCommand(
   directory: string,
-  { input, env, cwd = directory }: CommandOptions,
+  { input, env, cwd = directory, node = process.execPath }: CommandOptions,
   args: readonly string[],
 ): Running {
   const { PATH = "", HOME = "" } = process.env;
-  const child = spawn(process.execPath, [MAIN, ...args], {
+  const child = spawn(node, [MAIN, ...args], {
     cwd,
     env: { PATH, HOME, ...env },
     stdio: "pipe",

@@ -9,7 +9,7 @@ import { makePlace } from "./command.ts";
 export type ProjectFiles = Readonly<Record<string, string | object>>;
 
 /** A project with etask installed, whose commands get no store from the environment. */
-export async function makeProject(files: ProjectFiles) {
+export async function makeProject(files: ProjectFiles, node = process.execPath) {
   const place = await makePlace();
   const path = (name: string) => join(place.directory, name);
   for (const [name, content] of Object.entries({ "package.json": { type: "module" }, ...files })) {
@@ -19,7 +19,7 @@ export async function makeProject(files: ProjectFiles) {
   await mkdir(path("node_modules"), { recursive: true });
   await symlink(ROOT, path("node_modules/etask"));
   const start = (command: string, env = {}, cwd = ".") => {
-    const options = { cwd: path(cwd), env: { ETASK_STORE: undefined as never, ...env } };
+    const options = { node, cwd: path(cwd), env: { ETASK_STORE: undefined as never, ...env } };
     return place.startWith(options, command.split(" "));
   };
   return {
@@ -27,7 +27,7 @@ export async function makeProject(files: ProjectFiles) {
     start,
     etask: (...given: Parameters<typeof start>) => start(...given).ended,
     node: (file: string, env = {}) =>
-      promisify(execFile)(process.execPath, [file], { cwd: place.directory, env }),
+      promisify(execFile)(node, [file], { cwd: place.directory, env }),
     [Symbol.asyncDispose]: place[Symbol.asyncDispose],
   };
 }

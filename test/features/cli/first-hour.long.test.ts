@@ -1,0 +1,99 @@
+/** The commands and programs of "Getting started", on each store, with the oldest and newest Node. */
+import { readFile, symlink, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { findNode } from "../../../scripts/node.mjs";
+import { ROOT } from "../../../scripts/setup.mjs";
+import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
+import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { makeProject } from "./project.ts";
+
+const NODES = ["20.19.0", "26"];
+
+/** Node reports each module that it loads under `--watch`, also in threads and processes. */
+const ISOLATED = `
+  export const thread = defineTask({ name: "thread", isolate: "thread", run: () => "in a thread" });
+  export const child = defineTask({ name: "child", isolate: "process", run: () => "in a child" });`;
+
+const postgres = postgresForFile({ fsync: "off" });
+let etcd: EtcdServer;
+beforeAll(async () => {
+  etcd = await startEtcd();
+});
+afterAll(() => etcd?.stop());
+
+const STORES = {
+  embedded: () => "embedded:.etask",
+  etcd: (name: string) => `etcd://${new URL(etcd.url).host}/${name}`,
+  PostgreSQL: () => newStoreIn(postgres().url),
+};
+
+async function programInManual(name: string): Promise<string> {
+  const page = await readFile(join(ROOT, "docs/guides/getting-started.md"), "utf8");
+  const block = page.split(/^```.*\n/m).find((each) => each.startsWith(`// ${name}\n`));
+  if (!block) throw new Error(`getting-started.md has no program ${name}.`);
+  return block;
+}
+
+async function initProject(node: string, store: string) {
+  const project = await makeProject({ ".env.local": `ETASK_STORE=${store}\n` }, node);
+  expect(await project.etask("init")).toMatchObject({ code: 0 });
+  await symlink(join(ROOT, "node_modules/tsx"), project.path("node_modules/tsx"));
+  for (const name of ["tasks.ts", "producer.ts", "mail.ts"]) {
+    await writeFile(project.path(name), await programInManual(name));
+  }
+  return project;
+}
+
+describe.each(NODES)("the first hour with Node %s", (version) => {
+  let node: string;
+  beforeAll(async () => {
+    node = join(await findNode(version), "node");
+  }, 2 * HANG_MS);
+
+  test.each(Object.entries(STORES))("works on %s", async (_, storeNamed) => {
+    await using project = await initProject(node, storeNamed(`node-${version}`));
+    const tsx = async (file: string) =>
+      (await project.node(file, { NODE_OPTIONS: "--import tsx" })).stdout;
+    const etask = async (command: string) => {
+      const { code, stdout, stderr } = await project.etask(command);
+      expect(code, stderr).toBe(0);
+      return stdout;
+    };
+    const worker = project.start("worker --watch");
+    const starts = new Set<string>();
+    const nextStart = async () => {
+      const isNew = (line: string) => line.includes("worker started") && !starts.has(line);
+      const exit = worker.line("stderr", (line) => line.includes("The worker exited"));
+      const line = await Promise.race([worker.line("stdout", isNew), exit]);
+      expect(line).toContain("worker started");
+      starts.add(line);
+    };
+    try {
+      await nextStart();
+      const [copied, mailed] = await Promise.all([tsx("producer.ts"), tsx("mail.ts")]);
+      expect(copied).toContain("succeeded 100");
+      expect(mailed).toContain("sent to anna@example.com in attempt 3");
+      const [, id] = /enqueued as (\w+)/.exec(copied) ?? [];
+      expect(await etask("tasks list")).toMatch(new RegExp(`${id} +file.copy +default +succeeded`));
+      expect(await etask(`tasks why ${id}`)).toContain("succeeded");
+
+      const tasks = await programInManual("tasks.ts");
+      const listed = tasks.replace("sendMail]", "sendMail, thread, child]");
+      await writeFile(project.path("tasks.ts"), listed.replace("// A promise", `${ISOLATED}\n$&`));
+      await nextStart();
+      expect(await etask("enqueue thread --wait")).toContain("in a thread");
+      expect(await etask("enqueue child --wait")).toContain("in a child");
+    } finally {
+      // SIGKILL would leave the watcher's child behind.
+      worker.signal("SIGINT");
+      await worker.ended;
+    }
+    const { code, stderr } = await worker.ended;
+    expect({ code, stderr }).toEqual({
+      code: 0,
+      stderr: "A file has changed. Restarting the worker.",
+    });
+  });
+});
