@@ -1,6 +1,14 @@
 /** Cron expressions as patterns of wall-clock time. `cron-ticks.ts` applies time zones. */
 import { Cron, type CronOptions } from "croner";
 import { shown } from "../base/values/options.ts";
+import {
+  FIELD_NAMES,
+  type FieldName,
+  fromAws,
+  isAwsForm,
+  standardField,
+  withoutWildcard,
+} from "./cron-dialects.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
 
 /**
@@ -8,6 +16,8 @@ import { InvalidScheduleError } from "./schedule-errors.ts";
  * same date and time have in UTC.
  */
 export interface CronPattern {
+  /** The expression to store: the given one, unless it uses the syntax of `cron-dialects.ts`. */
+  readonly standard: string;
   /**
    * The first wall-clock time at or after `wall` that matches; `undefined` beyond the year 9999.
    */
@@ -21,7 +31,6 @@ export interface CronPattern {
   readonly everyHour: boolean;
 }
 
-const FIELDS = ["second", "minute", "hour", "day of month", "month", "day of week"] as const;
 const EXPRESSION_LENGTH_MAX = 200;
 const PATTERNS_MAX = 1_000;
 const NICKNAMES: Readonly<Record<string, string>> = {
@@ -54,7 +63,9 @@ export function parseCron(expression: string): CronPattern {
 
 interface Field {
   readonly text: string;
-  readonly name: string;
+  /** The same in standard syntax. */
+  readonly standard: string;
+  readonly name: FieldName;
   /** Position of its first character, from 1. */
   readonly position: number;
 }
@@ -68,23 +79,23 @@ function readPattern(expression: string): CronPattern {
     );
   }
   const fields = fieldsOf(expression);
+  refuseAwsForm(expression, fields);
   for (const field of fields) checkField(expression, field);
+  const joined = fields.map(({ standard }) => standard).join(" ");
+  const isStandard = fields.every(({ text, standard }) => text === standard);
+  if (!isStandard) checkRewritten(expression, fields, joined);
   // As in every cron: if one of the two day fields begins with a wildcard, also with a step, a day
   // must match both.
-  const days = [fields.at(-3), fields.at(-1)];
-  const domAndDow = days.some((field) => field?.text.startsWith("*"));
-  const job = compile(fields.map(({ text }) => text).join(" "), { domAndDow });
+  const domAndDow = daysOf(fields).some(({ standard }) => standard.startsWith("*"));
+  const job = compile(joined, { domAndDow });
   if (job instanceof Error) throw refusal(expression, fields[0], reasonOf(job));
   if (job.nextRun(new Date(0)) === null) {
     const day = fields.at(-3);
     throw refusal(expression, day, "none of the selected months has that day");
   }
-  return patternOf(job, fields.at(-4)?.text.startsWith("*") === true);
-}
-
-function patternOf(job: Cron, everyHour: boolean): CronPattern {
   return {
-    everyHour,
+    standard: isStandard ? expression : joined,
+    everyHour: fields.at(-4)?.standard.startsWith("*") === true,
     atOrAfter: (wall) =>
       job.nextRun(new Date(Math.ceil(wall / 1_000) * 1_000 - 1_000))?.getTime() ?? undefined,
     matches: (wall) => wall % 1_000 === 0 && job.match(new Date(wall)),
@@ -97,30 +108,88 @@ function fieldsOf(expression: string): Field[] {
   const texts = [...(nickname ?? expression).matchAll(/\S+/g)];
   if (texts.length !== 5 && texts.length !== 6) {
     const position = (texts[6]?.index ?? expression.length) + 1;
+    // Without its year, an expression of Quartz is valid, but numbers mean the next weekday.
+    const quartz =
+      " Unlike Quartz, etask has no year, and counts weekdays from Sunday as 0, not 1.";
     throw new InvalidScheduleError(
       "cron",
       "cron must have 5 fields (minute, hour, day of month, month, day of week), 6 with " +
         `seconds first, or be one of ${Object.keys(NICKNAMES).join(" ")}; got ` +
-        `${shown(expression)} with ${texts.length} fields (error at position ${position}).`,
+        `${shown(expression)} with ${texts.length} fields (error at position ${position}).` +
+        (texts.length === 7 ? quartz : ""),
       position,
     );
   }
-  const names = FIELDS.slice(6 - texts.length);
-  return texts.map(({ 0: text, index }, field) => ({
-    text,
-    name: names[field] ?? "",
-    position: index + 1,
-  }));
+  return FIELD_NAMES.slice(6 - texts.length).map((name, at) => {
+    const { 0: text, index } = texts[at] as RegExpExecArray;
+    return { text, standard: standardField(text, name), name, position: index + 1 };
+  });
+}
+
+function daysOf(fields: readonly Field[]): Field[] {
+  return fields.filter(({ name }) => name.startsWith("day"));
+}
+
+function refuseAwsForm(expression: string, fields: readonly Field[]): void {
+  const texts = fields.map(({ text }) => text);
+  if (!isAwsForm(texts)) return;
+  const same = fromAws(texts);
+  const advice =
+    same !== undefined && isValid(same)
+      ? `For the times that it has in AWS, write ${shown(same)}.`
+      : "etask has no such field, and its weekdays count from Sunday as 0, not 1.";
+  throw new InvalidScheduleError(
+    "cron",
+    `cron ${shown(expression)} has the form of AWS, whose last field is a year. ${advice}`,
+    fields.at(-1)?.position,
+  );
+}
+
+function isValid(expression: string): boolean {
+  try {
+    readPattern(expression);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Validates a field by itself, with wildcards for all others. */
 function checkField(expression: string, field: Field): void {
-  if (field.text.includes("?")) {
-    throw refusal(expression, field, '"?" is not supported; write "*"');
+  const errorIn = (text: string) => {
+    const job = compile(FIELD_NAMES.map((name) => (name === field.name ? text : "*")).join(" "));
+    return job instanceof Error ? job : undefined;
+  };
+  const error = errorIn(field.standard);
+  if (!error) return;
+  // The fault of `70/5` is its number, not the range that stands for it.
+  const withoutSteps = field.text.replace(/(?<=\w)\/\d*/g, "");
+  throw refusal(expression, field, reasonOf(errorIn(withoutSteps) ?? error));
+}
+
+/** Checks that an expression in another tool's syntax can be stored, and has only one meaning. */
+function checkRewritten(expression: string, fields: readonly Field[], joined: string): void {
+  if (joined.length > EXPRESSION_LENGTH_MAX) {
+    throw new InvalidScheduleError(
+      "cron",
+      `cron must have at most ${EXPRESSION_LENGTH_MAX} characters once its steps are written as ` +
+        `ranges; got ${shown(expression)}, which then has ${joined.length}.`,
+    );
   }
-  const at = FIELDS.indexOf(field.name as (typeof FIELDS)[number]);
-  const job = compile(FIELDS.map((_, index) => (index === at ? field.text : "*")).join(" "));
-  if (job instanceof Error) throw refusal(expression, field, reasonOf(job));
+  const days = daysOf(fields);
+  // croner's `+` says that a day must match both.
+  if (days.some(({ standard }) => standard === "*" || standard.startsWith("+"))) return;
+  const starred = days.filter(({ standard }) => standard.startsWith("*"));
+  if (starred.length === 0) return;
+  const either = fields.map((field) =>
+    starred.includes(field) ? withoutWildcard(field.standard, field.name) : field.standard,
+  );
+  throw refusal(
+    expression,
+    starred[0],
+    "BullMQ runs it on days that match either day field, and cron on days that match both. For " +
+      `either, write ${shown(either.join(" "))}; for both, write ${shown(joined)}`,
+  );
 }
 
 /** Compiles for UTC, because `cron-ticks.ts` applies time zones. */

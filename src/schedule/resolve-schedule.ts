@@ -190,12 +190,12 @@ export function resolveRhythm(given: ScheduleSettings): RhythmRecord {
 }
 
 function resolveCron(cron: string, { timeZone = "UTC", dst = {} }: ScheduleSettings) {
-  parseCron(cron);
+  const { standard } = parseCron(cron);
   zoneNamed(timeZone);
   requireKnownKeys("dst", dst, ["missing", "repeated"]);
   const missing = requireOneOf("dst.missing", dst.missing ?? "shift", ["shift", "skip"]);
   const repeated = requireOneOf("dst.repeated", dst.repeated ?? "first", ["first", "both"]);
-  return { cron, timeZone, dst: { missing, repeated } };
+  return { cron: standard, timeZone, dst: { missing, repeated } };
 }
 
 function requireRun(rhythm: RhythmRecord): void {

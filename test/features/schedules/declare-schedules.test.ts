@@ -302,3 +302,16 @@ test("a list reads the workers once, and only if a schedule is marked as dropped
   await deploy("a");
   expect(await list()).toEqual({ dropped: 3, reads: 1 });
 });
+
+test("declared: a cron expression that is stored in another spelling is written once", async () => {
+  await using s = await setup();
+  const schedule = defineSchedule({ name: "s", task: "t", cron: "0/15 * ? * MON" } as never);
+  const stored = async () => (await s.world.store.range(prefixRange("schedule/s"))).entries;
+  await s.declare("shop", schedule);
+  const first = await stored();
+  await s.declare("shop", schedule);
+  expect(first).toHaveLength(1);
+  expect(await stored()).toEqual(first);
+  expect(s.superseded).toEqual([]);
+  expect(await s.app.schedules.get("s")).toMatchObject({ cron: "0-59/15 * * * MON" });
+});
