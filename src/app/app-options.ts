@@ -6,6 +6,7 @@ import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { type BytesMax, PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { type BeatOptions, resolveBeatOptions } from "../beat/beat-options.ts";
+import { programStoreWarning, storeOfEnvironment } from "../env/default-store.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
 import { type DeclaredSchedule, requireDeclared } from "../schedule/define-schedule.ts";
 import { requireStore } from "../store/open-store.ts";
@@ -23,7 +24,6 @@ import { requireTaskName } from "../task/keys/names.ts";
 import type { LayoutNeed } from "../task/records/meta.ts";
 import { STREAM_BYTES_DEFAULT } from "../task/steps/stream-records.ts";
 import { type AlertOptions, type AlertTarget, alertTargetOf } from "./alerts/alert-options.ts";
-import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";
 import type { Site } from "./hot-reload.ts";
 import { payloadLimitOf } from "./payload-limit.ts";
 

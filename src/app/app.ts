@@ -23,6 +23,8 @@ import { WHY } from "../broker/why/on-demand.ts";
 import { withCheckedWatches } from "../coordination/checks/checked-store.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
+import { DEFAULT_STORE } from "../env/default-store.ts";
+import { storeWarning } from "../env/store-warnings.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
 import { Schedules } from "../schedule/schedules.ts";
 import { isOpenStore, openStore } from "../store/open-store.ts";
@@ -59,7 +61,6 @@ import {
 import { type AppPromise, onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { Callbacks } from "./callbacks.ts";
 import { declareApp, definitionsOf, reviewForWorker } from "./declare-app.ts";
-import { DEFAULT_STORE, fallbackWarning, unreadEnvWarning } from "./default-store.ts";
 import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { ERASURE } from "./erase/on-demand.ts";
 import type { EraseOptions, EraseReport } from "./erase/report.ts";
@@ -556,9 +557,8 @@ async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan
 async function openApp(plan: AppPlan): Promise<App> {
   const { given, registry, schedules } = plan;
   const { clock, random, logger, telemetry } = plan;
-  if (logger && !plan.definition.store && given === DEFAULT_STORE) {
-    const { env } = process;
-    const warning = unreadEnvWarning(plan.definition, env) ?? fallbackWarning(given, env);
+  if (logger) {
+    const warning = storeWarning(plan.definition, given, process.env);
     if (warning !== undefined) logger.warn?.(warning, {});
   }
   const stopLogging = logger ? logEvents(logger) : () => {};

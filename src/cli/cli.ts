@@ -1,13 +1,13 @@
 import { readdirSync } from "node:fs";
-import { resolve } from "node:path";
 import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { FOR_COMMAND } from "../app/app-options.ts";
-import { directoryOf, fallbackWarning, otherStoreWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
 import { listen } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Random } from "../base/values/random.ts";
+import { isSameStore, otherStoreWarning } from "../env/default-store.ts";
+import { fallbackWarning, otherAppWarning } from "../env/store-warnings.ts";
 import type { Codec, Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
 import {
@@ -105,7 +105,7 @@ async function loadForCommand(
   const { store } = module.options;
   const url = typeof store === "object" ? store.url : store;
   const { ETASK_STORE } = cli.env;
-  if (ETASK_STORE && url && placeOf(url) !== placeOf(ETASK_STORE)) {
+  if (ETASK_STORE && url && !isSameStore(url, ETASK_STORE)) {
     cli.output.note(
       `Using the store of ${file}, ${redactStoreUrl(url)}. To use ETASK_STORE instead, add: ` +
         '--store "$ETASK_STORE"',
@@ -124,11 +124,6 @@ async function loadAndWarn(
   const module = await loadApp(file, choice, flags, env);
   if (module.warning !== undefined) warn(module.warning);
   return module;
-}
-
-/** Equal for two URLs that differ only in their password, or in how they spell a directory. */
-function placeOf(url: string): string {
-  return url.startsWith("embedded:") ? resolve(directoryOf(url)) : redactStoreUrl(url);
 }
 
 /**
@@ -188,7 +183,9 @@ export async function withStore<T>(
   use: (store: Store) => Promise<T>,
 ): Promise<T> {
   const url = storeUrlOf(cli, options);
-  const warning = storeWarningOf(url, options);
+  const isUnnamed = options.store === undefined;
+  const warning =
+    storeWarningOf(url, options) ?? (isUnnamed ? otherAppWarning(url, cli.env) : undefined);
   if (warning !== undefined) cli.output.note(warning);
   // No separate thread for writes: it takes time to start, and a command waits for them anyway.
   const store = await openStore(

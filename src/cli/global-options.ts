@@ -1,7 +1,7 @@
 /** What happens before every command: env files are loaded, and `--app` gets its default. */
 import type { Command } from "commander";
 import { loadEnvFiles } from "../env/env-file.ts";
-import { loadRecordedEnv } from "../env/recorded-env.ts";
+import { firstWarning, loadProcessEnv } from "../env/store-warnings.ts";
 import type { Cli, GlobalOptions } from "./cli.ts";
 import { envFilesFor, findRecordedApp } from "./recorded-app.ts";
 
@@ -14,9 +14,11 @@ export function applyGlobalOptions(cli: Cli, program: Command, command: Command)
   const usesProject = !WITHOUT_APP.includes(command.name());
   // Under `--watch` the child loads them. Inherited values would hide an edit of the files.
   if (!command.opts().watch) {
-    const warnings = loadEnvFiles(envFile, cli.env);
-    if (usesProject) warnings.push(...loadRecordedEnv(envFilesFor(options), cli.env));
-    for (const warning of warnings) cli.output.note(warning);
+    const named = loadEnvFiles(envFile, cli.env);
+    const recorded = loadProcessEnv(usesProject ? envFilesFor(options) : undefined, cli.env);
+    for (const warning of [...named, ...recorded.warnings]) cli.output.note(warning);
+    const modeWarning = store === undefined ? firstWarning(recorded.modeWarning) : undefined;
+    if (modeWarning !== undefined) cli.output.note(modeWarning);
   }
   if (store !== undefined || app !== undefined || !usesProject) return;
   for (const [name, value] of Object.entries(findRecordedApp() ?? {})) {

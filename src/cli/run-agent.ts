@@ -1,9 +1,9 @@
 /** Runs the agent of `etask agent`, with the settings of its flags and its file. */
 import { isIPv6 } from "node:net";
-import { fallbackWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { addressText, isLoopback } from "../base/text/address-text.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
+import { fallbackWarning } from "../env/store-warnings.ts";
 import { commandMethod } from "../kinds/command/command-method.ts";
 import { serveAgent } from "../kinds/rpc/agent.ts";
 import type { AgentMethod } from "../kinds/rpc/agent-method.ts";

@@ -1,14 +1,12 @@
 /**
- * Reads env files: those of `--env-file`, and those that `package.json` records.
- *
- * The format is that of Node and dotenv. Their parsers are not used, because they skip what they
- * cannot read, and a worker that misses `ETASK_STORE` serves another store. Messages name lines and
+ * Reads the files of `--env-file`, of which every line must be readable. Messages name lines and
  * variables but never values, which are often secrets.
  */
 import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeText } from "../base/text/decode-text.ts";
+import { type EnvLine, envLines, plainValue } from "./env-syntax.ts";
 
 /** The content of an env file. */
 export interface EnvFile {
@@ -17,10 +15,8 @@ export interface EnvFile {
   readonly warnings: readonly string[];
 }
 
-const BLANKS_AND_COMMENTS = /(?:\s+|#[^\n]*)*/y;
-const NAME = /(?:export[ \t]+)?([\p{L}\p{N}_.-]+)(?:[^\S\n]*=|:[ \t])([^\S\n]*)/uy;
-const QUOTED = /("[^"]*"|'[^']*'|`[^`]*`)[^\S\n]*(?=#|\n|$)/y;
-const UNQUOTED = /(?!["'`])([^#\n]*)/y;
+/** Why a file with lines in both UTF-8 and UTF-16 cannot be read. */
+export const MIXED_ENCODINGS = "the file mixes encodings. Save it as UTF-8.";
 
 /**
  * Adds the variables of the files to `env`, and returns warnings. A variable that is set already
@@ -50,12 +46,14 @@ export function loadEnvFiles(paths: readonly string[], env: NodeJS.Dict<string>)
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the whole file can be read. */
-export function readEnvFile(path: string, what = `The --env-file ${path}`): EnvFile {
-  const bytes = bytesOf(path, what);
+export function readEnvFile(path: string): EnvFile {
+  const what = `The --env-file ${path}`;
+  const bytes = envFileBytes(path, what);
   return parseEnvFile(what, legacyText(what, bytes) ?? decodeText(what, bytes));
 }
 
-function bytesOf(path: string, what: string): Uint8Array {
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) that begins with `what`. */
+export function envFileBytes(path: string, what: string): Buffer {
   try {
     return readFileSync(path);
   } catch (cause) {
@@ -78,47 +76,38 @@ function legacyText(what: string, bytes: Uint8Array): string | undefined {
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the first line that cannot be read.
  */
-export function parseEnvFile(what: string, given: string): EnvFile {
-  const text = given.replace(/\r\n?/g, "\n");
+export function parseEnvFile(what: string, text: string): EnvFile {
   const variables = new Map<string, string>();
   const warnings: string[] = [];
-  let at = 0;
-  const take = (pattern: RegExp): readonly (string | undefined)[] => {
-    pattern.lastIndex = at;
-    const [all = "", ...groups] = pattern.exec(text) ?? [];
-    at += all.length;
-    return groups;
-  };
-  const refusal = (why: string, offset = at) =>
-    new InvalidOptionsError(`${what}, line ${text.slice(0, offset).split("\n").length}: ${why}`);
+  const refusal = (line: number, why: string) =>
+    new InvalidOptionsError(`${what}, line ${line}: ${why}`);
   if (text.includes("\0")) {
-    throw refusal("the file mixes encodings. Save it as UTF-8.", text.indexOf("\0"));
+    throw refusal(text.slice(0, text.indexOf("\0")).split(/\r\n?|\n/).length, MIXED_ENCODINGS);
   }
-  for (take(BLANKS_AND_COMMENTS); at < text.length; take(BLANKS_AND_COMMENTS)) {
-    const [name, gap] = take(NAME);
-    if (name === undefined) throw refusal("expected NAME=value, or a comment that begins with #.");
-    const raw = take(QUOTED)[0] ?? take(UNQUOTED)[0];
-    if (raw === undefined) {
-      throw refusal(
-        `the value of ${name} must end with the quote that opens it, and cannot contain that quote.`,
-      );
-    }
-    variables.set(name, unquoted(raw));
-    if (text[at] === "#" && /[^\s"'`]$/.test(`=${gap}${raw}`)) {
+  for (const line of envLines(text, plainValue)) {
+    const fault = syntaxFault(line);
+    if (fault !== undefined) throw refusal(line.number, fault);
+    if (line.name === undefined) continue;
+    variables.set(line.name, line.value);
+    if (line.isCut) warnings.push(cutWarning(what, line.name));
+    if (!line.isLiteral && /\$\{?[A-Za-z_]/.test(line.value)) {
       warnings.push(
-        `${what}: the value of ${name} is cut off at #, which starts a comment. Quote the value to keep the rest.`,
-      );
-    }
-    if (!raw.startsWith("'") && /\$\{?[A-Za-z_]/.test(raw)) {
-      warnings.push(
-        `${what}: the $ in ${name} is not expanded. Write the full value, or use single quotes for a literal $.`,
+        `${what}: the $ in ${line.name} is not expanded. Write the full value, or use single quotes for a literal $.`,
       );
     }
   }
   return { variables, warnings };
 }
 
-function unquoted(raw: string): string {
-  if (raw.startsWith('"')) return raw.slice(1, -1).replaceAll("\\n", "\n");
-  return /^['`]/.test(raw) ? raw.slice(1, -1) : raw.trim();
+/** Why a line cannot be read, if so. */
+export function syntaxFault(line: EnvLine): string | undefined {
+  if (line.text.includes("\0")) return MIXED_ENCODINGS;
+  if (line.name === undefined) return "expected NAME=value, or a comment that begins with #.";
+  if (!line.isUnclosed) return undefined;
+  return `the value of ${line.name} must end with the quote that opens it, and cannot contain that quote.`;
+}
+
+/** The warning for a value that a comment follows without a space. */
+export function cutWarning(what: string, name: string): string {
+  return `${what}: the value of ${name} is cut off at #, which starts a comment. Quote the value to keep the rest.`;
 }

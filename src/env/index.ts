@@ -4,11 +4,15 @@
  *
  * @module
  */
-import { findProgramEnvFiles, loadRecordedEnv } from "./recorded-env.ts";
+import { FALLBACK } from "./default-store.ts";
+import { findProgramEnvFiles } from "./recorded-env.ts";
+import { loadProcessEnv } from "./store-warnings.ts";
 
 const recorded = findProgramEnvFiles(process.argv[1]);
-// Warnings about the files are left to the commands, which have a terminal.
-loadRecordedEnv(recorded, process.env);
+const isFirst = !FALLBACK.hasRecord;
+// Warnings about single lines are left to the commands, which have a terminal.
+const { modeWarning } = loadProcessEnv(recorded, process.env);
+if (isFirst) FALLBACK.modeWarning = modeWarning;
 
 /** The absolute paths of the recorded env files. Importing "etask/env" loads those that exist. */
 export const ENV_FILES: readonly string[] = recorded?.paths ?? [];

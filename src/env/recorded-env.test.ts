@@ -38,5 +38,47 @@ test("recorded env: a mistake names its field or line", async () => {
   for (const given of [".env", [1], [""], null]) {
     await expect(load(given, {})).rejects.toThrow(/"etask.envFiles" in .* must be a list of paths/);
   }
-  await expect(load([".env"], { ".env": "A=1\nsecret" })).rejects.toThrow(/env file .*, line 2/);
+  await expect(load([".env"], { ".env": "A=1\nETASK_STORE secret" })).rejects.toThrow(
+    /env file .*, line 2/,
+  );
+});
+
+test("recorded env: a line of another tool stops nothing", async () => {
+  const { env, warnings } = await load([".env"], { ".env": 'X="{"a":1}"\nBARE\n// note\nY=1' });
+  expect({ env, warnings }).toEqual({ env: { X: '{"a":1}', Y: "1" }, warnings: [] });
+});
+
+test("recorded env: a reference gets the value that wins, from any file", async () => {
+  const files = {
+    ".env.local": `ETASK_STORE=embedded:\${STAGE}-\${USER}-\${CITY}\nCITY=rome`,
+    ".env": "STAGE=test\nUSER=nobody\nCITY=paris",
+  };
+  const { folder, env, warnings } = await load([".env.local", ".env"], files, { USER: "ada" });
+  expect(env).toMatchObject({ ETASK_STORE: `embedded:${join(folder, "test-ada-rome")}` });
+  expect(warnings).toEqual([]);
+});
+
+test.each([
+  [`ETASK_STORE=embedded:secret-\${STAGE}`, `\${STAGE} in ETASK_STORE`],
+  [`ETASK_STORE=\${URL}\nURL=etcd://secret@\${HOST}`, `\${HOST} in ETASK_STORE`],
+  [`ETASK_STORE=embedded:\${ETASK_STORE}`, `\${ETASK_STORE} in ETASK_STORE`],
+  [`ETASK_STORE=etcd://a:\${secret}@db:1`, "a reference in ETASK_STORE"],
+  [`ETASK_STORE=embedded:\${A:?secret}`, "a reference in ETASK_STORE"],
+])("recorded env: %j is refused, unless the environment names the store", async (text, message) => {
+  const env = {};
+  const loading = load([".env"], { ".env": text }, env);
+  await expect(loading).rejects.toThrow(`.env: ${message} cannot be expanded`);
+  await expect(loading).rejects.not.toThrow("secret");
+  expect(env).toEqual({});
+  const named = { ETASK_STORE: "memory:" };
+  expect((await load([".env"], { ".env": text }, { ...named })).env).toMatchObject(named);
+});
+
+test("recorded env: a $ that stays text gets a warning, except in single quotes", async () => {
+  const { env, warnings } = await load([".env"], { ".env": `A=\${UNSET}\nB=$A\nC='\${A}'` });
+  expect(env).toEqual({ A: `\${UNSET}`, B: "$A", C: `\${A}` });
+  expect(warnings).toEqual([
+    expect.stringContaining(`\${UNSET} in A cannot be expanded`),
+    expect.stringContaining("$ in B is not expanded"),
+  ]);
 });

@@ -6,7 +6,14 @@ import { decodeLeniently } from "../base/text/decode-text.ts";
 import { shown } from "../base/values/options.ts";
 import { projectFolders, USUAL_ENV_FILES } from "../store/project-store.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
-import { readEnvFile } from "./env-file.ts";
+import { envFileBytes } from "./env-file.ts";
+import type { EnvValue } from "./env-syntax.ts";
+import { type Expanded, expandReferences } from "./references.ts";
+import { parseSharedEnvFile, type SharedEnvFile } from "./shared-env-file.ts";
+import { unlessFailing } from "./unless-failing.ts";
+
+const WARNINGS_MAX = 20;
+const PEEK_BYTES_MAX = 1024 * 1024;
 
 /** The env files of a package. */
 export interface RecordedEnv {
@@ -28,20 +35,29 @@ export function findEnvFiles(
   parse: (text: string) => unknown = JSON.parse,
 ): RecordedEnv | undefined {
   for (const folder of unlessFailing(() => projectFolders(from)) ?? []) {
-    const path = join(folder, "package.json");
-    const manifest = unlessFailing(() => parse(decodeLeniently(readFileSync(path))));
-    const { etask } = Object(manifest);
-    if (etask === undefined) continue;
-    const { envFiles: names = [] }: { envFiles?: unknown } = Object(etask);
-    if (!Array.isArray(names) || !names.every((name) => typeof name === "string" && name !== "")) {
-      throw new InvalidOptionsError(
-        `The field "etask.envFiles" in ${path} must be a list of paths, as in ` +
-          `${JSON.stringify(USUAL_ENV_FILES)}; got ${shown(names)}.`,
-      );
-    }
-    return { folder, paths: names.map((name) => resolve(folder, name)) };
+    const record = recordIn(folder, parse);
+    if (record) return record;
   }
   return undefined;
+}
+
+/** Like {@link findEnvFiles}, for the `package.json` of one folder. */
+export function recordIn(
+  folder: string,
+  parse: (text: string) => unknown = JSON.parse,
+): RecordedEnv | undefined {
+  const path = join(folder, "package.json");
+  const manifest = unlessFailing(() => parse(decodeLeniently(readFileSync(path))));
+  const { etask } = Object(manifest);
+  if (etask === undefined) return undefined;
+  const { envFiles: names = [] }: { envFiles?: unknown } = Object(etask);
+  if (!Array.isArray(names) || !names.every((name) => typeof name === "string" && name !== "")) {
+    throw new InvalidOptionsError(
+      `The field "etask.envFiles" in ${path} must be a list of paths, as in ` +
+        `${JSON.stringify(USUAL_ENV_FILES)}; got ${shown(names)}.`,
+    );
+  }
+  return { folder, paths: names.map((name) => resolve(folder, name)) };
 }
 
 /** The working directory's record or, outside a project as under a supervisor, the script's. */
@@ -54,7 +70,8 @@ export function findProgramEnvFiles(script: string | undefined): RecordedEnv | u
 /**
  * Adds the variables of the files that exist to `env`, unless they are set, and returns warnings.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a file exists but cannot be read.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a file cannot be opened, a line that sets
+ *   `ETASK_…` cannot be read, or a reference remains in `ETASK_STORE`.
  */
 export function loadRecordedEnv(
   recorded: RecordedEnv | undefined,
@@ -63,13 +80,75 @@ export function loadRecordedEnv(
   if (!recorded) return [];
   // A folder named `.env` is usually a virtual environment of Python.
   const exists = (path: string) => unlessFailing(() => !statSync(path).isDirectory());
-  return recorded.paths.filter(exists).flatMap((path) => {
-    const { variables, warnings } = readEnvFile(path, `The env file ${path}`);
-    for (const [name, value] of variables) {
-      env[name] ??= name === "ETASK_STORE" ? storeFrom(recorded.folder, value) : value;
+  const files = recorded.paths.filter(exists).map(readFile);
+  const variables = variablesOf(files, (name) => typeof env[name] === "string");
+  const values = expandReferences(variables, env);
+  const warnings = files.flatMap((file) => file.warnings);
+  for (const [name, variable] of variables) {
+    const unresolved = values.get(name)?.unresolved;
+    if (unresolved !== undefined) {
+      const message = `${variable.what}: ${unresolvedText(name, unresolved)}`;
+      if (name === "ETASK_STORE") throw new InvalidOptionsError(message);
+      warnings.push(message);
+    } else if (!variable.isLiteral && /\$[A-Za-z_]/.test(variable.value)) {
+      warnings.push(
+        `${variable.what}: the $ in ${name} is not expanded. Write a variable as \${NAME}, or use single quotes for a literal $.`,
+      );
     }
-    return warnings;
-  });
+  }
+  for (const [name, value] of textsOf(recorded.folder, values)) env[name] ??= value;
+  return warnings.slice(0, WARNINGS_MAX);
+}
+
+/**
+ * The values that the files set, other than the overridden ones, for a warning.
+ * Skips what is unreadable, large or not a regular file: reading a pipe may wait forever.
+ */
+export function peekEnvFiles(
+  { folder, paths }: RecordedEnv,
+  env: NodeJS.Dict<string>,
+  isOverridden: (name: string) => boolean = () => false,
+): Map<string, string> {
+  const peek = (path: string) => {
+    const stats = statSync(path);
+    return stats.isFile() && stats.size <= PEEK_BYTES_MAX ? readFile(path) : undefined;
+  };
+  const files = paths.flatMap((path) => unlessFailing(() => peek(path)) ?? []);
+  return textsOf(folder, expandReferences(variablesOf(files, isOverridden), env));
+}
+
+function readFile(path: string): SharedEnvFile {
+  const what = `The env file ${path}`;
+  return parseSharedEnvFile(what, envFileBytes(path, what));
+}
+
+/** Each variable as the first file sets it, with the name of that file. */
+function variablesOf(files: readonly SharedEnvFile[], isOverridden: (name: string) => boolean) {
+  const all = new Map<string, EnvValue & { readonly what: string }>();
+  for (const { what, variables } of files) {
+    for (const [name, value] of variables) {
+      if (!all.has(name) && !isOverridden(name)) all.set(name, { ...value, what });
+    }
+  }
+  return all;
+}
+
+function textsOf(folder: string, values: ReadonlyMap<string, Expanded>): Map<string, string> {
+  const texts = new Map<string, string>();
+  for (const [name, { value }] of values) {
+    texts.set(name, name === "ETASK_STORE" ? storeFrom(folder, value) : value);
+  }
+  return texts;
+}
+
+function unresolvedText(name: string, reference: string): string {
+  // What does not look like a variable may be part of a password.
+  const shownReference = /^[A-Z][A-Z\d_]*$/.test(reference) ? `\${${reference}}` : "a reference";
+  return (
+    `${shownReference} in ${name} cannot be expanded. Write it as \${NAME} or \${NAME:-default}, ` +
+    "and set that variable to a value that does not refer back to it and has at most 100,000 " +
+    "characters. For a literal $, use single quotes."
+  );
 }
 
 /** The files are found from any subfolder, so a relative store must not depend on that. */
@@ -77,13 +156,4 @@ function storeFrom(folder: string, url: string): string {
   // A malformed URL is refused by whoever uses it.
   const location = unlessFailing(() => parseStoreUrl(url));
   return location?.driver === "embedded" ? `embedded:${resolve(folder, location.directory)}` : url;
-}
-
-/** A file, or even the working directory, may be missing. */
-function unlessFailing<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

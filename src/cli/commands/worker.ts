@@ -1,8 +1,8 @@
 import { type Command, Option } from "commander";
 import { WATCHED } from "../../app/app-options.ts";
-import { shareStore } from "../../app/default-store.ts";
 import { field, textField } from "../../app/operations/fields.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { shareStore } from "../../env/default-store.ts";
 import type { WorkerOptions } from "../../index.ts";
 import { usualStore } from "../app-module.ts";
 import { wholeNumber } from "../arguments.ts";

@@ -6,6 +6,7 @@ import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { requireInteger, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
 import { type Random, systemRandom } from "../../base/values/random.ts";
+import { storeOfEnvironment } from "../../env/default-store.ts";
 import {
   type IdleOptions,
   type ResolvedIdleOptions,
@@ -28,9 +29,12 @@ export interface AgentTlsOptions {
 }
 
 /** Options of {@link serveAgent}. */
-export interface AgentOptions {
-  /** The URL of the workers' store, or an open store, which stays open when the agent stops. */
-  readonly store: string | StoreConfig | Store;
+export interface ServeAgentOptions {
+  /**
+   * The URL of the workers' store, or an open store, which stays open when the agent stops.
+   * Default: as in `createApp`, `ETASK_STORE` or else the project's `.etask` folder.
+   */
+  readonly store?: string | StoreConfig | Store;
   /** A unique name, such as that of the node: 1 to 100 ASCII letters, digits and `_ . -`. */
   readonly name: string;
   /**
@@ -78,7 +82,13 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** {@link AgentOptions}, validated and with all defaults. */
+/** {@link ServeAgentOptions} that name their store. */
+export interface AgentOptions extends ServeAgentOptions {
+  /** The URL of the workers' store, or an open store. */
+  readonly store: string | StoreConfig | Store;
+}
+
+/** {@link ServeAgentOptions}, validated and with all defaults. */
 export interface ResolvedAgentOptions {
   readonly store: string | StoreConfig | Store;
   readonly name: string;
@@ -121,7 +131,7 @@ const METHODS_MAX = 1_000;
 const DRAIN_MS_MAX = 3_600_000;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
-export function resolveAgentOptions(given: AgentOptions): ResolvedAgentOptions {
+export function resolveAgentOptions(given: ServeAgentOptions): ResolvedAgentOptions {
   requireKnownKeys("serveAgent", given, OPTIONS);
   const listen = requireAddress("address", given.address ?? "127.0.0.1:0");
   const advertise = advertiseOf(given.advertise, listen);
@@ -133,7 +143,7 @@ export function resolveAgentOptions(given: AgentOptions): ResolvedAgentOptions {
     );
   }
   return {
-    store: requireStore(given.store),
+    store: requireStore(given.store ?? storeOfEnvironment()),
     name: requireTaskName(given.name, "the agent's name"),
     labels: requireLabels("labels", given.labels ?? {}),
     methods: requireMethods(given.methods),

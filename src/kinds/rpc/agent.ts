@@ -23,6 +23,7 @@ import { hostname } from "node:os";
 import { aborted, onAbort } from "../../base/async/aborted.ts";
 import { pause, runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
+import { consoleLogger } from "../../base/events/event-log.ts";
 import { publish } from "../../base/events/events.ts";
 import { PackageReplacedError } from "../../base/package-folder.ts";
 import { beforeProcessEnds } from "../../base/process/last-acts.ts";
@@ -35,6 +36,8 @@ import { requireKnownKeys } from "../../base/values/options.ts";
 import { VERSION } from "../../base/version.ts";
 import { withCheckedWatches } from "../../coordination/checks/checked-store.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
+import { programStoreWarning } from "../../env/default-store.ts";
+import { storeWarning } from "../../env/store-warnings.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -49,10 +52,10 @@ import { AgentCodec } from "./agent-codec.ts";
 import { type Dial, dialByGrpc } from "./agent-connection.ts";
 import { AgentDrain } from "./agent-drain.ts";
 import {
-  type AgentOptions,
   drainMsOf,
   type ResolvedAgentOptions,
   resolveAgentOptions,
+  type ServeAgentOptions,
 } from "./agent-options.ts";
 import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from "./agent-server.ts";
 import { CallBook } from "./call-book.ts";
@@ -464,9 +467,12 @@ export class Agent implements AsyncDisposable {
  *   has died keeps it until its lease is over, which is waited for.
  * @throws StoreError when the store cannot be reached or must not be used.
  */
-export async function serveAgent(given: AgentOptions): Promise<Agent> {
+export async function serveAgent(given: ServeAgentOptions): Promise<Agent> {
   const options = resolveAgentOptions(given);
   const { store: named, clock, random } = options;
+  const ofProgram = given.store === undefined ? programStoreWarning() : undefined;
+  const warning = ofProgram ?? storeWarning(given, named, process.env);
+  if (warning !== undefined) consoleLogger.warn?.(warning, {});
   const store = isOpenStore(named) ? named : await openStore(named, { clock, random });
   return new Agent(options, store, dialByGrpc).start(listenByGrpc);
 }

@@ -3,7 +3,7 @@
 export type { AgentChoice } from "../../task/read/live-agents.ts";
 export { Agent, serveAgent } from "./agent.ts";
 export { type AgentCall, type AgentMethod, type MethodDefinition, method } from "./agent-method.ts";
-export type { AgentOptions, AgentTlsOptions } from "./agent-options.ts";
+export type { AgentOptions, AgentTlsOptions, ServeAgentOptions } from "./agent-options.ts";
 export type { GrpcMessage, GrpcServiceOptions } from "./grpc-service.ts";
 export type { GrpcStatusName, GrpcVerdict, GrpcVerdicts } from "./grpc-status.ts";
 export { type GrpcTaskOptions, grpcTask } from "./grpc-task.ts";

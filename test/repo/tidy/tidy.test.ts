@@ -28,7 +28,7 @@ const SCRIPTS_MAX = 14;
 const FLOORS: readonly (readonly string[])[] = [
   ["base"],
   ["store"],
-  ["coordination"],
+  ["coordination", "env"],
   ["task"],
   ["broker", "backend", "host", "codec"],
   ["schedule"],
@@ -37,7 +37,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ["diagnosis"],
   ["app"],
   ["metrics", "testing", "client"],
-  ["env", "otel", "probe"],
+  ["otel", "probe"],
   ["dashboard"],
   ["cli", "ai"],
 ];

@@ -1,17 +1,13 @@
-/** Which store an app uses. */
+/** Which store an app or agent uses. */
 
-import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
-import { dirname, isAbsolute, join, resolve, sep } from "node:path";
+import { existsSync, realpathSync } from "node:fs";
+import { dirname, isAbsolute, resolve, sep } from "node:path";
 import { messageOf } from "../base/errors.ts";
+import { expandHome } from "../base/process/home-path.ts";
 import { processWide } from "../base/process/process-wide.ts";
 import { shellWord } from "../base/text/shell-word.ts";
-import {
-  projectFolders,
-  projectRoot,
-  projectStoreUrl,
-  USUAL_ENV_FILES,
-} from "../store/project-store.ts";
-import { parseStoreUrl, StoreUrlError } from "../store/store-url.ts";
+import { projectRoot, projectStoreUrl } from "../store/project-store.ts";
+import { parseStoreUrl, redactStoreUrl, StoreUrlError } from "../store/store-url.ts";
 
 /**
  * The store if neither the program nor the environment names one: the nearest `.etask` in the
@@ -70,74 +66,25 @@ export function programStoreWarning(): string | undefined {
   return otherStoreWarning(storeOfEnvironment(), script);
 }
 
-const FALLBACK = processWide("fallback-store", () => ({ hasWarned: false, shared: "" }));
+/** What a process knows about the store that it uses if it names none. */
+export interface Fallback {
+  hasWarned: boolean;
+  /** The `ETASK_STORE` that {@link shareStore} has set. */
+  shared?: string;
+  /** Whether the env files of a package have been loaded. */
+  hasRecord?: boolean;
+  /** Waits for an app, because "etask/env" has no logger. */
+  modeWarning?: string | undefined;
+}
+
+/** The {@link Fallback} of this process. */
+export const FALLBACK: Fallback = processWide("fallback-store", () => ({ hasWarned: false }));
 
 /** Makes `url` the store of all later apps of this process and its children that name none. */
 export function shareStore(url: string): void {
   if (url === DEFAULT_STORE) return;
   if (!process.env.ETASK_STORE) FALLBACK.shared = url;
   process.env.ETASK_STORE = url;
-}
-
-/**
- * A warning for an app that names no store and so uses `url`, if the environment names none either
- * and looks like a deployment. It is returned once in a process.
- */
-export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
-  const isProduction = env.NODE_ENV === "production";
-  if (!mayWarn(env) || !(isProduction || env.DATABASE_URL)) return undefined;
-  FALLBACK.hasWarned = true;
-  // The value of DATABASE_URL is not shown, because it may hold a password.
-  const isPostgres = /^postgres(ql)?:/.test(env.DATABASE_URL ?? "");
-  return (
-    `${isProduction ? "NODE_ENV is production" : "DATABASE_URL is set"}, but no store is ` +
-    `configured, so tasks are kept in the folder ${directoryOf(url)}. Other machines cannot see ` +
-    "them, and a deployment may delete them. Pass store to createApp(), or set " +
-    `ETASK_STORE=${isPostgres ? '"$DATABASE_URL"' : "postgres://HOST:PORT/DATABASE"}. ` +
-    `To keep the folder, set ETASK_STORE=${shellWord(url)}`
-  );
-}
-
-/**
- * A warning for `store: undefined` beside an env file that nobody has loaded, which probably has
- * the missing URL. It takes the place of {@link fallbackWarning}.
- */
-export function unreadEnvWarning(
-  options: { readonly store?: unknown },
-  env: NodeJS.Dict<string>,
-): string | undefined {
-  if (!("store" in options) || options.store !== undefined || !mayWarn(env)) return undefined;
-  const unread = unreadEnvFile(env);
-  if (unread === undefined) return undefined;
-  FALLBACK.hasWarned = true;
-  return (
-    `createApp() got store: undefined and uses the folder .etask, while ${unread} is not loaded. ` +
-    `Add "envFiles": ${JSON.stringify(USUAL_ENV_FILES)} beside "app" in the field "etask" of ` +
-    'package.json, and begin the app module with: import "etask/env";'
-  );
-}
-
-function mayWarn({ ETASK_STORE }: NodeJS.Dict<string>): boolean {
-  return !FALLBACK.hasWarned && (!ETASK_STORE || ETASK_STORE === FALLBACK.shared);
-}
-
-/** Includes a quoted value, whose lines may look like variables, as the end of a key does. */
-const ASSIGNMENT = /^[ \t]*(?:export +)?(\w+) *= *(?:"[^"]*"|'[^']*'|`[^`]*`)?/gm;
-
-/** A file counts as unread if one of its variables is not set. */
-function unreadEnvFile(env: NodeJS.Dict<string>): string | undefined {
-  try {
-    const paths = (projectFolders(".") ?? [resolve()])
-      .flatMap((folder) => USUAL_ENV_FILES.map((name) => join(folder, name)))
-      .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
-    return paths.find((path) => {
-      const lines = readFileSync(path, "utf8").matchAll(ASSIGNMENT);
-      return [...lines].some(([, name = ""]) => env[name] === undefined);
-    });
-  } catch {
-    // A hint must not keep an app from opening.
-    return undefined;
-  }
 }
 
 /** `undefined` if the module is missing, or has neither a project nor a store around it. */
@@ -152,6 +99,13 @@ function storeOfModule(module: string): string | undefined {
 /** The directory in the URL of an embedded store. */
 export function directoryOf(embeddedUrl: string): string {
   return embeddedUrl.slice("embedded:".length);
+}
+
+/** Whether two URLs differ at most in their credentials, or in how they spell a directory. */
+export function isSameStore(first: string, second: string): boolean {
+  const placeOf = (url: string) =>
+    url.startsWith("embedded:") ? resolve(expandHome(directoryOf(url))) : redactStoreUrl(url);
+  return placeOf(first) === placeOf(second);
 }
 
 /** @throws StoreUrlError (`STORE_URL`) naming the variable. */

@@ -1,0 +1,193 @@
+/**
+ * Warnings that a process which names no store probably does not use the intended one.
+ *
+ * A process gets at most one of them. They show no values of variables, and never throw.
+ */
+import { join, resolve } from "node:path";
+import { shellWord } from "../base/text/shell-word.ts";
+import {
+  projectFolders,
+  projectRoot,
+  projectStoreUrl,
+  USUAL_ENV_FILES,
+} from "../store/project-store.ts";
+import { parseStoreUrl } from "../store/store-url.ts";
+import { DEFAULT_STORE, directoryOf, FALLBACK, isSameStore } from "./default-store.ts";
+import {
+  findEnvFiles,
+  loadRecordedEnv,
+  peekEnvFiles,
+  type RecordedEnv,
+  recordIn,
+} from "./recorded-env.ts";
+import { unlessFailing } from "./unless-failing.ts";
+import { workspaceFolders } from "./workspace.ts";
+
+const UNDEFINED_STORE = "The option store is undefined, so tasks are kept in the folder .etask";
+
+/** What there is to say about the env files of a process. */
+export interface LoadedEnv {
+  readonly warnings: readonly string[];
+  /** Says that a framework would take another store, from a file that is not recorded. */
+  readonly modeWarning?: string | undefined;
+}
+
+/**
+ * Loads the recorded files as those of this process, whose store they decide from now on.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) like {@link loadRecordedEnv}.
+ */
+export function loadProcessEnv(
+  recorded: RecordedEnv | undefined,
+  env: NodeJS.Dict<string>,
+): LoadedEnv {
+  if (!recorded) return { warnings: [] };
+  const before = { ...env };
+  const warnings = loadRecordedEnv(recorded, env);
+  FALLBACK.hasRecord = true;
+  // The environment wins over every file, in frameworks too.
+  if (before.ETASK_STORE !== undefined) return { warnings };
+  return { warnings, modeWarning: unlessFailing(() => modeWarning(recorded, before, env)) };
+}
+
+/** `warning`, unless this process has had one about its store. */
+export function firstWarning(warning: string | undefined): string | undefined {
+  if (warning === undefined || FALLBACK.hasWarned) return undefined;
+  FALLBACK.hasWarned = true;
+  return warning;
+}
+
+/** The warning for an app or agent with these options, which opens the store `used`. */
+export function storeWarning(
+  options: { readonly store?: unknown },
+  used: unknown,
+  env: NodeJS.Dict<string>,
+): string | undefined {
+  const mode = used === (env.ETASK_STORE || DEFAULT_STORE) ? FALLBACK.modeWarning : undefined;
+  if (mode !== undefined || options.store || used !== DEFAULT_STORE) return firstWarning(mode);
+  return unreadEnvWarning(options, env) ?? fallbackWarning(used, env);
+}
+
+/**
+ * A warning for an app that names no store and so uses `url`, if the environment names none either,
+ * and a recorded app uses another one or this looks like a deployment.
+ */
+export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
+  if (!mayWarn(env)) return undefined;
+  return otherAppWarning(url, env) ?? firstWarning(deploymentWarning(url, env));
+}
+
+/** The part of {@link fallbackWarning} that is about a recorded app. */
+export function otherAppWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
+  return mayWarn(env) ? firstWarning(unlessFailing(() => otherAppText(url, env))) : undefined;
+}
+
+/**
+ * A warning for `store: undefined` beside an env file that nobody has loaded, which probably has
+ * the missing URL. It takes the place of {@link fallbackWarning}.
+ */
+export function unreadEnvWarning(
+  options: { readonly store?: unknown },
+  env: NodeJS.Dict<string>,
+): string | undefined {
+  if (!("store" in options) || options.store !== undefined || !mayWarn(env)) return undefined;
+  return firstWarning(unlessFailing(() => unreadRecordWarning(env) ?? unreadFileWarning(env)));
+}
+
+function mayWarn({ ETASK_STORE }: NodeJS.Dict<string>): boolean {
+  return !FALLBACK.hasWarned && (!ETASK_STORE || ETASK_STORE === FALLBACK.shared);
+}
+
+/** Next and Vite prefer the files of a mode to `.env`. */
+function modeWarning(
+  { folder, paths }: RecordedEnv,
+  before: NodeJS.Dict<string>,
+  { NODE_ENV, ETASK_STORE }: NodeJS.Dict<string>,
+): string | undefined {
+  const mode = NODE_ENV || "development";
+  const ofMode = [`.env.${mode}.local`, `.env.${mode}`].map((name) => join(folder, name));
+  const path = ofMode.find((each) =>
+    peekEnvFiles({ folder, paths: [each] }, {}).has("ETASK_STORE"),
+  );
+  if (path === undefined || paths.includes(path)) return undefined;
+  const all = { folder, paths: [...ofMode, ...paths] };
+  const intended = peekEnvFiles(all, before, (name) => before[name] !== undefined).get(
+    "ETASK_STORE",
+  );
+  const fallback = projectStoreUrl(folder);
+  if (isSameStore(intended || fallback, ETASK_STORE || fallback)) return undefined;
+  return (
+    `${path} sets another ETASK_STORE than this process uses. Next and Vite load that file, but ` +
+    `${join(folder, "package.json")} does not record it. To use its store, set ETASK_STORE in ` +
+    `the environment, or start with: --env-file ${shellWord(path)}`
+  );
+}
+
+function unreadRecordWarning(env: NodeJS.Dict<string>): string | undefined {
+  const isUnreadStore = ([name, value]: [string, string]) =>
+    env[name] === undefined && unlessFailing(() => parseStoreUrl(value)) !== undefined;
+  for (const record of unloadedRecords()) {
+    const [name] = [...peekEnvFiles(record, env)].find(isUnreadStore) ?? [];
+    if (name === undefined) continue;
+    return (
+      `${UNDEFINED_STORE}, while the env files of ${record.folder} are not loaded. ` +
+      `To use the store in their ${name}, ${adviceFor(record, name)}.`
+    );
+  }
+  return undefined;
+}
+
+/** A file counts as unread if one of its variables is not set. */
+function unreadFileWarning(env: NodeJS.Dict<string>): string | undefined {
+  const namesIn = (path: string) => [...peekEnvFiles({ folder: ".", paths: [path] }, env).keys()];
+  const unread = (projectFolders(".") ?? [resolve()])
+    .flatMap((folder) => USUAL_ENV_FILES.map((name) => join(folder, name)))
+    .find((path) => namesIn(path).some((name) => env[name] === undefined));
+  if (unread === undefined) return undefined;
+  return (
+    `${UNDEFINED_STORE}, while ${unread} is not loaded. ` +
+    `Add "envFiles": ${JSON.stringify(USUAL_ENV_FILES)} beside "app" in the field "etask" of ` +
+    'package.json, and begin the app module with: import "etask/env";'
+  );
+}
+
+function otherAppText(url: string, env: NodeJS.Dict<string>): string | undefined {
+  const storeOf = (record: RecordedEnv) =>
+    peekEnvFiles(record, env).get("ETASK_STORE") || projectStoreUrl(record.folder);
+  const other = unloadedRecords().find((record) => !isSameStore(storeOf(record), url));
+  if (!other) return undefined;
+  return (
+    `No store is configured, so tasks are kept in the folder ${directoryOf(url)}, but the app ` +
+    `that ${join(other.folder, "package.json")} records uses another store. To share it, ` +
+    `${adviceFor(other, "ETASK_STORE")}. To keep the folder, set ETASK_STORE=${shellWord(url)}`
+  );
+}
+
+function deploymentWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
+  const isProduction = env.NODE_ENV === "production";
+  if (!isProduction && !env.DATABASE_URL) return undefined;
+  const isPostgres = /^postgres(ql)?:/.test(env.DATABASE_URL ?? "");
+  return (
+    `${isProduction ? "NODE_ENV is production" : "DATABASE_URL is set"}, but no store is ` +
+    `configured, so tasks are kept in the folder ${directoryOf(url)}. Other machines cannot see ` +
+    "them, and a deployment may delete them. Pass the option store, or set " +
+    `ETASK_STORE=${isPostgres ? '"$DATABASE_URL"' : "postgres://HOST:PORT/DATABASE"}. ` +
+    `To keep the folder, set ETASK_STORE=${shellWord(url)}`
+  );
+}
+
+/** For a process that has loaded no record: its package's, or else those of its workspace. */
+function unloadedRecords(): RecordedEnv[] {
+  const root = projectRoot(".");
+  if (FALLBACK.hasRecord || root === undefined) return [];
+  const own = findEnvFiles(".");
+  if (own) return [own];
+  return workspaceFolders(root).flatMap((folder) => unlessFailing(() => recordIn(folder)) ?? []);
+}
+
+/** "etask/env" finds only the record around the working directory. */
+function adviceFor({ folder }: RecordedEnv, variable: string): string {
+  const advice = `set ${variable} in the environment of this process`;
+  const isOwn = projectFolders(".")?.includes(folder);
+  return isOwn ? `begin the app module with import "etask/env", or ${advice}` : advice;
+}
