@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { addressText } from "../../base/text/address-text.ts";
 import { type AgentOptions, resolveAgentOptions } from "./agent-options.ts";
@@ -52,4 +52,12 @@ test.each<[object, RegExp]>([
   const resolve = () => resolveAgentOptions({ ...GIVEN, ...options });
   expect(resolve).toThrow(InvalidOptionsError);
   expect(resolve).toThrow(message);
+});
+
+test("agent options: the store is that of the environment, unless one is given", () => {
+  vi.stubEnv("ETASK_STORE", "etcd://db:2379");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { store, ...withoutStore } = GIVEN;
+  expect(resolveAgentOptions(withoutStore).store).toBe("etcd://db:2379");
+  expect(resolveAgentOptions(GIVEN).store).toBe(store);
 });

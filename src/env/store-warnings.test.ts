@@ -1,0 +1,24 @@
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { FALLBACK } from "./default-store.ts";
+import { loadProcessEnv } from "./store-warnings.ts";
+
+test("store warnings: only an unrecorded file of the current mode is named", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "etask-env-"));
+  const { hasRecord = false } = FALLBACK;
+  onTestFinished(async () => {
+    FALLBACK.hasRecord = hasRecord;
+    await rm(folder, { recursive: true });
+  });
+  const path = join(folder, ".env.production");
+  await writeFile(path, "ETASK_STORE=etcd://db:2379");
+  const warningFor = (paths: string[], env: NodeJS.Dict<string>) =>
+    loadProcessEnv({ folder, paths }, env).modeWarning;
+
+  expect(warningFor([], { NODE_ENV: "production" })).toContain(`${path} sets another ETASK_STORE`);
+  expect(warningFor([path], { NODE_ENV: "production" })).toBeUndefined();
+  expect(warningFor([], { NODE_ENV: "production", ETASK_STORE: "memory:" })).toBeUndefined();
+  expect(warningFor([], {})).toBeUndefined();
+});
