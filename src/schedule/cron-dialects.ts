@@ -45,8 +45,8 @@ export function withoutWildcard(text: string, name: FieldName): string {
 }
 
 /**
- * Whether these are AWS's fields: minute to year, with `?` for one of the two days. Read with seconds
- * first, a daily schedule would run every hour.
+ * Whether these are AWS's fields: minute to year, with `?` for one of the two days. Read with
+ * seconds first, a daily schedule would run every hour.
  */
 export function isAwsForm(texts: readonly string[]): boolean {
   const [, , day, , weekday, year = ""] = texts;

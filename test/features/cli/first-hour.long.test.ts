@@ -1,4 +1,4 @@
-/** The commands and programs of "Getting started", on each store, with the oldest and newest Node. */
+/** "Getting started" works on each store, with the oldest and the newest Node. */
 import { readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
