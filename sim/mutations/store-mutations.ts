@@ -131,7 +131,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/checks/checked-watch.ts",
-        find: "if (heartbeat && heartbeat.modRevision > this.#position) this.#reopen();",
+        find: "if (isSilent) this.#reopen();",
         replace: "this.#position = heartbeat?.modRevision ?? this.#position;\n    this.#reopen();",
       },
     ],

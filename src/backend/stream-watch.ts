@@ -69,7 +69,7 @@ function rangeOf(topic: string): KeyRange {
   return topic.endsWith("#") ? streamsRange(topic.slice(0, -1)) : streamsTreeRange(topic);
 }
 
-function skipAll({ topics }: SharedWatch<Listener>, revision: Revision): void {
+function skipAll({ topics }: Pick<SharedWatch<Listener>, "topics">, revision: Revision): void {
   for (const all of topics.values()) for (const one of all) one.skipTo(revision);
 }
 
@@ -87,7 +87,6 @@ export class StreamWatch {
       name: "streams",
       range: streamsRange(),
       rangeOf,
-      checks: { wide: { lacksHeartbeat: true } },
       background: true,
       currentRevision: () => currentRevision(store),
       apply: (events, { topics }) => {

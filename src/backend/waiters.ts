@@ -114,7 +114,8 @@ export class Waiters {
         this.#resetPast(watch, revision, revision);
         return this.#readEach(watch.topics);
       },
-      catchUp: (revision, watch) => this.#catchUp(watch, revision),
+      catchUp: (revision, { topics }) => this.#catchUp(topics, revision),
+      knownAt: ({ openAt }) => openAt,
       failed: (error, watch) => {
         if (error instanceof HistoryLostError) {
           publish("etask:watch:relisted", { range: "task/", reason: error.message });
@@ -243,11 +244,11 @@ export class Waiters {
   }
 
   /**
-   * Whether the task is still open after the changes that a narrow watch has skipped. If it is
-   * gone, only a replay shows whether it had ended first, as with `retention: 0`.
+   * Whether the task is still open after the changes that its watch has skipped or lost. If it
+   * is gone, only a replay shows whether it had ended first, as with `retention: 0`.
    */
-  async #catchUp(watch: Watch, revision: Revision): Promise<boolean> {
-    for (const [id, all] of watch.topics) {
+  async #catchUp(tasks: Watch["topics"], revision: Revision): Promise<boolean> {
+    for (const [id, all] of tasks) {
       const waiters = [...all];
       const entry = await getSince(this.#store, taskKey(id, "state"), revision);
       const state = entry && finalIn(entry);

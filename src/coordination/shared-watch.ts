@@ -38,9 +38,10 @@ export interface SharedWatchOwner<Listener> {
   failed?(error: unknown, watch: SharedWatch<Listener>): void;
 }
 
-type CatchUp<Listener> = (
+/** Returns whether the listeners of these topics now need no events up to the revision. */
+export type CatchUp<Listener> = (
   revision: Revision,
-  watch: SharedWatch<Listener>,
+  of: Pick<SharedWatch<Listener>, "topics">,
 ) => Promise<boolean> | boolean;
 
 interface Run {
@@ -132,6 +133,14 @@ export class SharedWatch<Listener> {
         });
       await this.#opening;
     }
+  }
+
+  /** Gives up the changes that it has not delivered, as if their history were lost. */
+  skipToPresent(): void {
+    if (!this.#run || this.hasGap) return;
+    const { position } = this.#run;
+    this.#stop();
+    this.#begin(position, true);
   }
 
   /** Ends the watch for good. */

@@ -7,11 +7,14 @@
  * Each topic is served by exactly one watch, and no change is lost in a switch. A narrow watch that
  * runs stays until its last listener leaves. When the wide watch ends, the narrow ones that replace
  * it start at its position.
+ *
+ * Where watches may lose events, the topics of the wide one are checked (`checks/topic-checks.ts`).
  */
 import type { Runtime } from "../base/async/loop.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
-import type { Revision, Store, WatchCheck } from "../store/store.ts";
+import type { Revision, Store } from "../store/store.ts";
+import { TopicChecks } from "./checks/topic-checks.ts";
 import { SharedWatch, type SharedWatchOwner } from "./shared-watch.ts";
 
 /** Most topics with watches of their own. */
@@ -20,11 +23,17 @@ export const NARROW_MAX = 100;
 export const NARROW_PER_SECOND_MAX = 50;
 /** The wide watch ends after a whole period of this length within half of both bounds. */
 const REVIEW_MS = 5_000;
+/** So a silent wide watch is replaced before the checks of its topics give up on it. */
+const WIDE_CHECK_MS = 2_000;
 
-/** Describes the wide watch, and the narrow ones. Only that of a new topic uses `catchUp`. */
-export interface TopicWatchesOwner<Listener> extends Omit<SharedWatchOwner<Listener>, "check"> {
+/**
+ * Describes the wide watch, and the narrow ones. Only that of a new topic begins with `catchUp`.
+ * The checks of the wide watch need it too, so an owner without it gives a `check.spotCheck`.
+ */
+export interface TopicWatchesOwner<Listener> extends SharedWatchOwner<Listener> {
   rangeOf(topic: string): KeyRange;
-  readonly checks?: { readonly narrow?: WatchCheck; readonly wide: WatchCheck };
+  /** A revision up to which a listener needs no events. It saves calls of `catchUp`. */
+  knownAt?(listener: Listener): Revision;
 }
 
 /** The listeners of many topics, and their watches. */
@@ -34,6 +43,7 @@ export class TopicWatches<Listener> {
   readonly #owner: TopicWatchesOwner<Listener>;
   readonly #narrow = new Map<string, SharedWatch<Listener>>();
   readonly #closing = new Set<Promise<void>>();
+  readonly #checks: TopicChecks<Listener> | undefined;
   #wide: SharedWatch<Listener> | undefined;
   /** The topics that were added in the current second. */
   #second = { endsAt: 0, topics: 0 };
@@ -46,6 +56,16 @@ export class TopicWatches<Listener> {
     this.#store = store;
     this.#runtime = runtime;
     this.#owner = owner;
+    if (store.hasLosslessWatches || !owner.catchUp) return;
+    this.#checks = new TopicChecks({
+      store,
+      clock: runtime.clock,
+      catchUp: owner.catchUp,
+      rangeOf: (topic) => owner.rangeOf(topic),
+      knownAt: (listener) => owner.knownAt?.(listener) ?? 0,
+      watchOf: (topic) => this.of(topic),
+      wide: () => this.#wide,
+    });
   }
 
   /** The listeners by topic: first those of narrow watches, which are the older ones. */
@@ -97,7 +117,7 @@ export class TopicWatches<Listener> {
     this.#cancelReview?.();
     for (const watch of this.#narrow.values()) this.#discard(watch);
     if (this.#wide) this.#discard(this.#wide);
-    await Promise.all(this.#closing);
+    await Promise.all([...this.#closing, this.#checks?.close()]);
   }
 
   get #size(): number {
@@ -123,7 +143,6 @@ export class TopicWatches<Listener> {
     const watch = new SharedWatch(this.#store, this.#runtime, {
       ...this.#owner,
       range: this.#owner.rangeOf(topic),
-      check: this.#owner.checks?.narrow,
       catchUp,
       idleMs: 0,
     });
@@ -134,7 +153,12 @@ export class TopicWatches<Listener> {
   #widen(): SharedWatch<Listener> {
     const wide = new SharedWatch(this.#store, this.#runtime, {
       ...this.#owner,
-      check: { ...this.#owner.checks?.wide, isHuge: true },
+      check: {
+        everyMs: () => WIDE_CHECK_MS,
+        ...this.#owner.check,
+        isHuge: true,
+        changedAt: () => this.#checks?.changedAt ?? 0,
+      },
       catchUp: undefined,
     });
     this.#wide = wide;
@@ -145,6 +169,7 @@ export class TopicWatches<Listener> {
       this.#discard(watch);
     }
     this.#reviewLater(wide);
+    this.#checks?.start();
     return wide;
   }
 
@@ -162,6 +187,7 @@ export class TopicWatches<Listener> {
       const watch = this.#createNarrow(topic);
       for (const listener of listeners) watch.add(topic, listener);
       if (wide.isRunning) watch.start(wide.position);
+      this.#checks?.moved(topic);
     }
     this.#discard(wide);
   }

@@ -10,7 +10,8 @@ import { prefixRange } from "../../store/range.ts";
 import { replay } from "../../store/replay.ts";
 import type { KeyRange, RangeOptions, WatchCheck, WatchOptions } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
-import { taskKey } from "../../task/keys/keyspace.ts";
+import { PREFIX } from "../../task/keys/families.ts";
+import { heartbeatKey, taskKey } from "../../task/keys/keyspace.ts";
 import { streamsPrefix } from "../../task/keys/stream-keys.ts";
 import { AwaitedKeys } from "../../task/read/awaited-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
@@ -377,16 +378,16 @@ test("checked watches: a task's watch that begins again repeats no state", async
   expect(seen).toEqual([id]);
 });
 
-test("checked watches: empty backlogs share a read, and a long one is not counted", async () => {
+test("checked watches: empty backlogs share a read, and an idle store no count", async () => {
   const { clock, faulty, write, watch } = setup();
   for (let queue = 10; queue < 60; queue += 1) watch(`ready/q${queue}/`);
   watch("ready/q9/", 500);
-  // This one shows that watches deliver, and reads nothing.
-  watch("other", 0, { spotCheck() {} });
   await clock.advance(MINUTE);
   Object.assign(faulty, { reads: 0, counted: 0 });
-  write("other");
-  await clock.advance(10 * MINUTE);
+  for (let beat = 0; beat < 60; beat += 1) {
+    write(heartbeatKey(PREFIX.task));
+    await clock.advance(10_000);
+  }
   expect(faulty.counted).toBe(0);
   expect(faulty.reads).toBe(2 * 15);
 });
@@ -400,6 +401,23 @@ test("checked watches: in a busy store, a long backlog is counted and not replay
   }
   expect(faulty.opened).toBe(1);
   expect(faulty.counted).toBeGreaterThan(7 * 500);
+});
+
+test.each([
+  { name: "statistics", writes: [put(`${PREFIX.stat}a`, NOTHING)], counted: 0 },
+  { name: "an expiry", writes: [del(`${PREFIX.expire}a`), del("task/a")], counted: 0 },
+  { name: "a retry", writes: [del(`${PREFIX.expire}a`), put("task/a", NOTHING)], counted: 500 },
+  { name: "another deletion", writes: [del("task/a")], counted: 500 },
+  { name: "lost statistics", writes: [put(`${PREFIX.stat}lost`, NOTHING)], counted: 500 },
+])("checked watches: only upkeep leaves a store idle: $name", async ({ writes, counted }) => {
+  const { clock, storage, faulty, write, watch } = setup();
+  for (const key of [`${PREFIX.expire}a`, "task/a"]) write(key);
+  watch("ready/q/", 500);
+  await clock.advance(MINUTE);
+  Object.assign(faulty, { counted: 0, lostKey: `${PREFIX.stat}lost` });
+  storage.commit([{ guards: [], writes }]);
+  await clock.advance(2 * MINUTE);
+  expect(faulty.counted).toBe(counted);
 });
 
 test("checked watches: a huge range is never read, but its consumer may read parts", async () => {

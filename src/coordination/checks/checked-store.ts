@@ -4,8 +4,8 @@
  * etcd's watches, and those of users' own stores, may lose events or fall silent. This wrapper
  * checks every watch that stays open (`checked-watch.ts`). When it finds a loss, the watch
  * delivers the missing changes or ends with `HISTORY_LOST`, so code above it needs no checks of its
- * own. It does not find changes that cancel out in the count of a long range, or single events of a
- * huge one.
+ * own. Of a huge range it finds only a silence; `topic-checks.ts` checks the parts that are
+ * awaited there.
  *
  * Checks run in rounds, so that their reads can be shared. If a read fails, the next round makes up
  * for it.
@@ -15,8 +15,9 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { PassingStore } from "../../store/passing-store.ts";
-import { inRange, type KeyRange, keyRange } from "../../store/range.ts";
-import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/store.ts";
+import { inRange, type KeyRange } from "../../store/range.ts";
+import type { Store, WatchBatch, WatchOptions } from "../../store/store.ts";
+import { RoundActivity } from "./activity.ts";
 import { CheckedWatch } from "./checked-watch.ts";
 
 const FIRST_KEY = { limit: 1, keysOnly: true };
@@ -46,7 +47,6 @@ class CheckedStore extends PassingStore {
   readonly #rounds = new Map<number, Round>();
   /** Each open watch, and its last or next round. */
   readonly #roundOf = new Map<CheckedWatch, Round>();
-  #lastDelivered: Revision = 0;
 
   constructor(below: Store, clock: Clock, backlogs: KeyRange | undefined) {
     super(below);
@@ -56,17 +56,13 @@ class CheckedStore extends PassingStore {
 
   override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
     const isBacklog = this.#backlogs !== undefined && inRange(this.#backlogs, range.start);
-    const lastDelivered = () => this.#lastDelivered;
-    const deps = { store: this.below, clock: this.#clock, isBacklog, lastDelivered };
+    const deps = { store: this.below, clock: this.#clock, isBacklog };
     const watch = new CheckedWatch(deps, range, options);
     this.#schedule(watch);
     // A consumer that aborts between two batches may never ask for the next one.
     const unlisten = options.signal && onAbort(options.signal, () => this.#forget(watch));
     try {
-      for await (const batch of watch.batches()) {
-        this.#lastDelivered = batch.revision;
-        yield batch;
-      }
+      yield* watch.batches();
     } finally {
       unlisten?.();
       this.#forget(watch);
@@ -107,20 +103,12 @@ class CheckedStore extends PassingStore {
   async #check(watches: readonly CheckedWatch[]): Promise<void> {
     const mayBeEmpty = watches.filter(({ isEmptyBacklog }) => isEmptyBacklog);
     const needless = this.#emptyAmong(mayBeEmpty).catch(() => new Set(mayBeEmpty));
-    let revision: Promise<Revision> | undefined;
+    const activity = new RoundActivity(this.below, this.#clock);
     await inLanes(watches, async (watch) => {
-      const currentRevision = () => {
-        revision ??= this.#revisionOf(keyRange(watch.range.start));
-        return revision;
-      };
       const isEmpty = watch.isEmptyBacklog && (await needless).has(watch);
-      if (!isEmpty) await watch.check(currentRevision).catch(() => {});
+      if (!isEmpty) await watch.check(activity).catch(() => {});
       if (this.#roundOf.has(watch)) this.#schedule(watch);
     });
-  }
-
-  async #revisionOf(range: KeyRange): Promise<Revision> {
-    return (await this.below.range(range, FIRST_KEY)).revision;
   }
 
   /** One read of a key passes any number of empty ranges. */

@@ -1,28 +1,30 @@
 /**
  * One watch on a store that may lose events, and its check.
  *
- * A check reads the range's first keys and counts the others. If the delivered events do not
- * explain that, there are two cases:
+ * A check reads keys of the range (`choose-check.ts`). If the delivered events do not explain them,
+ * there are two cases:
  *
  * - They do not explain the range as of the watch's own position either. Then an event was lost
  *   before a later one, and the consumer gets `HISTORY_LOST`.
  * - The watch is silent. It is opened again at its position, and the consumer notices nothing. If
  *   that does not help, it gets `HISTORY_LOST` too.
  *
- * Where that read would cost too much (`choose-check.ts`), a missed heartbeat shows the silence. If
- * the range has no heartbeat, a silence suffices to open the watch again.
+ * In a long or huge range, a missed heartbeat also shows the silence.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import type { KeyRange } from "../../store/range.ts";
+import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import { inRange, type KeyRange } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { heartbeatOf } from "../heartbeats.ts";
 import { ignoreLostHistory } from "../until-keys.ts";
+import { type Activity, type RoundActivity, readActivity } from "./activity.ts";
 import { chooseCheck, SHORT_RANGE_MAX, SILENCE_MS } from "./choose-check.ts";
-import { type KeySample, KeyTally } from "./key-tally.ts";
+import { type KeySample, type KeySum, listKeys, sampleKeys } from "./key-sample.ts";
+import { KeyTally } from "./key-tally.ts";
 
 /** The first check needs the history of the start. Most watches end sooner, and cost nothing. */
 const FIRST_CHECK_MS = 1_000;
@@ -33,10 +35,6 @@ const BACKLOG_CHECK_MS = 40_000;
 const ACTIVE_MS = 1_000;
 /** An event may be on its way for this long, unless the consumer asks for frequent checks. */
 const ARRIVAL_MS = 10_000;
-/** The least time between two replacements without a read. The Beat keeps 3 minutes of history. */
-const REOPEN_MS = 55_000;
-/** A new watch is cheap if it has to pass at most this many revisions. */
-const REPLAYED_MAX = 100;
 
 /** Context of a {@link CheckedWatch}. */
 interface CheckedWatchDeps {
@@ -44,8 +42,6 @@ interface CheckedWatchDeps {
   readonly clock: Clock;
   /** Whether the range is one in which many tasks may wait for long. */
   readonly isBacklog: boolean;
-  /** The revision of the last batch that any watch of the store has delivered. */
-  lastDelivered(): Revision;
 }
 
 /** A watch that a check can replace or end. */
@@ -57,19 +53,19 @@ export class CheckedWatch {
   #start: Revision;
   #position: Revision;
   #tally: KeyTally;
-  /** The number of keys at `#start`, from the first check on. */
-  #initialCount: number | undefined;
+  /** The keys at `#start`, from the first check on. */
+  #initial: KeySum | undefined;
   #isNew = true;
   #readAt = Number.NEGATIVE_INFINITY;
-  /** The last revision at which a read has found the range as the events say. */
-  #matchedAt: Revision = 0;
+  /** When all keys were last read. The start counts, because nothing is lost before it. */
+  #listedAt: number;
+  /** The store has been idle from the last read up to here; that read may have been a listing. */
+  #idle: { readonly until: Activity; readonly isListed: boolean } | undefined;
   /** Whether anything but heartbeats has arrived since the last read, or is known to be missing. */
   #hasChanges = false;
   #hasHeartbeat = false;
   #heardAt: number;
   #heartbeatReadAt = Number.NEGATIVE_INFINITY;
-  /** When it was last replaced because of a silence, and the store's revision then. */
-  #reopened: { readonly at: number; readonly revision: Revision } | undefined;
   /** The position at which a read has last shown it to be silent. */
   #silentAt: Revision | undefined;
   /** Ends the store's watch. Absent while the consumer is busy, and so falls behind by itself. */
@@ -84,6 +80,7 @@ export class CheckedWatch {
     this.#position = options.after;
     this.#tally = new KeyTally(options.after);
     this.#heardAt = deps.clock.monotonic();
+    this.#listedAt = this.#heardAt;
   }
 
   /** The time until the next check. */
@@ -142,66 +139,59 @@ export class CheckedWatch {
   }
 
   /** Checks the watch once. Throws what the store throws. */
-  async check(currentRevision: () => Promise<Revision>): Promise<void> {
+  async check(round: RoundActivity): Promise<void> {
     if (this.#isNew && this.#isCompared) {
       this.#isNew = false;
       return this.#countAtStart();
     }
     if (!this.#listening) return;
-    const { isHuge, lacksHeartbeat, spotCheck } = this.#options.check ?? {};
+    const { isHuge, spotCheck } = this.#options.check ?? {};
     spotCheck?.();
-    if (lacksHeartbeat) return this.#reopenIfSilent(currentRevision);
-    if (isHuge) return this.#checkHeartbeat();
-    if (spotCheck) return;
-    const { clock, isBacklog } = this.#deps;
+    if (isHuge) await this.#reopenIfSilent();
+    if (!this.#isCompared) return;
     const count = this.#count ?? 0;
-    const isLongBacklog = isBacklog && count > SHORT_RANGE_MAX;
-    const isCheapToReopen =
-      isLongBacklog &&
-      !this.#mayAllBeStalled &&
-      (await currentRevision()) - this.#resumesAfter <= REPLAYED_MAX;
+    const isLong = count > SHORT_RANGE_MAX;
+    const activity = isLong ? await this.#noteActivity(round) : undefined;
+    const now = this.#deps.clock.monotonic();
     const next = chooseCheck({
       count,
-      sinceReadMs: clock.monotonic() - this.#readAt,
-      sinceBatchMs: clock.monotonic() - this.#heardAt,
+      sinceReadMs: now - this.#readAt,
+      sinceListMs: now - this.#listedAt,
+      sinceBatchMs: now - this.#heardAt,
       hasChanges: this.#hasChanges,
       hasHeartbeat: this.#hasHeartbeat,
-      isCheapToReopen,
+      isIdleSinceRead: this.#idle !== undefined,
+      isIdleSinceList: this.#idle?.isListed === true,
     });
-    if (next === "compare") await this.#compare();
-    else if (next === "heartbeat") await this.#checkHeartbeat();
-    else if (next === "reopen") await this.#reopenIfSilent(currentRevision);
+    const mayBeSilent = isLong && this.#hasHeartbeat && next !== "list";
+    if (mayBeSilent && (await this.#reopenIfSilent())) return;
+    if (next !== "none") await this.#compare(next, activity);
+  }
+
+  async #noteActivity(round: RoundActivity): Promise<Activity> {
+    const present = await round.present();
+    const idle = this.#idle;
+    const upkeep = idle && (await round.upkeepSince(idle.until));
+    const isIdle = idle && upkeep?.every((key) => !inRange(this.range, key));
+    this.#idle = isIdle ? { ...idle, until: present } : undefined;
+    return present;
   }
 
   get #count(): number | undefined {
-    return this.#initialCount === undefined ? undefined : this.#initialCount + this.#tally.added;
-  }
-
-  /**
-   * Where a watch resumes that is replaced without a read. The last event of a quiet range is soon
-   * compacted, so it is where its predecessor was opened: each change is offered to two watches.
-   */
-  get #resumesAfter(): Revision {
-    return Math.max(this.#position, this.#reopened?.revision ?? 0, this.#matchedAt);
-  }
-
-  /** Watches share a connection, so a second silence means nothing unless others have delivered. */
-  get #mayAllBeStalled(): boolean {
-    const proven = Math.max(this.#position, this.#matchedAt, this.#deps.lastDelivered());
-    return this.#resumesAfter > proven;
+    return this.#initial && this.#initial.count + this.#tally.added;
   }
 
   #startAt(revision: Revision): void {
     this.#start = revision;
     this.#position = revision;
     this.#tally = new KeyTally(revision);
-    this.#initialCount = undefined;
+    this.#initial = undefined;
+    this.#idle = undefined;
   }
 
   #note({ events, revision }: WatchBatch): void {
     this.#position = revision;
     this.#heardAt = this.#deps.clock.monotonic();
-    this.#reopened = undefined;
     if (!this.#isCompared) return;
     const heartbeat = heartbeatOf(this.range);
     for (const event of events) {
@@ -211,82 +201,89 @@ export class CheckedWatch {
     }
   }
 
-  async #compare(): Promise<void> {
-    const { clock, isBacklog } = this.#deps;
-    if (this.#initialCount === undefined) await this.#countAtStart();
-    const initialCount = this.#initialCount;
-    if (initialCount === undefined) return;
+  async #compare(how: "sample" | "list", activity: Activity | undefined): Promise<void> {
+    const { store, clock } = this.#deps;
+    if (!this.#initial) await this.#countAtStart();
+    const initial = this.#initial;
+    if (!initial) return;
     const position = this.#position;
     const tally = this.#tally.copy();
-    const isLong = initialCount + tally.added > SHORT_RANGE_MAX;
+    const count = initial.count + tally.added > SHORT_RANGE_MAX;
+    const read = (revision?: Revision) =>
+      how === "list"
+        ? listKeys(store, this.range, { after: this.#start, revision })
+        : sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, count, revision });
     const isActive = clock.monotonic() - this.#heardAt < ACTIVE_MS && position > this.#start;
-    const present = isActive ? undefined : await this.#read(isLong);
+    const present = isActive ? undefined : await read();
     if (present) requireSince(position, present.revision);
-    const isBehind = present !== undefined && !tally.explains(present, initialCount);
-    if (present && !isBehind) {
-      // Two losses can cancel out in the count. A short backlog is cheap to read again.
-      const hasLeftovers = isBacklog && !isLong && !this.#hasChanges;
-      if (hasLeftovers && tally.hasForgotten(present)) return this.#lose();
-      this.#matchedAt = present.revision;
-    } else {
+    const isBehind = present !== undefined && !tally.explains(present, initial);
+    let matched = isBehind ? undefined : present;
+    if (!matched) {
       // If the position is compacted, so is the start of a new watch, which then fails.
-      const past = await this.#read(isLong, position).catch(ignoreLostHistory);
-      if (past && !tally.explains(past, initialCount)) return this.#lose();
+      matched = await read(position).catch(ignoreLostHistory);
+      if (matched && !tally.explains(matched, initial)) return this.#lose();
       // So an event that is on its way gets time to arrive.
       const arrivalMs = this.#options.check?.everyMs ? ACTIVE_MS : ARRIVAL_MS;
-      if (present && !past) clock.after(arrivalMs, () => this.#replaceIfAt(position));
+      if (present && !matched) clock.after(arrivalMs, () => this.#replaceIfAt(position));
       else if (present) this.#replaceIfAt(position);
     }
+    const hasMoved = this.#position !== position;
+    const isCurrent = matched && activity && matched.revision >= activity.revision;
+    const isListed = matched?.checksum !== undefined;
+    this.#idle = isCurrent ? { until: activity, isListed } : undefined;
     this.#readAt = clock.monotonic();
-    this.#hasChanges = isBehind || this.#position !== position;
+    this.#hasChanges = isBehind || hasMoved;
+    if (!matched || !isListed || this.#initial !== initial) return;
+    // While the watch is silent, the next round lists again.
+    if (!isBehind || hasMoved) this.#listedAt = this.#readAt;
+    if (initial.checksum === undefined) this.#adoptChecksum(matched, tally);
+  }
+
+  /** Until the first read of all keys, only the puts show losses that cancel out. */
+  #adoptChecksum(all: KeySample, tally: KeyTally): void {
+    if (this.#deps.isBacklog && tally.hasForgotten(all)) this.#lose();
+    else this.#initial = tally.startOf(all);
   }
 
   /** If the start is compacted, nothing can show any more that no event was lost. */
   async #countAtStart(): Promise<void> {
     const start = this.#start;
-    const first = await this.#read(false, start).catch(ignoreLostHistory);
-    const sample = first && first.count > SHORT_RANGE_MAX ? await this.#read(true, start) : first;
+    const found = await this.#readStart(start).catch(ignoreLostHistory);
     if (this.#start !== start) return;
-    if (!sample) return this.#lose();
-    this.#initialCount = sample.count;
+    if (!found) return this.#lose();
+    const { count, checksum, activity } = found;
+    this.#initial = { count, checksum };
+    if (!activity) return;
     // A long range need not be counted again at once.
-    if (sample.count > SHORT_RANGE_MAX) this.#readAt = this.#deps.clock.monotonic();
+    this.#readAt = this.#deps.clock.monotonic();
+    this.#idle = { until: activity, isListed: true };
   }
 
-  /** Without `counts`, a count above {@link SHORT_RANGE_MAX} only means that there are more. */
-  async #read(counts: boolean, revision?: Revision): Promise<KeySample> {
-    if (revision === 0) return { entries: [], count: 0, revision };
-    const options = {
-      limit: SHORT_RANGE_MAX,
-      keysOnly: true,
-      count: counts,
-      ...(revision && { revision }),
-    };
-    const page = await this.#deps.store.range(this.range, options);
-    return { ...page, count: page.count ?? page.entries.length + Number(page.more) };
+  /** Only a long range needs the store's activity. */
+  async #readStart(revision: Revision): Promise<KeySum & { readonly activity?: Activity }> {
+    const { store, isBacklog } = this.#deps;
+    const first = await sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, revision });
+    if (first.count <= SHORT_RANGE_MAX) return first;
+    // The checksum shows a key that is gone. In a backlog, the attempt to take its task does that.
+    const limit = isBacklog ? SHORT_RANGE_MAX : RANGE_LIMIT_MAX;
+    const [sample, activity] = await Promise.all([
+      sampleKeys(store, this.range, { limit, count: true, revision }),
+      readActivity(store, revision),
+    ]);
+    return { ...sample, activity };
   }
 
-  async #reopenIfSilent(currentRevision: () => Promise<Revision>): Promise<void> {
-    const at = this.#deps.clock.monotonic();
-    const before = this.#reopened;
-    if (at < (before ? before.at + REOPEN_MS : this.#heardAt + SILENCE_MS)) return;
-    const position = this.#position;
-    const revision = await currentRevision();
-    if (this.#position !== position) return;
-    // Only a backlog may skip: it is counted now and then, and other workers search it.
-    if (this.#resumesAfter > position && !this.#deps.isBacklog) return this.#lose();
-    this.#position = this.#resumesAfter;
-    this.#reopened = { at, revision };
-    if (revision > this.#position) this.#reopen();
-  }
-
-  /** A silence alone proves nothing, because there may be no Beat. */
-  async #checkHeartbeat(): Promise<void> {
+  /** Returns whether it has. A silence alone proves nothing, because there may be no Beat. */
+  async #reopenIfSilent(): Promise<boolean> {
     const { store, clock } = this.#deps;
-    if (clock.monotonic() < Math.max(this.#heardAt, this.#heartbeatReadAt) + SILENCE_MS) return;
-    this.#heartbeatReadAt = clock.monotonic();
+    const now = clock.monotonic();
+    if (now < Math.max(this.#heardAt, this.#heartbeatReadAt) + SILENCE_MS) return false;
+    this.#heartbeatReadAt = now;
     const heartbeat = await store.get(heartbeatOf(this.range));
-    if (heartbeat && heartbeat.modRevision > this.#position) this.#reopen();
+    const changedAt = this.#options.check?.changedAt?.() ?? 0;
+    const isSilent = Math.max(heartbeat?.modRevision ?? 0, changedAt) > this.#position;
+    if (isSilent) this.#reopen();
+    return isSilent;
   }
 
   /** If the replacement is silent too, the consumer can at least read the range again. */

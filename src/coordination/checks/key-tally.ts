@@ -1,19 +1,16 @@
-import type { Entry, Revision, WatchEvent } from "../../store/store.ts";
+import { hash } from "../../base/values/hash.ts";
+import type { Revision, WatchEvent } from "../../store/store.ts";
+import type { KeySample, KeySum } from "./key-sample.ts";
 
-/** Beyond this many, only the count of keys shows a lost event. */
-const PUTS_MAX = 256;
-
-/** Some keys of a range at one revision, and the number of all. */
-export interface KeySample {
-  readonly entries: readonly Entry[];
-  readonly count: number;
-  readonly revision: Revision;
-}
+/** Beyond this many, only the count and the checksum of the keys show a lost event. */
+export const PUTS_MAX = 10_000;
 
 /** What the events of a watch say about the keys of its range. It has a fixed maximum size. */
 export class KeyTally {
   /** The keys that were created, minus those that were deleted. */
   added = 0;
+  /** The checksum of the keys that were created or deleted. */
+  #checksum = 0;
   /** The revisions of the puts after `#putsAfter` whose keys still exist. */
   #puts = new Map<string, Revision>();
   #putsAfter: Revision;
@@ -28,10 +25,14 @@ export class KeyTally {
   note(event: WatchEvent): void {
     if (event.type === "delete") {
       this.added -= 1;
+      this.#checksum ^= hash(event.key);
       this.#puts.delete(event.key);
       return;
     }
-    if (event.entry.version === 1) this.added += 1;
+    if (event.entry.version === 1) {
+      this.added += 1;
+      this.#checksum ^= hash(event.key);
+    }
     this.#puts.set(event.key, event.modRevision);
     if (this.#puts.size <= PUTS_MAX) return;
     this.#puts.clear();
@@ -43,15 +44,29 @@ export class KeyTally {
     const copy = new KeyTally(this.#start);
     copy.#putsAfter = this.#putsAfter;
     copy.added = this.added;
+    copy.#checksum = this.#checksum;
     copy.#puts = new Map(this.#puts);
     return copy;
   }
 
-  /** Whether the events lead to this sample, from a range that had `initialCount` keys. */
-  explains({ entries, count }: KeySample, initialCount: number): boolean {
-    const wasDelivered = ({ key, modRevision }: Entry) =>
-      modRevision <= this.#putsAfter || this.#puts.get(key) === modRevision;
-    return count === initialCount + this.added && entries.every(wasDelivered);
+  /** The keys at the start, if the events lead from there to these. */
+  startOf({ count, checksum }: KeySum): KeySum {
+    return {
+      count: count - this.added,
+      checksum: checksum === undefined ? undefined : checksum ^ this.#checksum,
+    };
+  }
+
+  /** Whether the events lead from the `initial` keys to this sample. */
+  explains(sample: KeySample, initial: KeySum): boolean {
+    const { count, checksum } = this.startOf(sample);
+    if (count !== initial.count) return false;
+    const hasChecksums = checksum !== undefined && initial.checksum !== undefined;
+    if (hasChecksums && checksum !== initial.checksum) return false;
+    return sample.entries.every(
+      ({ key, modRevision }) =>
+        modRevision <= this.#putsAfter || this.#puts.get(key) === modRevision,
+    );
   }
 
   /** Whether it no longer knows if the put of one of these keys was delivered. */

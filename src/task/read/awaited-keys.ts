@@ -125,7 +125,7 @@ export class AwaitedKeys implements AsyncDisposable {
       name: "awaited keys",
       range: prefixRange(family),
       rangeOf,
-      checks: { narrow: check, wide: check },
+      check,
       background: true,
       currentRevision: () => currentRevision(this.#store),
       apply: (events, { topics }): undefined => {

@@ -118,7 +118,11 @@ test("long backlogs: a worker reads the heads of lines once, and then only a few
   await using world = createWorld();
   const { store, atStart } = await waiting(world, 8, 200);
   expect(atStart.values).toBeLessThan(600);
+  // The worker has written since its watch began, so the checks count and list the keys once.
   await world.clock.advance(10 * MINUTE);
+  expect(store.read).toEqual({ values: 0, counted: 1_600, keys: 16 + 1_600 });
+  store.read = { keys: 0, values: 0, counted: 0 };
+  await world.clock.advance(60 * MINUTE);
   expect(store.read).toMatchObject({ values: 0, counted: 0 });
   expect(store.read.keys).toBeLessThanOrEqual(5 * 32);
 });
@@ -155,6 +159,17 @@ test.each([3, 300])("long backlogs: a lost put is noticed among %i lines", async
   for (const tenant of ["lost", "heard"]) await world.drive(free.task.delay({ tenant }));
   await world.clock.advance(4 * MINUTE);
   expect(free.order).toEqual(["heard", "lost"]);
+});
+
+test("long backlogs: a lost put and a lost deletion that cancel out are noticed", async () => {
+  await using world = createWorld();
+  const { store, free, handles } = await waiting(world, 300);
+  await world.clock.advance(20 * MINUTE);
+  store.lossy.loses = ({ key }) => key.startsWith(LINES);
+  await world.drive(Promise.all([handles.at(-1)?.cancel(), free.task.delay({ tenant: "lost" })]));
+  store.lossy.loses = () => false;
+  await world.clock.advance(15 * MINUTE);
+  expect(free.order).toEqual(["lost"]);
 });
 
 test.each([0, 1])("long backlogs: a lost deletion is noticed beside %i lost puts", async (puts) => {
