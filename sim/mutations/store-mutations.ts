@@ -2,6 +2,13 @@ import { NARROW_MAX } from "../../src/coordination/topic-watches.ts";
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
+/** These checks would make up for a bug that makes the wide watch skip changes. */
+const WITHOUT_TOPIC_CHECKS = {
+  file: "src/coordination/topic-watches.ts",
+  find: "    this.#checks?.start();",
+  replace: "",
+};
+
 /** So many waits that the user watches all tasks, and reads none of them again. */
 function manyWaits() {
   const numbers = Array.from({ length: NARROW_MAX + 10 }, (_, n) => 100 + n);
@@ -112,6 +119,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         find: "      const options = { after: run.position, ",
         replace: "      const options = { after: await owner.currentRevision(), ",
       },
+      WITHOUT_TOPIC_CHECKS,
     ],
     caughtBy: ["I15"],
     when: "A task ends after a caller has read it, and before the caller's watch starts.",
@@ -134,6 +142,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         find: "if (isSilent) this.#reopen();",
         replace: "this.#position = heartbeat?.modRevision ?? this.#position;\n    this.#reopen();",
       },
+      WITHOUT_TOPIC_CHECKS,
     ],
     caughtBy: ["I15"],
     when: "A watch stops silently, and an awaited task ends before that is detected.",

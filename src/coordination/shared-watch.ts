@@ -33,13 +33,13 @@ export interface SharedWatchOwner<Listener> {
    * Lets the watch begin at a later revision, where that is faster; see `WatchOptions.onSkip`.
    * Returns whether it has made up for the changes up to there. If not, they are replayed.
    */
-  readonly catchUp?: CatchUp<Listener> | undefined;
+  readonly catchUp?: TopicCatchUp<Listener> | undefined;
   /** Gets each error of the watch, lost history included. If it throws, a pause follows. */
   failed?(error: unknown, watch: SharedWatch<Listener>): void;
 }
 
 /** Returns whether the listeners of these topics now need no events up to the revision. */
-export type CatchUp<Listener> = (
+export type TopicCatchUp<Listener> = (
   revision: Revision,
   of: Pick<SharedWatch<Listener>, "topics">,
 ) => Promise<boolean> | boolean;

@@ -25,14 +25,14 @@ const REPLAY_SILENCE_MS = 1_000;
 export const IDLE_TRUST_MS: number = 6 * 3_600_000;
 
 /** How much had been written to a store at a revision. */
-export interface Activity {
+export interface StoreActivity {
   readonly revision: Revision;
   /** The revisions that were not heartbeats. */
   readonly writes: number;
 }
 
 /** The activity up to a revision, or up to now. Throws what the store throws. */
-export async function readActivity(store: Store, at?: Revision): Promise<Activity> {
+export async function readActivity(store: Store, at?: Revision): Promise<StoreActivity> {
   const options = { limit: 1, keysOnly: true, ...(at && { revision: at }) };
   const { entries, revision } = await store.range(keyRange(HEARTBEAT), options);
   return { revision, writes: revision - (entries[0]?.version ?? 0) };
@@ -43,26 +43,26 @@ export class RoundActivity {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #upkeep = new Map<Revision, Promise<string[] | undefined>>();
-  #present: Promise<Activity> | undefined;
+  #present: Promise<StoreActivity> | undefined;
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
   }
 
-  present(): Promise<Activity> {
+  present(): Promise<StoreActivity> {
     this.#present ??= readActivity(this.#store);
     return this.#present;
   }
 
   /** The keys that upkeep has changed since then; `undefined` unless the store has been idle. */
-  upkeepSince(before: Activity): Promise<string[] | undefined> {
+  upkeepSince(before: StoreActivity): Promise<string[] | undefined> {
     const keys = this.#upkeep.get(before.revision) ?? this.#replayUpkeep(before);
     this.#upkeep.set(before.revision, keys);
     return keys;
   }
 
-  async #replayUpkeep(before: Activity): Promise<string[] | undefined> {
+  async #replayUpkeep(before: StoreActivity): Promise<string[] | undefined> {
     const present = await this.present();
     const writes = present.writes - before.writes;
     if (writes === 0) return [];

@@ -21,7 +21,7 @@ import type { Revision, Store, WatchBatch, WatchOptions } from "../../store/stor
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { heartbeatOf } from "../heartbeats.ts";
 import { ignoreLostHistory } from "../until-keys.ts";
-import { type Activity, type RoundActivity, readActivity } from "./activity.ts";
+import { type RoundActivity, readActivity, type StoreActivity } from "./activity.ts";
 import { chooseCheck, SHORT_RANGE_MAX, SILENCE_MS } from "./choose-check.ts";
 import { type KeySample, type KeySum, listKeys, sampleKeys } from "./key-sample.ts";
 import { KeyTally } from "./key-tally.ts";
@@ -60,7 +60,7 @@ export class CheckedWatch {
   /** When all keys were last read. The start counts, because nothing is lost before it. */
   #listedAt: number;
   /** The store has been idle from the last read up to here; that read may have been a listing. */
-  #idle: { readonly until: Activity; readonly isListed: boolean } | undefined;
+  #idle: { readonly until: StoreActivity; readonly isListed: boolean } | undefined;
   /** Whether anything but heartbeats has arrived since the last read, or is known to be missing. */
   #hasChanges = false;
   #hasHeartbeat = false;
@@ -168,7 +168,7 @@ export class CheckedWatch {
     if (next !== "none") await this.#compare(next, activity);
   }
 
-  async #noteActivity(round: RoundActivity): Promise<Activity> {
+  async #noteActivity(round: RoundActivity): Promise<StoreActivity> {
     const present = await round.present();
     const idle = this.#idle;
     const upkeep = idle && (await round.upkeepSince(idle.until));
@@ -201,7 +201,7 @@ export class CheckedWatch {
     }
   }
 
-  async #compare(how: "sample" | "list", activity: Activity | undefined): Promise<void> {
+  async #compare(how: "sample" | "list", activity: StoreActivity | undefined): Promise<void> {
     const { store, clock } = this.#deps;
     if (!this.#initial) await this.#countAtStart();
     const initial = this.#initial;
@@ -260,7 +260,7 @@ export class CheckedWatch {
   }
 
   /** Only a long range needs the store's activity. */
-  async #readStart(revision: Revision): Promise<KeySum & { readonly activity?: Activity }> {
+  async #readStart(revision: Revision): Promise<KeySum & { readonly activity?: StoreActivity }> {
     const { store, isBacklog } = this.#deps;
     const first = await sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, revision });
     if (first.count <= SHORT_RANGE_MAX) return first;

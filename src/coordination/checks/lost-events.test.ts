@@ -6,6 +6,7 @@ import { StreamSubscription, StreamWatch } from "../../backend/stream-watch.ts";
 import { Waiters } from "../../backend/waiters.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { del, put, type Write } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { KeyRange, RangeOptions } from "../../store/store.ts";
 import { heartbeatKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -22,7 +23,7 @@ const MINUTE = 60_000;
 const NOTHING = new Uint8Array();
 const HEARTBEATS = ["task/", "permit/"].map((prefix) => put(heartbeatKey(prefix), NOTHING));
 
-class CountingStore extends LossyStore {
+class CountingStore extends PassingStore {
   reads = 0;
 
   override range(range: KeyRange, options?: RangeOptions) {
@@ -34,7 +35,8 @@ class CountingStore extends LossyStore {
 function setup(hasBeat = true) {
   const clock = createVirtualClock();
   const storage = createMemoryStorage({ clock });
-  const lossy = new CountingStore(storage.open());
+  const lossy = new LossyStore(storage.open());
+  const counting = new CountingStore(lossy);
   const commit = (...writes: Write[]) => void storage.commit([{ guards: [], writes }]);
   const revisions: number[] = [];
   const beat = () => {
@@ -49,9 +51,10 @@ function setup(hasBeat = true) {
     clock,
     storage,
     lossy,
+    counting,
     commit,
     runtime: { clock, random: createSeededRandom(1) },
-    store: withCheckedWatches(lossy, clock, prefixRange("ready/")),
+    store: withCheckedWatches(counting, clock, prefixRange("ready/")),
     /** No watch delivers these changes, not even in a replay. */
     lose(...writes: Write[]) {
       const revision = storage.revision + 1;
@@ -265,13 +268,13 @@ test("lost events: a wait costs a read a round, and none while the store is idle
   const world = setup();
   awaiting(world, 500);
   await world.clock.advance(MINUTE + 1);
-  world.lossy.reads = 0;
+  world.counting.reads = 0;
   await world.clock.advance(10 * MINUTE);
-  expect(world.lossy.reads).toBe(30);
-  world.lossy.reads = 0;
+  expect(world.counting.reads).toBe(30);
+  world.counting.reads = 0;
   world.commit(put("other", NOTHING));
   await world.clock.advance(20_000);
-  expect(world.lossy.reads).toBe(1 + 500);
+  expect(world.counting.reads).toBe(1 + 500);
 });
 
 test.each([

@@ -15,8 +15,8 @@ import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyRange } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import type { CatchUp, SharedWatch } from "../shared-watch.ts";
-import { type Activity, IDLE_TRUST_MS, readActivity } from "./activity.ts";
+import type { SharedWatch, TopicCatchUp } from "../shared-watch.ts";
+import { IDLE_TRUST_MS, readActivity, type StoreActivity } from "./activity.ts";
 import { SHORT_RANGE_MAX } from "./choose-check.ts";
 import { type KeySample, sampleKeys } from "./key-sample.ts";
 
@@ -28,7 +28,7 @@ const TOPICS_PER_ROUND_MAX = 10_000;
 interface TopicChecksDeps<Listener> {
   readonly store: Store;
   readonly clock: Clock;
-  readonly catchUp: CatchUp<Listener>;
+  readonly catchUp: TopicCatchUp<Listener>;
   rangeOf(topic: string): KeyRange;
   /** A revision up to which a listener needs no events. */
   knownAt(listener: Listener): Revision;
@@ -132,7 +132,7 @@ export class TopicChecks<Listener> {
   }
 
   /** Returns whether the topic's listeners have caught up. */
-  async #check(topic: string, activity: Activity): Promise<boolean> {
+  async #check(topic: string, activity: StoreActivity): Promise<boolean> {
     const { store, clock, catchUp, rangeOf, watchOf } = this.#deps;
     const watch = watchOf(topic);
     const listeners = watch?.topics.get(topic);
