@@ -8,12 +8,15 @@
  *
  * If the process exits at any time before that, its exit hook revokes the lease. To other
  * workers that is a crash like any other. If the process is killed, the lease expires.
+ *
+ * The lease also has to expire if the worker holds a task that has lost a worker before. Otherwise
+ * each restart of a crash loop would take that task again, and use up its losses within seconds.
  */
 
 import { within } from "../base/async/within.ts";
 import { beforeProcessEnds } from "../base/process/last-acts.ts";
 import { type Clock, isSystemClock } from "../base/time/clock.ts";
-import { forgetHandPart } from "../broker/moves/rescue.ts";
+import { exitedPart, forgetHandPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
@@ -37,6 +40,8 @@ interface DepartureDeps {
 export class Departure {
   readonly #deps: DepartureDeps;
   readonly #permitHolders = new Set<Promise<void>>();
+  /** The number of its tasks that have lost a worker before. */
+  #lostBefore = 0;
   #pending: Promise<void> | undefined;
   #forgetExit: (() => void) | undefined;
 
@@ -51,9 +56,21 @@ export class Departure {
 
   /** From now on, the end of the process also ends the session; see {@link Session.endNow}. */
   leaveAtExit(): void {
-    const { session, clock } = this.#deps;
+    const { session, clock, worker } = this.#deps;
     if (!isSystemClock(clock)) return;
-    this.#forgetExit = beforeProcessEnds(() => session.endNow());
+    this.#forgetExit = beforeProcessEnds(() =>
+      this.#lostBefore > 0
+        ? session.writeNow(exitedPart(worker, session.alive()))
+        : session.endNow(),
+    );
+  }
+
+  /** Until the result is called, once, an exit of the process leaves the lease to expire. */
+  keepLeaseAtExit(): () => void {
+    this.#lostBefore += 1;
+    return () => {
+      this.#lostBefore -= 1;
+    };
   }
 
   /** Notes an attempt. `run` resolves when its handler has ended. */

@@ -373,6 +373,7 @@ export class Incarnation {
         this.#preemptible.running > 0 &&
         (queue === undefined || canPreemptIn(queue, this.#executor.attempts)),
       preempt: (pressure) => this.#preempt(pressure),
+      keepLeaseAtExit: () => this.departure.keepLeaseAtExit(),
       run: this.#run,
       giveBack: (attempt, reservation) => this.#executor.giveBack(attempt, reservation),
     });

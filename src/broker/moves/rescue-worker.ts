@@ -35,7 +35,7 @@ import {
 } from "../../task/keys/keyspace.ts";
 import { listAcceptances } from "../../task/nodes/acceptances.ts";
 import { lossRevision } from "../../task/processes/loss-record.ts";
-import { stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
+import { exitedKey, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeHand } from "../../task/records/decode.ts";
 import type { LostRecord, WorkerRecord } from "../../task/records/member-records.ts";
@@ -197,6 +197,7 @@ function remainsOf(worker: string, hands: readonly Hand[]): Remains {
   return {
     ...(stray && { stray: stray.ids[0] ?? "" }),
     stopping: hands.some(({ key }) => key === stoppingKey(worker)),
+    exited: hands.some(({ key }) => key === exitedKey(worker)),
     count: new Set(taken.flatMap(({ ids }) => ids)).size,
     newest: taken.at(-1)?.ids ?? [],
   };

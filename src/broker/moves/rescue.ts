@@ -17,7 +17,7 @@ import {
 } from "../../task/failure.ts";
 import { taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
-import { NO_TASKS, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
+import { exitedKey, NO_TASKS, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { afterLoss } from "../../task/records/next-counts.ts";
@@ -155,6 +155,11 @@ function workerLost(workers: readonly string[], lost: number): TaskFailure {
 export function stoppingPart(worker: string, alive: Guard): Part {
   const key = stoppingKey(worker);
   return { guards: [alive], writes: [put(key, encodeRecord(NO_TASKS))], witness: key };
+}
+
+/** Records that a worker's process exits without revoking its lease; see {@link Remains}. */
+export function exitedPart(worker: string, alive: Guard): Part {
+  return { guards: [alive], writes: [put(exitedKey(worker), encodeRecord(NO_TASKS))] };
 }
 
 /**

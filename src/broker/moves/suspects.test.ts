@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { acquitted, aloneMs, blameFor, startedTogether } from "./suspects.ts";
+import { acquitted, aloneMs, blameFor, type Remains, startedTogether } from "./suspects.ts";
 
 const KILLED = { stopping: false, count: 3, newest: ["t"] };
 
@@ -29,7 +29,7 @@ test("suspects: the accused starts before all others", () => {
 });
 
 test("suspects: whoever is alone fails the third time, the one that was last the fifth time", () => {
-  const guiltyAfter = (id: string, remains: typeof KILLED) => {
+  const guiltyAfter = (id: string, remains: Remains) => {
     let counts = { lost: 0, accused: 0 };
     for (let lost = 1; ; lost += 1) {
       const { guilty, ...next } = blameFor(id, counts, remains);
@@ -40,6 +40,12 @@ test("suspects: whoever is alone fails the third time, the one that was last the
   expect(guiltyAfter("t", { ...KILLED, count: 1 })).toBe(3);
   expect(guiltyAfter("t", KILLED)).toBe(5);
   expect(guiltyAfter("beside", KILLED)).toBe(10);
+  // The first exit has cost no lease, so as many leases pass as with killed workers.
+  const exited = { ...KILLED, exited: true };
+  expect(guiltyAfter("t", { ...exited, count: 1 })).toBe(4);
+  expect(guiltyAfter("t", exited)).toBe(6);
+  expect(guiltyAfter("beside", exited)).toBe(11);
+  expect(guiltyAfter("t", { ...exited, stray: "t" })).toBe(3);
 });
 
 test("suspects: a worker that was told to stop changes nothing", () => {

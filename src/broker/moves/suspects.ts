@@ -18,6 +18,10 @@
  * each loss, for tasks that take longer to kill their process. In any case, a task fails after
  * {@link LOST_WORKERS_MAX} losses.
  *
+ * Each loss normally takes the time of a lease, and that time lets people end a crash loop which
+ * has nothing to do with the task. A first exit returns the task at once (`worker/departure.ts`),
+ * so a task whose workers exit may be lost once more, unless its own error has ended the process.
+ *
  * A worker with many slots may lose many tasks at once. So suspects first start in groups, at most
  * {@link GROUPS} of them. The tasks of a group that is lost then start one by one.
  *
@@ -52,6 +56,8 @@ const ALONE_MS_MAX = 160_000;
 export interface Remains {
   /** It had been told to stop, or the store has lost writes. */
   readonly stopping: boolean;
+  /** Its process has exited while it held a task that had lost a worker before. */
+  readonly exited?: boolean;
   /** Number of tasks; some may have ended already. */
   readonly count: number;
   /** The tasks of its last batch. */
@@ -77,17 +83,19 @@ export interface Blame {
 export function blameFor(
   id: string,
   { lost: before, accused: accusedBefore }: Omit<Blame, "guilty">,
-  { stopping, count, newest, stray }: Remains,
+  { stopping, exited, count, newest, stray }: Remains,
 ): Blame {
   if (stopping || (stray !== undefined && stray !== id)) {
     return { lost: before, accused: accusedBefore, guilty: false };
   }
   const lost = before + 1;
-  const suspect = before >= SUSPECT_FROM;
+  const excused = exited && stray === undefined ? 1 : 0;
+  const suspect = before - excused >= SUSPECT_FROM;
   const last = suspect && newest.length === 1 && newest[0] === id;
   const accused = last ? accusedBefore + 1 : 0;
   const alone = count === 1 || stray !== undefined;
-  const guilty = (suspect && alone) || accused >= ACCUSED_MAX || lost >= LOST_WORKERS_MAX;
+  const isTooOften = accused >= ACCUSED_MAX || lost - excused >= LOST_WORKERS_MAX;
+  const guilty = (suspect && alone) || isTooOften;
   return { lost, accused, guilty };
 }
 

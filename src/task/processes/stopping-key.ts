@@ -33,5 +33,10 @@ export function strayKey(worker: string): string {
   return `${PREFIX.hand}${worker}/stray`;
 }
 
+/** `hand/{worker}/exited`: the worker's process has exited, and left its lease to expire. */
+export function exitedKey(worker: string): string {
+  return `${PREFIX.hand}${worker}/exited`;
+}
+
 /** The value of the other keys: a hand without tasks. */
 export const NO_TASKS: HandRecord = { queues: {} };

@@ -1,7 +1,7 @@
 /**
  * Owns what a worker reserves for one task, from its pick to its outcome: the entry of its window,
  * a slot or a place in a batch, its permits, its start under rate limits and budgets, and the
- * probation of a suspect.
+ * precautions for a task that has lost a worker before.
  *
  * | stage      | the task                                             | reached by |
  * |------------|------------------------------------------------------|------------|
@@ -24,6 +24,7 @@ import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { hasDatedStart, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { Paid } from "../../task/records/budget-record.ts";
+import { lossesOf } from "../../task/records/current.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import type { Probation } from "./probation.ts";
 import { ownSlot, type SlotHandle, sharedSlot } from "./slot-handle.ts";
@@ -38,6 +39,8 @@ export interface ReservationDeps {
   readonly batches: TaskBatches;
   readonly permits: PermitView;
   readonly probation: Probation;
+  /** See `departure.ts`. */
+  keepLeaseAtExit(): () => void;
   /** Runs a taken task in its slot and records the outcome. Never rejects. */
   run(attempt: Attempt, slot: SlotHandle, reservation?: Reservation): Promise<void>;
   /** Gives a taken task back without running it. Never rejects. */
@@ -62,6 +65,7 @@ export class Reservation implements SlotWaiter {
   #stage: "picked" | "taking" | "taken" | "begun" | "unused" | "released" = "picked";
   #batch: TaskBatch | undefined;
   #attempt: Attempt | undefined;
+  #stopKeepingLease: (() => void) | undefined;
   /** Under a rate limit or a budget: its lead, and when it was picked and taken. */
   readonly #dated:
     | { readonly leadMs: number; readonly pickedAt: number; takenAt: number }
@@ -90,6 +94,8 @@ export class Reservation implements SlotWaiter {
     this.#batch = batches.join(this.entry);
     if (!this.#batch) slots.occupy(this.entry.position.queue);
     probation.begin(this.entry.record);
+    // The process may exit when the take has applied, but before its answer has arrived.
+    if (lossesOf(this.entry.record) > 0) this.#stopKeepingLease = this.#deps.keepLeaseAtExit();
     this.#stage = "taking";
   }
 
@@ -164,6 +170,7 @@ export class Reservation implements SlotWaiter {
     if (this.#stage === "released") return;
     if (typeof fate === "string") this.#releaseUntaken(fate);
     else this.#releaseTaken(fate);
+    this.#stopKeepingLease?.();
     this.#stage = "released";
   }
 

@@ -8,7 +8,7 @@ const limit = { running: 1 };
 
 async function run(seconds: number, ctx: TaskContext): Promise<void> {
   ctx.progress(50);
-  await sleep(seconds * 1_000);
+  await sleep(seconds * 1_000, undefined, { signal: ctx.signal });
 }
 
 export const inline = defineTask({ name: "inline", limit, run });

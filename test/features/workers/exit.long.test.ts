@@ -31,7 +31,7 @@ async function setup(type: string, how = "exit") {
     expect(await program.ended).toBe(how === "exit" ? 0 : 1);
     return (await app.workers.list()).items;
   };
-  return { app, task, start, workersAfterExit };
+  return { app, store, task, start, workersAfterExit };
 }
 
 test.each(["exit", "rejection"])("exit: tasks and permits return, as a crash (%s)", async (how) => {
@@ -64,4 +64,40 @@ test.each(["command", "thread"])("exit: a finished %s does not keep the lease", 
   const { task, workersAfterExit } = await setup(type);
   await (await task.delay(0)).result();
   expect(await workersAfterExit()).toEqual([]);
+});
+
+test("exit: in a crash loop, a task waits out three leases before it fails", async () => {
+  const { app, store, start, workersAfterExit } = await setup("inline");
+  const { id } = await start();
+  expect(await workersAfterExit()).toEqual([]);
+  for (const attempt of [2, 3, 4]) {
+    await using program = new Program([compiledProgram(PROGRAM), store, "inline", "exit"]);
+    await program.line(/^ready/);
+    const view = () => app.tasks.get(id);
+    await expect.poll(view, { timeout: HANG_MS }).toMatchObject({ state: "running", attempt });
+    program.signal("SIGALRM");
+    await program.ended;
+    const { entries } = await app.store.range(prefixRange("worker/"));
+    expect(entries.map(({ key }) => key)).toContain(`worker/${(await view())?.worker}`);
+    for (const { lease } of entries) await app.store.revoke(lease as string);
+  }
+  await app.createWorker({ leaseTtl: LONG_LEASE_MS }).start();
+  await app.tasks.handle(id).settle();
+  expect(await app.tasks.get(id)).toMatchObject({ state: "failed", reason: "worker-lost" });
+});
+
+test("exit: a task that was lost once and has ended does not keep the lease", async () => {
+  const { app, store, start, workersAfterExit } = await setup("inline");
+  const handle = await start();
+  await workersAfterExit();
+  await using program = new Program([compiledProgram(PROGRAM), store, "inline", "exit"]);
+  const view = () => app.tasks.get(handle.id);
+  await expect.poll(view, { timeout: HANG_MS }).toMatchObject({ state: "running", attempt: 2 });
+  await app.tasks.cancel(handle.id, { grace: 0 });
+  await handle.settle();
+  // The next task runs only after the worker has released the first one.
+  await start();
+  program.signal("SIGALRM");
+  await program.ended;
+  expect((await app.workers.list()).items).toEqual([]);
 });
