@@ -8,7 +8,7 @@ import { countIn, firstOfEach } from "../store/range.ts";
 import { sampleSize } from "../store/sampling.ts";
 import type { Entry, KeyRange, Store } from "../store/store.ts";
 import type { TaskFailure } from "../task/failure.ts";
-import { plainKindOf } from "../task/failure-kind.ts";
+import { filteredKindOf } from "../task/failure-kind.ts";
 import {
   failedKey,
   failedRange,
@@ -37,7 +37,7 @@ export interface End {
   readonly queue?: string;
   readonly reason: FailReason | undefined;
   readonly failure: TaskFailure | undefined;
-  /** See {@link plainKindOf}. */
+  /** See {@link filteredKindOf}. */
   readonly error: string | undefined;
   readonly isUnknown: boolean;
   /** Its type, reason and error. It does not reveal the error. */
@@ -136,7 +136,7 @@ function endOf(entry: Entry, more: boolean): End | undefined {
   if (!place || name === undefined) return undefined;
   const code = failed ? ("failed" as const) : ("expired" as const);
   const { reason, error: failure } = letter ?? {};
-  const error = failure && plainKindOf(failure);
+  const error = failure && filteredKindOf(failure, reason);
   const isUnknown = error === "OUTCOME_UNKNOWN";
   const kind = error && !isUnknown ? ` ${digestOf(error)}` : "";
   const subject = `${name} ${isUnknown ? "unknown" : (reason ?? code)}${kind}`;

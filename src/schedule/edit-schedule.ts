@@ -2,6 +2,7 @@
  * Changes some fields of a stored definition. The others stay as they are stored, so a process
  * without the task's code loses none of the defaults that came from it.
  */
+
 import { InvalidOptionsError } from "../base/errors.ts";
 import { CANVAS } from "../base/values/canvas-names.ts";
 import { digestOf } from "../base/values/digest.ts";
@@ -9,6 +10,7 @@ import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys } from "../base/values/options.ts";
 import { DecodeFailedError } from "../task/codec/codec.ts";
 import { OPTION_TABLE } from "../task/define/enqueue-options.ts";
+import { changedRetry } from "../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { RHYTHM_MEMBERS, requireExpiryAfterJitter, resolveSchedule } from "./resolve-schedule.ts";
 import type { RhythmRecord } from "./rhythm.ts";
@@ -111,9 +113,7 @@ function rhythmAfter(stored: RhythmRecord, changes: ScheduleEdit): ScheduleSetti
 }
 
 function retryAfter({ retry }: DefinitionRecord, changes: object): object {
-  if (!retry) return changes;
-  const { delayMs, maxMs, ...rest } = retry;
-  return merged({ ...rest, delay: delayMs, max: maxMs }, changes);
+  return retry && typeof changes === "object" ? changedRetry(retry, { ...changes }) : changes;
 }
 
 /** Changes that are no object are passed on, for the check of their option to refuse them. */

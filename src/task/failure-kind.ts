@@ -1,5 +1,12 @@
 /** Tells kinds of failures apart by words that hold no users' data. */
-import { failureCode, insideSteps, type TaskFailure } from "./failure.ts";
+import {
+  errorKind,
+  failureCode,
+  insideSteps,
+  isCodeBelowFinal,
+  type TaskFailure,
+} from "./failure.ts";
+import type { FailReason } from "./records/entry-records.ts";
 
 /** The forms that libraries give their codes. Tokens, ids, addresses and sentences have others. */
 const PLAIN_CODES = [
@@ -26,6 +33,42 @@ export function plainKindOf(failure: TaskFailure): string {
   if (isPlain) return code;
   const names = code === undefined ? [thrown.name, failure.name] : [failure.name];
   return `${ONLY}${names.find(isPlainClass) ?? "Error"}`;
+}
+
+/** Like {@link plainKindOf}, for a filter that also names the reason of a failed task. */
+export function filteredKindOf(failure: TaskFailure, reason: FailReason | undefined): string {
+  if (reason === "no-retry" || !isCodeBelowFinal(failure)) return plainKindOf(failure);
+  const { cause: _hidden, ...outer } = failure;
+  return plainKindOf(outer);
+}
+
+/** A failure, and what else decides whether the filter `error` selects it. */
+interface FilteredFailure {
+  readonly failure: TaskFailure;
+  readonly reason: FailReason | undefined;
+  /** The filter names a reason. */
+  readonly isReasonNamed: boolean;
+}
+
+/**
+ * Whether a value of the filter `error` selects a failure. A handler wraps an error in a final one
+ * so that nobody repeats the task. So the code of that cause counts only if the filter asks for
+ * final errors, by the reason `no-retry`.
+ */
+export function selectsError(value: string, given: FilteredFailure): boolean {
+  const { failure, reason, isReasonNamed } = given;
+  if (value === failure.name || value === failure.code) return true;
+  const mayBeFinal = isReasonNamed && reason === "no-retry";
+  if (value === failureCode(failure)) return mayBeFinal || !hidesCode(given);
+  return [errorKind(failure), plainKindOf(failure), filteredKindOf(failure, reason)].includes(
+    value,
+  );
+}
+
+function hidesCode({ failure, reason }: FilteredFailure): boolean {
+  // compat(data): before 0.9.0, only the reason says that a task's own error may have been final.
+  const isUnmarked = failure.code === undefined && failure.isFinal === undefined;
+  return (reason === "no-retry" && isUnmarked) || isCodeBelowFinal(failure);
 }
 
 /** The code, status or name in a value of {@link plainKindOf}. */

@@ -40,6 +40,11 @@ export interface TaskFailure {
   readonly cause?: TaskFailure;
   /** The first 8 errors of an `AggregateError`, shortened. */
   readonly errors?: readonly TaskFailure[];
+  /**
+   * @internal Only on an error whose code comes from a cause. True: it is final, or a cause that
+   * was left out is. False: it is not final, although the retry policy has refused it.
+   */
+  readonly isFinal?: boolean;
   /** @internal With a codec: the whole failure, of which the other fields are a summary. */
   readonly encoded?: unknown;
 }
@@ -94,10 +99,15 @@ export function failureOf(
   const cause = memberOf(thrown, "cause");
   const errors = depth < CAUSE_DEPTH_MAX ? errorsOf(thrown) : [];
   const fields = fieldsOf?.(thrown);
+  const causes = depth + 1 === CAUSE_DEPTH_MAX ? chainOf(cause) : [cause];
   const inner =
     cause !== undefined && depth < CAUSE_DEPTH_MAX
-      ? failureOf(depth + 1 === CAUSE_DEPTH_MAX ? rootOf(cause) : cause, depth + 1, fieldsOf)
+      ? failureOf(causes.at(-1), depth + 1, fieldsOf)
       : undefined;
+  const isFinal =
+    (code === undefined || code === "STEP_FAILED") &&
+    firstCoded(inner) !== undefined &&
+    [thrown, ...causes.slice(0, -1)].some(isFinalError);
   return {
     name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
     message: storedText(memberOf(thrown, "message") ?? "", MESSAGE_LENGTH_MAX),
@@ -112,6 +122,7 @@ export function failureOf(
     ...(inner && { cause: inner }),
     ...(fields && { fields }),
     ...(errors.length > 0 ? { errors } : undefined),
+    ...(isFinal && { isFinal }),
   };
 }
 
@@ -122,15 +133,25 @@ function storedText(value: unknown, lengthMax: number): string {
   return shortened(typeof value === "object" ? text : withoutUrlPasswords(text), lengthMax);
 }
 
-/** The root cause. */
-function rootOf(cause: unknown): unknown {
-  let root = cause;
-  for (let read = 0; read < CAUSES_READ_MAX && isError(root); read += 1) {
-    const before = memberOf(root, "cause");
-    if (before === undefined) break;
-    root = before;
+/** An error and its causes, down to the root cause. */
+function chainOf(error: unknown): unknown[] {
+  const chain = [error];
+  for (let last = error; chain.length <= CAUSES_READ_MAX && isError(last); chain.push(last)) {
+    last = memberOf(last, "cause");
+    if (last === undefined) break;
   }
-  return root;
+  return chain;
+}
+
+/** Errors that were rebuilt from a failure with `isFinal`. */
+const rebuiltFinal = new WeakSet<object>();
+
+/** The error of a failed step is always final, which says nothing about what the step threw. */
+function isFinalError(error: unknown): boolean {
+  if (!isError(error)) return false;
+  const code = memberOf(error, "code");
+  if (code === "FINAL_ERROR" || rebuiltFinal.has(error)) return true;
+  return memberOf(error, "final") === true && code !== "STEP_FAILED";
 }
 
 /** The errors of an `AggregateError`. */
@@ -168,6 +189,7 @@ export function rebuildError(failure: TaskFailure, hints: FailureHints = {}): Er
   for (const [member, value] of Object.entries(members)) {
     Object.defineProperty(error, member, { value, writable: true, configurable: true });
   }
+  if (failure.isFinal) rebuiltFinal.add(error);
   return withFacts(error, failure);
 }
 
@@ -197,6 +219,17 @@ export function failureCode(failure: TaskFailure): string | undefined {
   return firstCoded(failure)?.code;
 }
 
+/** Whether {@link failureCode} gives the code of a cause that a final error has wrapped. */
+export function isCodeBelowFinal(failure: TaskFailure): boolean {
+  const coded = firstCoded(failure);
+  for (let each = failure; coded && each !== coded; each = each.cause as TaskFailure) {
+    if (each.isFinal || each.code === "FINAL_ERROR") return true;
+    // compat(data): before 0.9.0, only the fields of a step's error say that it is final.
+    if (each.fields?.final === true && each.code !== "STEP_FAILED") return true;
+  }
+  return false;
+}
+
 /**
  * What tells a failure from other kinds: its code or that of a cause, or else its name, also inside
  * a step. {@link briefFailure} keeps it.
@@ -215,6 +248,7 @@ const BRIEF_LENGTH_MAX = 500;
 export function briefFailure(failure: TaskFailure): TaskFailure {
   const { name, code, message, cause, encoded } = failure;
   const inner = firstCoded(cause) ?? (code === "STEP_FAILED" && cause && insideSteps(cause));
+  const isFinal = (code !== "FINAL_ERROR" && isCodeBelowFinal(failure)) || failure.isFinal;
   return {
     name,
     message: shortened(message, BRIEF_LENGTH_MAX),
@@ -223,6 +257,7 @@ export function briefFailure(failure: TaskFailure): TaskFailure {
     ...(inner && {
       cause: { name: inner.name, message: "", ...(inner.code && { code: inner.code }) },
     }),
+    ...(isFinal !== undefined && { isFinal }),
     ...(encoded !== undefined && { encoded }),
   };
 }

@@ -1,6 +1,12 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { NO_RETRY, resolveRetry, resolveStoredRetry, retryDelayMs } from "./retry-policy.ts";
+import {
+  changedRetry,
+  NO_RETRY,
+  resolveRetry,
+  resolveStoredRetry,
+  retryDelayMs,
+} from "./retry-policy.ts";
 
 const chance = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
@@ -97,4 +103,13 @@ test("retry: what is stored holds no functions", () => {
   const { record, noRetryClasses } = resolveRetry({ backoff, noRetry: [TypeError, "E_GONE"] });
   expect(record.noRetry).toEqual(["E_GONE"]);
   expect(noRetryClasses).toEqual([TypeError]);
+});
+
+test("retry: when a schedule's delay is edited, only a default max grows with it", () => {
+  const hoursAfter = (stored: object, changes: object) =>
+    resolveStoredRetry(changedRetry(resolveStoredRetry(stored), changes)).maxMs / 3_600_000;
+  expect(hoursAfter({ delay: "1m" }, { delay: "6h" })).toBe(6);
+  expect(hoursAfter({ delay: "1m", max: "2h" }, { delay: "6h" })).toBe(2);
+  expect(hoursAfter({ delay: "1m" }, { delay: "6h", max: "3h" })).toBe(3);
+  expect(hoursAfter({ delay: "6h", max: "6h" }, { delay: "1m" })).toBe(6);
 });

@@ -26,11 +26,11 @@ export interface StoredRetryOptions {
   readonly backoff?: Backoff;
   /** The first pause. Default 1 s, from 0 to 1 day. */
   readonly delay?: Duration;
-  /** The longest pause. Default 1 h, from 0 to 30 days. */
+  /** The longest pause. Default 1 h, or `delay` if that is longer; from 0 to 30 days. */
   readonly max?: Duration;
   /** Default `"half"` for exponential pauses, `"none"` for others. */
   readonly jitter?: Jitter;
-  /** Names or codes of errors that are not retried. At most 32. */
+  /** Names or codes of errors that are not retried, at most 32. Default: the definition's. */
   readonly noRetry?: readonly string[];
 }
 
@@ -123,14 +123,31 @@ export function resolveStoredRetry(given: StoredRetryOptions): RetryRecord {
     );
   }
   const { noRetry, jitter } = given;
+  const delayMs = retryDelayOf(given.delay);
   return {
     attempts: requireInteger("retry.attempts", given.attempts ?? 1, 1, 1_000),
     backoff: requireOneOf("retry.backoff", given.backoff ?? "exponential", BACKOFFS),
-    delayMs: durationMs("retry.delay", given.delay ?? 1_000, 0, DAY_MS),
-    maxMs: durationMs("retry.max", given.max ?? 3_600_000, 0, PAUSE_MS_MAX),
+    delayMs,
+    maxMs: durationMs("retry.max", given.max ?? defaultMaxMs(delayMs), 0, PAUSE_MS_MAX),
     ...(jitter === undefined ? {} : { jitter: requireOneOf("retry.jitter", jitter, JITTERS) }),
     ...(noRetry === undefined ? {} : { noRetry: requireNames(noRetry) }),
   };
+}
+
+/** The options that give a stored policy with `changes`. A default `max` grows with `delay`. */
+export function changedRetry(stored: RetryRecord, changes: StoredRetryOptions): StoredRetryOptions {
+  const { delayMs, maxMs, ...rest } = stored;
+  const grows = changes.delay !== undefined && maxMs === defaultMaxMs(delayMs);
+  const max = grows ? Math.max(maxMs, retryDelayOf(changes.delay)) : maxMs;
+  return { ...rest, delay: delayMs, max, ...changes };
+}
+
+function retryDelayOf(delay: Duration | undefined): number {
+  return durationMs("retry.delay", delay ?? 1_000, 0, DAY_MS);
+}
+
+function defaultMaxMs(delayMs: number): number {
+  return Math.max(3_600_000, delayMs);
 }
 
 function requireRetryKeys(given: object | number | boolean, known: readonly string[]): void {

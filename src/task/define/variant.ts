@@ -8,7 +8,7 @@
 import { bindLike } from "./bindings.ts";
 import type { DelayOptions, TaskOptions } from "./enqueue-options.ts";
 import { TaskUnboundError } from "./enqueuer.ts";
-import { resolveRetry } from "./retry-policy.ts";
+import { type RetryOptions, resolveRetry, type StoredRetryOptions } from "./retry-policy.ts";
 
 interface Named {
   readonly name: string;
@@ -56,6 +56,11 @@ export function changesOf(task: Named): TaskOptions | undefined {
   return changes;
 }
 
+/** A call's policy keeps the `noRetry` of its variant, as it does that of a definition. */
+function withNoRetry(own: StoredRetryOptions, { noRetry }: RetryOptions = {}): RetryOptions {
+  return noRetry && typeof own === "object" && !own.noRetry ? { ...own, noRetry } : own;
+}
+
 /** The options of a call, with those of a variant that workers would not take from it. */
 export function withChanges<Options extends Pick<DelayOptions, "retry" | "timeout">>(
   task: Named,
@@ -63,7 +68,7 @@ export function withChanges<Options extends Pick<DelayOptions, "retry" | "timeou
 ): Options {
   const changes = changesOf(task);
   if (changes?.retry === undefined && changes?.timeout === undefined) return given;
-  const retry = given.retry ?? changes.retry;
+  const retry = given.retry ? withNoRetry(given.retry, changes.retry) : changes.retry;
   const timeout = given.timeout ?? changes.timeout;
   return { ...given, ...(retry && { retry }), ...(timeout !== undefined && { timeout }) };
 }

@@ -8,8 +8,8 @@ import {
   requireOneOf,
   requireText,
 } from "../../base/values/options.ts";
-import { errorKind, type TaskFailure } from "../failure.ts";
-import { plainKindOf } from "../failure-kind.ts";
+import type { TaskFailure } from "../failure.ts";
+import { selectsError } from "../failure-kind.ts";
 import { hookedType } from "../keys/hook-names.ts";
 import { isTaskName, requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
 import type { AtOption } from "../read/as-of.ts";
@@ -47,8 +47,9 @@ export interface TaskFilter extends RootFilter {
   readonly state?: TaskState | readonly TaskState[];
   /**
    * Only tasks whose last attempt ended with an error of this name or code. The error of a failed
-   * step counts too, and so does the code of a cause, if the error has none itself. `only:Error`
-   * and `status:401` select exactly the errors that findings group by that name or status.
+   * step counts too, and so does the code of a cause, if the error has none itself. The cause of a
+   * final error counts only with `reason: "no-retry"`. `only:Error` and `status:401` select exactly
+   * the errors that findings group by that name or status.
    */
   readonly error?: string;
   /** Only tasks that failed for this reason. */
@@ -140,7 +141,7 @@ export function selectionOf(
     (queues?.includes(facts.queue) ?? true) &&
     (names?.includes(facts.name) ?? true) &&
     (reasons?.some((reason) => reason === facts.reason) ?? true) &&
-    (error === undefined || isErrorOf(error, facts.error)) &&
+    (error === undefined || isErrorOf(error, facts, reasons !== undefined)) &&
     facts.createdMs <= untilMs &&
     facts.changedMs >= sinceMs;
   const queue = queues?.length === 1 ? queues[0] : undefined;
@@ -193,9 +194,9 @@ export function prefixOf(prefix: unknown): string {
   return prefix === undefined || prefix === "" ? "" : requireIdPrefix(prefix, "prefix");
 }
 
-function isErrorOf(kind: string, failure: TaskFailure | undefined): boolean {
-  if (!failure) return false;
-  return [failure.name, failure.code, errorKind(failure), plainKindOf(failure)].includes(kind);
+function isErrorOf(value: string, facts: FilteredFacts, isReasonNamed: boolean): boolean {
+  const { error: failure, reason } = facts;
+  return failure !== undefined && selectsError(value, { failure, reason, isReasonNamed });
 }
 
 function listOf<T>(

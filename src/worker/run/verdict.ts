@@ -17,6 +17,7 @@ import {
 } from "../../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import {
+  failureCode,
   failureOf,
   hintsOf,
   isFinalFailure,
@@ -131,7 +132,8 @@ function judge(judged: Judged, thrown: unknown, error: TaskFailure, timedOut: bo
   const policy = policyOf(judged.task);
   const record = recordOf(judged, policy);
   try {
-    if (isFinalFor(policy, record, thrown, error)) return failed(error, "no-retry");
+    if (hintsOf(thrown).final) return failed(error, "no-retry");
+    if (isRefused(policy, record, thrown, error)) return failed(notFinal(error), "no-retry");
     if (judged.isSpent && !judged.step?.retry) return failed(error, timedOut ? "timeout" : "error");
     const outcome = again(judged, error, timedOut, (failures) =>
       pauseMs(policy, record, failures, thrown, judged),
@@ -223,16 +225,22 @@ function recordOf({ spec, settings, step }: Judged, policy: RetryPolicy | undefi
   return step?.retry ?? spec?.retry ?? policy?.record ?? settings.retry ?? NO_RETRY;
 }
 
-function isFinalFor(
+/** Whether the policy rules out a retry. A `record` without names has the definition's. */
+function isRefused(
   policy: RetryPolicy | undefined,
-  { noRetry = [] }: RetryRecord,
+  record: RetryRecord,
   thrown: unknown,
   { name, code }: TaskFailure,
 ): boolean {
-  if (hintsOf(thrown).final) return true;
+  const noRetry = record.noRetry ?? policy?.record.noRetry ?? [];
   // Errors from a runner have none of the definition's classes here; they were judged there.
   if (policy && !wasJudgedThere(thrown) && refusesRetry(policy, thrown)) return true;
   return noRetry.includes(name) || (code !== undefined && noRetry.includes(code));
+}
+
+/** The reason `no-retry` alone would hide the code of its cause from the filter `error`. */
+function notFinal(error: TaskFailure): TaskFailure {
+  return error.code === undefined && failureCode(error) ? { isFinal: false, ...error } : error;
 }
 
 function pauseMs(

@@ -215,3 +215,45 @@ test("retry: never earlier than its time, with several promoters at once", async
   expect(Math.min(...pauses(starts))).toBeGreaterThanOrEqual(7_777);
   expect((await world.store.range(dueRange(world.clock.now()))).entries).toEqual([]);
 });
+
+test.each([
+  [{}, 6],
+  [{ max: "2h" }, 2],
+] as const)("retry: only a max that is set shortens a long delay (%o)", async (max, hours) => {
+  await using world = createWorld();
+  const retry = { attempts: 2, backoff: "constant", delay: "6h", ...max } as const;
+  const { task } = defineFailing(world, 1, { retry });
+  await (await world.app([task])).createWorker().start();
+  const handle = await task.delay();
+  await world.until(async () => (await handle.state()).state === "scheduled");
+  const { dueAt } = await handle.state();
+  expect((Number(dueAt) - world.clock.now()) / 3_600_000).toBeCloseTo(hours);
+});
+
+test("retry: a call or step keeps the definition's noRetry, unless it lists its own", async () => {
+  await using world = createWorld();
+  let tries = 0;
+  const fail = () => {
+    tries += 1;
+    throw Object.assign(new Error("closed"), { code: "E_CLOSED" });
+  };
+  const retry = { attempts: 3, backoff: "immediate" } as const;
+  const task = defineTask({
+    name: "charge",
+    retry: { attempts: 2, noRetry: ["E_CLOSED"] },
+    run: (isStep: boolean, ctx) => (isStep ? ctx.step("charge", fail, { retry }) : fail()),
+  });
+  const plain = defineTask({ name: "plain", run: fail });
+  const variant = plain.derive({ retry: { noRetry: ["E_CLOSED"] } });
+  await (await world.app([task, plain])).createWorker().start();
+  const triesOf = async (enqueued: Promise<{ settle(): Promise<unknown> }>) => {
+    tries = 0;
+    await world.drive(enqueued.then((handle) => handle.settle()));
+    return tries;
+  };
+  expect(await triesOf(task.delay(false, { retry }))).toBe(1);
+  expect(await triesOf(task.delay(true))).toBe(1);
+  expect(await triesOf(variant.delay(undefined, { retry }))).toBe(1);
+  expect(await triesOf(task.delay(false, { retry: { ...retry, noRetry: ["E_OTHER"] } }))).toBe(3);
+  expect(await triesOf(task.delay(false, { retry: { ...retry, noRetry: [] } }))).toBe(3);
+});
