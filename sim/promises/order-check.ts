@@ -99,9 +99,9 @@ function needsSamePermits(taken: Phase, left: Phase): boolean {
 /** The key whose turns a task shares; empty if it starts by age. */
 function keyOf(phase: Phase): string {
   const limits = neededLimits(phase);
-  const first = limits.find(({ kind }) => kind === "ready") ?? limits[0];
-  const isKeyed = limits.some(({ kind, key }) => kind === "ready" || key !== undefined);
-  return first && isKeyed ? poolOf(first) : "";
+  const fair = limits.find(({ kind }) => kind === "ready");
+  const keyed = fair ?? limits.find(({ key }) => key !== undefined);
+  return keyed ? poolOf(keyed) : "";
 }
 
 function checkPriority(room: Room, pass: Pass, verdicts: Verdicts): void {

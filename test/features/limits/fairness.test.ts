@@ -35,3 +35,30 @@ test("limits: a larger number is a larger weight, also for single keys", async (
   const shares = tenants.map((tenant) => order.filter((each) => each === tenant).length);
   expect(shares).toEqual([60, 20, 20]);
 });
+
+const perTenant = { key: byTenant, running: 3 };
+const shared = { across: "api", starts: "1000/1s" };
+const perRegion = { across: "region", key: () => "eu", running: 5 };
+
+/** The number of the start by which the 10 tasks of one tenant have started, beside 200 others. */
+async function lastStartOf(quiet: string, flood: string, limit: object[], isOlder: boolean) {
+  await using world = createWorld();
+  const { task, order } = countingTask(world.clock, limit as never);
+  const app = await world.app([task]);
+  const lists = [Array(10).fill({ tenant: quiet }), Array(200).fill({ tenant: flood })];
+  for (const list of isOlder ? lists : lists.toReversed()) await world.drive(task.delayMany(list));
+  await app.createWorker({ concurrency: 1 }).start();
+  await world.until(() => order.length === 210);
+  return order.lastIndexOf(quiet) + 1;
+}
+
+test.each([
+  ["a shared limit first, older", [shared, perTenant], true],
+  ["a shared limit first, newer", [shared, perTenant], false],
+  ["a shared limit last, newer", [perTenant, shared], false],
+  ["a common key first, older", [perRegion, perTenant], true],
+  ["a common key last, older", [perTenant, perRegion], true],
+])("limits: their order starves no key (%s)", async (_, limit, isOlder) => {
+  expect(await lastStartOf("acme", "globex", limit, isOlder)).toBeLessThanOrEqual(21);
+  expect(await lastStartOf("globex", "acme", limit, isOlder)).toBeLessThanOrEqual(21);
+});

@@ -76,7 +76,10 @@ export class LineTurns {
 
   /** Adds a line to the turns; `undefined` if its tasks have no limits. */
   begin(key: string, limits: readonly LimitRecord[]): LineName | undefined {
-    const first = limits.find(({ kind }) => kind === "ready") ?? limits[0];
+    const first =
+      limits.find(({ kind }) => kind === "ready") ??
+      limits.find(({ key }) => key !== undefined) ??
+      limits[0];
     if (!first) return undefined;
     const isKeyed = areKeyed(limits);
     const group = isKeyed ? poolOf(first) : key;
@@ -151,12 +154,15 @@ export class LineTurns {
   }
 }
 
-/** The position of a line: `order`, that of its first task, or that of its last turn if later. */
+/**
+ * The position of a line: `order`, that of its first task, or that of its last turn if later. Of
+ * lines that share their turns, the one with the oldest task is first.
+ */
 function placeOf(order: string, { mark, turn }: LineName): string {
   const level = readyLevel(order);
   const since = order.slice(level.length);
   const hadTurn = turn.after > since;
-  return `${level}${hadTurn ? turn.after : since}${mark}`;
+  return `${level}${hadTurn ? turn.after : ""}${since}${mark}`;
 }
 
 /** The position of a line among the other lines: as {@link placeOf}, unless a lot decides. */
