@@ -32,7 +32,6 @@ import {
   currentState,
   hadAtMostOnce,
   hasSteps,
-  isDeferred,
   isInDoubt,
   mayHaveWorked,
 } from "../../task/records/current.ts";
@@ -44,6 +43,7 @@ import { decodeStep } from "../../task/steps/step-record.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 import { restoredClaim } from "./claim-holder.ts";
 import { deferredOutcome, untilStopped } from "./defer.ts";
+import { stoppingSteps } from "./stopping-steps.ts";
 import { awaitedZombie, type Zombie } from "./zombie-marks.ts";
 
 /** Most marks that one commit deletes. A key has one or two. */
@@ -110,7 +110,7 @@ async function standingOf(
   const end = task && claimOf(task.spec) === claim && currentState(task.spec, task.state);
   if (end && !isFinal(end.state)) return "active";
   // `signalOrStart` may have restarted it without the key, while its old children are stopping.
-  if (task && !end && isDeferred(task.state) && (await hasOpenChild(store, task))) return "active";
+  if (task && !end && (await stoppingSteps(store, task, 1)).length > 0) return "active";
   let hasDoubt = false;
   if (end && hasSteps(end)) {
     for await (const { task: child } of tasksBelow(store, id, { since: readRevision })) {
@@ -149,13 +149,6 @@ export async function keepDoubt(store: Store, id: string, since: Revision): Prom
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const [result] = await store.commit([{ guards, writes: [put(key, encodeRecord({}))] }]);
   return result?.applied === true;
-}
-
-async function hasOpenChild(store: Store, { id, readRevision }: StoredTask): Promise<boolean> {
-  for await (const { task } of tasksBelow(store, id, { since: readRevision })) {
-    if (!isFinal(currentState(task.spec, task.state).state)) return true;
-  }
-  return false;
 }
 
 /**

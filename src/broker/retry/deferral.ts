@@ -28,10 +28,8 @@ import type { Revision, Store } from "../../store/store.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { awaitedKeyOf } from "../../task/read/awaited-keys.ts";
-import { outlineOf } from "../../task/read/outline.ts";
-import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import { isDeferred, isUndoing, ownDueAt } from "../../task/records/current.ts";
+import { isUndoing, ownDueAt } from "../../task/records/current.ts";
 import {
   DISTANT_CHECK_MS,
   deferredUntil,
@@ -41,29 +39,15 @@ import {
 } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
-import { stepEnded } from "../../task/removal/belongings.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import type { OldWork } from "../moves/earlier-holders.ts";
 import { move } from "../moves/move.ts";
+import { stoppingSteps } from "../moves/stopping-steps.ts";
 import { activeReplaced } from "../moves/wait-for-replaced.ts";
 import { type ForgottenFailure, type ForgottenWork, forgottenWork } from "./forgotten-hooks.ts";
 import { giveUpMissing, type MissingSince } from "./missing-hooks.ts";
 import { awaitedHooks, stopHooks } from "./stop-hooks.ts";
-
-/** The tasks below a task that have not ended, as of `since` or later; at most `most` of them. */
-async function openSteps(
-  store: Store,
-  id: string,
-  since: Revision,
-  most: number,
-): Promise<StoredTask[]> {
-  const open: StoredTask[] = [];
-  for await (const below of tasksBelow(store, id, { since })) {
-    if (!stepEnded(below) && open.push(outlineOf(below.task)) >= most) break;
-  }
-  return open;
-}
 
 /** What a deferred run waits for. Each list has at most {@link OPEN_MAX} tasks. */
 export type Awaited =
@@ -79,8 +63,8 @@ export type Awaited =
 
 /** Reads what a deferred run waits for first. */
 export async function readAwaited(store: Store, task: StoredTask): Promise<Awaited> {
-  const { id, spec, stateRevision } = task;
-  const steps = await openSteps(store, id, stateRevision, OPEN_MAX);
+  const { spec, stateRevision } = task;
+  const steps = await stoppingSteps(store, task, OPEN_MAX, stateRevision);
   if (steps.length > 0) return { is: "steps", steps };
   const own = await awaitedHooks(store, task, undefined);
   // An undo starts no step that could take the place of a forgotten one.
@@ -161,7 +145,7 @@ export async function keysOfOpenTree(
   const { task } = id === undefined ? {} : await readRecords(store, id);
   if (!task) return undefined;
   const hasEnded = task.state !== undefined && isFinal(task.state.state);
-  const below = hasEnded || isDeferred(task.state) ? await openSteps(store, task.id, since, 1) : [];
+  const below = await stoppingSteps(store, task, 1, since);
   if (hasEnded && below.length === 0) return undefined;
   return [task, ...below].map((each) => awaitedKeyOf(each.id));
 }

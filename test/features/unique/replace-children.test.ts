@@ -43,7 +43,13 @@ test.each([
   expect([end.state, Object(end).error?.code]).toEqual([state, code]);
 });
 
-test("replace: waits for the child of a holder that is restarted without the key", async () => {
+test.each([
+  "restart",
+  "restart, cancel",
+  "restart, cancel, restart",
+  "restart, cancel, retry",
+  "restart, cancel, restart, cancel",
+])("replace: waits for the child of a holder after: %s", async (acts) => {
   await using world = createWorld();
   const log: string[] = [];
   const child = defineTask({
@@ -69,7 +75,12 @@ test("replace: waits for the child of a holder that is restarted without the key
   const next = await world.drive(sync.delay("next", { unique }));
   await world.drive(first.settle());
   const note = defineSignal<null>("note");
-  await world.drive(sync.signalOrStart("restarted", note, null, { id: "first" }));
+  const actions: Record<string, () => Promise<unknown>> = {
+    restart: () => sync.signalOrStart("restarted", note, null, { id: "first" }),
+    cancel: () => app.tasks.cancel("first"),
+    retry: () => app.tasks.retry("first"),
+  };
+  for (const act of acts.split(", ")) await world.drive(actions[act]?.() ?? Promise.reject(act));
   await world.drive(next.result());
   expect(log).toEqual(["child begins", "child ends", "next"]);
 });

@@ -1,0 +1,25 @@
+import type { Revision, Store } from "../../store/store.ts";
+import { outlineOf } from "../../task/read/outline.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { isDeferred } from "../../task/records/current.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { stepEnded } from "../../task/removal/belongings.ts";
+
+/**
+ * The tasks that an ended run of a task has left below it, and that have not stopped yet; at most
+ * `most`, as of `since` or later. There are none unless it has ended, or its next run is deferred.
+ */
+export async function stoppingSteps(
+  store: Store,
+  { id, state, readRevision }: StoredTask,
+  most: number,
+  since: Revision = readRevision,
+): Promise<StoredTask[]> {
+  if (!state || !(isFinal(state.state) || isDeferred(state))) return [];
+  const open: StoredTask[] = [];
+  for await (const below of tasksBelow(store, id, { since })) {
+    if (!stepEnded(below) && open.push(outlineOf(below.task)) >= most) break;
+  }
+  return open;
+}
