@@ -1,5 +1,6 @@
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { isEtaskError } from "../base/errors.ts";
+import { outside } from "../base/events/outside.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
 import { Call, Lane, WaitingCalls } from "./commit-queue.ts";
@@ -202,6 +203,12 @@ class GroupCommitStore extends PassingStore {
     lane.flights += 1;
     await this.#send(batch);
     lane.flights -= 1;
+    // Under load each commit leads to the next, and none is part of this one's request.
+    if (this.#waiting.oldest) outside(() => this.#landed(lane, batch));
+    else this.#landed(lane, batch);
+  }
+
+  #landed(lane: Lane, batch: readonly Call[]): void {
     for (const call of batch) this.#keys.release(call.turns, call.parts, this.#makeReady);
     this.#sendEarly(lane);
     // In the next turn, because callers that were just answered may add to the same commit.

@@ -2,6 +2,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Events } from "../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../base/events/events.ts";
+import { outside, outsideClock } from "../base/events/outside.ts";
 import { replaced, throwReplaced, unloadable } from "../base/package-folder.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
@@ -60,16 +61,22 @@ export async function openStore(
   options: OpenStoreOptions = {},
 ): Promise<Store> {
   requireKnownKeys("openStore", options, ["clock", "random", "inline", "tend"]);
-  return openDecorated(url, options);
+  return openDetached(url, options);
 }
 
 /** Like {@link openStore}, for a caller that only reads, and whose role may do no more. */
 export function openStoreToRead(url: string | StoreConfig, runtime: Runtime): Promise<Store> {
-  return openDecorated(url, { ...runtime, inline: true, tend: false, isReader: true });
+  return openDetached(url, { ...runtime, inline: true, tend: false, isReader: true });
 }
 
 interface DriverOptions extends OpenStoreOptions {
   readonly isReader?: boolean;
+}
+
+/** An app may open during a request, and its store outlives that. */
+function openDetached(url: string | StoreConfig, options: DriverOptions): Promise<Store> {
+  const clock = outsideClock(options.clock ?? systemClock);
+  return outside(() => openDecorated(url, { ...options, clock }));
 }
 
 async function openDecorated(url: string | StoreConfig, options: DriverOptions): Promise<Store> {

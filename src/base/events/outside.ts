@@ -1,4 +1,5 @@
 import { AsyncResource } from "node:async_hooks";
+import { type Clock, isSystemClock, realAs } from "../time/clock.ts";
 
 /** A scope in which every `AsyncLocalStorage` is empty. */
 const EMPTY = emptied(new AsyncResource("etask", { requireManualDestroy: true }));
@@ -13,6 +14,15 @@ EMPTY.emitDestroy();
 export function outside<Out>(action: () => Out): Out {
   // Each call has its own scope, because before Node 24 `enterWith` changes the current one.
   return EMPTY.runInAsyncScope(() => new AsyncResource("etask").runInAsyncScope(action));
+}
+
+/**
+ * The clock for something that outlives its callers, such as a store. Its timers fire outside of
+ * every async context. One that arms itself again would otherwise keep a request's for good.
+ */
+export function outsideClock(clock: Clock): Clock {
+  if (!isSystemClock(clock)) return clock;
+  return realAs(clock, { ...clock, after: (ms, action) => outside(() => clock.after(ms, action)) });
 }
 
 /**

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import type * as Pg from "pg";
 import { createDeferred } from "../../base/async/deferred.ts";
+import { outside } from "../../base/events/outside.ts";
 import { library, packageRequire } from "../../base/package-folder.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
@@ -196,7 +197,8 @@ export class Connection {
     try {
       await new Promise((resolve, reject) => {
         this.#reject = reject;
-        client.connect().then(resolve, reject);
+        // A socket keeps the async context in which it connects, and passes it to its listeners.
+        outside(() => client.connect()).then(resolve, reject);
       });
       client.connection.stream.on("data", () => {
         this.heardAt = this.#clock.monotonic();

@@ -1,4 +1,5 @@
 import type { Socket } from "node:net";
+import { outside } from "../../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import {
   FLAG,
@@ -94,7 +95,8 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   constructor(clock: Clock, connect: (onBytes: (bytes: Buffer) => void) => Socket) {
     this.#clock = clock;
     this.#pingMonitor = new PingMonitor(clock, this);
-    this.#socket = connect((bytes) => this.#onData(bytes));
+    // A socket keeps the async context in which it connects, and passes it to its listeners.
+    this.#socket = outside(() => connect((bytes) => this.#onData(bytes)));
     this.holders = new Holders(this.#socket);
     this.#socket.on("error", (error) => {
       this.#lastError = error;
