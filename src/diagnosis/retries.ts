@@ -9,6 +9,7 @@ import { IDENTITY_KEY, parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspac
 import { readOutline, readOutlines } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
+import { pauseCauseOf } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
 import { isPaused } from "../task/steps/paused.ts";
 
@@ -20,7 +21,10 @@ const RUNNING_MAX = 25;
 export interface Retrying {
   /** With the error of its last failed attempt. */
   readonly view: TaskView;
-  /** Failed attempts, or tries of a step, and the times of the first known and the last one. */
+  /**
+   * Failed attempts, or tries of a step, and the times of the first known and the last one. None if
+   * its worker could not start it.
+   */
   readonly failures: number;
   readonly since: number;
   readonly at: number;
@@ -77,6 +81,9 @@ export async function readBlocked(
 function retryingOf(task: StoredTask): Retrying | undefined {
   if (isPaused(task.state)) return undefined;
   const view = viewOf(task);
+  if (task.state && pauseCauseOf(task.state) === "worker") {
+    return { view, failures: 0, since: task.state.pausedAt ?? 0, at: task.state.at };
+  }
   const { tries, at, blocked } = task.state?.asleep?.failing ?? {};
   if (tries !== undefined && at !== undefined)
     return { view, failures: tries, since: at, at, isBlocked: blocked === 1 };

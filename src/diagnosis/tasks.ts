@@ -13,7 +13,7 @@ import { aboutTask, because, template, type WhyReason, withError } from "../brok
 import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
-import { BLOCKED, pausedForKey, whyPaused } from "../broker/why/why-scheduled.ts";
+import { BLOCKED, pausedForKey, unstartedText, whyPaused } from "../broker/why/why-scheduled.ts";
 import { listAll } from "../coordination/follower.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
@@ -315,6 +315,7 @@ async function failingGroups(
 
 function retryReason({ view, failures, isBlocked }: Retrying, see: Scene["see"]): WhyReason {
   const times = failures === 1 ? "once" : `${failures} times`;
-  const what = isBlocked ? BLOCKED : `It has failed ${times}`;
+  const failed = failures === 0 ? unstartedText(view) : `It has failed ${times}`;
+  const what = isBlocked ? BLOCKED : failed;
   return withError(because("retry-later", what, `etask tasks get ${view.id}`), see(view).error);
 }

@@ -178,7 +178,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...waiting(attempt, earlier),
     ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlier)),
     ...acquitted(attempt.state),
-    ...(!isUnreadable(outcome) &&
+    ...(!isUnprepared(outcome) &&
       (unbegun
         ? { refused: refused + 1 }
         : { ...afterSnooze(attempt.state), ...firstStartOf(attempt.state) })),
@@ -190,17 +190,17 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
   });
   const guards = calls && !unguarded ? agentAsSeen(calls) : [];
   const otherwise = [taskKey(attempt.id, "cancel"), ...guards.map(({ key }) => key)];
-  const all = unbegun || isUnreadable(outcome) ? withExpiry(attempt, facts) : facts;
+  const all = unbegun || isUnprepared(outcome) ? withExpiry(attempt, facts) : facts;
   return waitsAgain(attempt, state, all, guards, otherwise);
 }
 
 /**
- * Whether the worker lacks the key or the schema for the task's data. That counts as nothing, not
- * even as a snooze, so the task may still expire, and the record of a call at an agent still
+ * Whether the worker lacks the key, the schema or the files for the task. That counts as nothing,
+ * not even as a snooze, so the task may still expire, and the record of a call at an agent still
  * decides its next attempt.
  */
-function isUnreadable({ pause }: Snoozed): boolean {
-  return pause === "key" || pause === "release";
+function isUnprepared({ pause }: Snoozed): boolean {
+  return pause === "key" || pause === "release" || pause === "worker";
 }
 
 /** A task that no agent has accepted keeps no permit, and may expire. */

@@ -20,6 +20,11 @@ import { isHeldCall, whyHeldCall } from "./why-held-call.ts";
 /** Precedes the refusal that a transactional step waits out. */
 export const BLOCKED = "A transactional step cannot use its database, and waits until it can";
 
+/** Precedes the error of a worker that could not start a task. */
+export function unstartedText({ worker }: Pick<TaskView, "worker">): string {
+  return `Worker ${worker} could not start it, which uses no attempt. Fix or restart that worker`;
+}
+
 /** Why a task is scheduled, and whether there is a Beat that will make it ready. */
 export async function whyScheduled(
   store: Store,
@@ -154,6 +159,10 @@ export function quotesReason({ code, text }: WhyReason, cause: WhyReason): boole
 
 function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: string): WhyReason {
   const remedy = `etask tasks edit ${id} --in 0`;
+  if (pauseCauseOf(state) === "worker") {
+    const text = `${unstartedText(seen)}. The next try starts in ${left}`;
+    return withError(because("retry-later", text, `etask tasks get ${id}`), seen.error);
+  }
   if (state?.error) {
     const next =
       pauseCauseOf(state) === "release"

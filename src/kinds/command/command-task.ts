@@ -22,6 +22,7 @@ import {
   type CommandTaskOptions,
   resolveCommandOptions,
 } from "./command-options.ts";
+import { blameDeletedFolder } from "./own-folders.ts";
 import { commandResultOf, runCommand } from "./run-command.ts";
 
 /**
@@ -57,12 +58,15 @@ export function commandTask<Parsed, In>(
   const resolved = resolveCommandOptions(options);
   const task = defineTask<never>({
     ...resolved.definition,
-    run: async (input, context) =>
-      commandResultOf(resolved, await runCommand(resolved, input, context, clock), context.signal),
+    async run(input, context) {
+      const ran = await runCommand(resolved, input, context, clock).catch(blameDeletedFolder);
+      return commandResultOf(resolved, ran, context.signal);
+    },
   }) as BaseTask<In>;
   const { killGraceMs, zeroMeansDone } = resolved;
   return Object.assign(task, {
     programStop: { stopsWithinMs: killGraceMs + CLEAN_UP_MS, zeroMeansDone },
+    onlyRunsProgram: true,
   });
 }
 

@@ -1,6 +1,6 @@
 /** Runs a program once, for a command task or for the method of an agent. */
 
-import { basename, resolve } from "node:path";
+import { basename, isAbsolute, resolve } from "node:path";
 import type { Duplex } from "node:stream";
 import { within } from "../../base/async/within.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -22,6 +22,7 @@ import {
 import { type CommandReporter, createOutputStream, type KeptOutput } from "./command-output.ts";
 import { findProgram } from "./find-program.ts";
 import { refuseWindowsText } from "./interpreter.ts";
+import { workingDirectory } from "./own-folders.ts";
 import {
   type ProcessEnd,
   type ProcessGroup,
@@ -144,11 +145,12 @@ async function orderOf(
   const { command, limits } = options;
   const call = typeof command === "function" ? command(input as never) : fixedCall(command, input);
   const { order, variables } = computed(() => {
-    const { program, args = [], cwd = options.cwd ?? process.cwd() } = call;
+    const { program, args = [], cwd = options.cwd ?? "." } = call;
     const [name, ...texts] = requireCommand(Array.isArray(args) ? [program, ...args] : args);
     const own = requireVariables("env", call.env ?? {});
     const stdin = stdinOf(call.stdin);
-    const folder = resolve(requireArgument("cwd", cwd));
+    const given = requireArgument("cwd", cwd);
+    const folder = isAbsolute(given) ? resolve(given) : resolve(workingDirectory(), given);
     return { order: { program: name, args: texts, cwd: folder, stdin }, variables: own };
   });
   const environment = { ...commandVariables(options), ...variables, ...ownVariables(context) };

@@ -4,6 +4,7 @@
  */
 
 export { clampPercent, detailOf, percentIn } from "../attempts/progress.ts";
+export { asWorkerTrouble } from "../attempts/worker-trouble.ts";
 export type { AgentCalls, AttemptFacts, MayBeKeyed, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";

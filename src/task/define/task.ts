@@ -379,6 +379,7 @@ class DerivedTask extends BaseTask {
     if (base.batch) Object.assign(this, { batch: base.batch });
     if (base.callsAgent) Object.assign(this, { callsAgent: true });
     if ("programStop" in base) Object.assign(this, { programStop: base.programStop });
+    if ("onlyRunsProgram" in base && !run) Object.assign(this, { onlyRunsProgram: true });
     if (base.agentOf && !input) Object.assign(this, { agentOf: base.agentOf });
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
       const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
@@ -505,6 +506,8 @@ export interface RegisteredTask extends TaskOptions {
   readonly callsAgent?: true;
   /** @internal Set by `commandTask`: how its program ends after it was told to stop. */
   readonly programStop?: { readonly stopsWithinMs: number; readonly zeroMeansDone: boolean };
+  /** @internal Set by `commandTask`: no handler of the user runs before its program. */
+  readonly onlyRunsProgram?: true;
   /** The name of the agent that an input goes to, if that can be told here. Never throws. */
   readonly agentOf?: (input: never) => string | undefined;
   run(input: never, context: TaskContext<never>): unknown;

@@ -49,9 +49,9 @@ export function waitOf(state: StateRecord): Wait | undefined {
 
 /**
  * Why etask has put a task off: its replay has thrown or diverged, a process could not decode it,
- * or its input was refused during a deploy.
+ * its input was refused during a deploy, or its worker could not start it.
  */
-export type PauseCause = "code" | "key" | "release";
+export type PauseCause = "code" | "key" | "release" | "worker";
 
 /**
  * How each cause is stored in `waitsFor`. These values are part of the format, and never change. A
@@ -61,6 +61,7 @@ export const PAUSE_MARKS: Readonly<Record<PauseCause, string>> = {
   code: "a fix of its code",
   key: "the key to its data",
   release: "a release that accepts its input",
+  worker: "a worker that can start it",
 };
 
 const PAUSE_CAUSES = Object.keys(PAUSE_MARKS) as PauseCause[];

@@ -17,6 +17,7 @@ import { messageOf } from "../../base/errors.ts";
 import { PackageReplacedError } from "../../base/package-folder.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
+import { asWorkerTrouble } from "../../task/attempts/worker-trouble.ts";
 import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
@@ -70,6 +71,8 @@ interface IsolationDeps {
 interface Isolated {
   readonly make: RunnerMake;
   readonly place: TaskPlace;
+  /** A runner has loaded it at the worker's start, so a later failure is not the task's fault. */
+  wasLoaded?: true;
 }
 
 /** The isolated tasks of one worker, and their runners. */
@@ -100,7 +103,8 @@ export class Isolation {
       const isolated = this.#of(task);
       if (isolated === "inline") continue;
       const failure = await this.#try(isolated);
-      if (failure !== undefined) failures.push(failure);
+      if (failure === undefined) isolated.wasLoaded = true;
+      else failures.push(failure);
     }
     if (failures.length === 0) return;
     this.#pool.endIdle();
@@ -129,8 +133,10 @@ export class Isolation {
     try {
       await load(runner, place);
     } catch (error) {
+      // Node remembers a failed import, so this runner would never load the task.
+      runner.kill("stopped");
       leave();
-      throw error;
+      throw isolated.wasLoaded ? asWorkerTrouble(error) : error;
     }
     return {
       run: (spec, context, bytesMax) => this.#run(runner, place, spec, context, bytesMax),

@@ -11,6 +11,7 @@ import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { pauseAfter } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
+import { snoozeOwnTrouble } from "./own-trouble.ts";
 import { type DeployDeps, snoozeRefusedInput } from "./rolling-deploy.ts";
 import {
   type Judged,
@@ -59,7 +60,8 @@ export function unfinishedOutcome(run: AttemptRun, deps: ThrownDeps, thrown: unk
   if (run.aborted !== undefined && GIVEN_BACK.has(run.aborted)) return { kind: "released" };
   if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
   if (run.overall) return totalTimeoutVerdict(judgedNow(run, deps));
-  const snoozed = snoozeRefusedInput(run, deps, thrown);
+  const snoozed =
+    snoozeRefusedInput(run, deps, thrown) ?? snoozeOwnTrouble(run, deps.runtime, thrown);
   return snoozed ?? verdictOf(judgedNow(run, deps), thrown, run.aborted === "timeout");
 }
 

@@ -1,12 +1,16 @@
 /** Which module a runner loads, and what is said at the start of a worker when it cannot. */
 import { execFile } from "node:child_process";
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
+import { systemClock } from "../../../src/base/time/clock.ts";
 import { defineTask, type RegisteredTask } from "../../../src/task/define/task.ts";
 import { makeDirectory } from "../../stores/embedded/directory.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { diagnose } from "../../support/diagnose.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { actors, inline } from "./compiled-tasks.ts";
 import { hiddenTask, tasks as listed } from "./fixtures/hidden.ts";
 import { greeting, instance } from "./fixtures/made.ts";
@@ -145,3 +149,38 @@ test("loading: isolate is a thing of the definition alone", async () => {
     "isolation.memory must be from 192 MiB to 64 GiB",
   );
 });
+
+test.each(["thread", "process"] as const)(
+  "loading: while a new %s cannot load a task, that waits and is reported",
+  async (kind) => {
+    await using made = await makeDirectory();
+    await mkdir(made.directory);
+    const [module, trouble] = [join(made.directory, "tasks.mjs"), join(made.directory, "trouble")];
+    const etask = JSON.stringify(new URL("../../../dist/index.js", import.meta.url).href);
+    await writeFile(
+      module,
+      `import { existsSync } from "node:fs";
+      import { defineTask } from ${etask};
+      if (existsSync(${JSON.stringify(trouble)})) throw new Error("The settings cannot be read.");
+      export const job = defineTask({ name: "job", run: (_, ctx) => ctx.attempt });`,
+    );
+    const isolate = { kind, module: pathToFileURL(module).href };
+    const job = defineTask({ name: "job", isolate, atMostOnce: true, run: () => 0 });
+    await using world = await startWorker([job], { concurrency: 1, isolation: { attemptsMax: 1 } });
+    await writeFile(trouble, "");
+    // This uses up the runner of the worker's start.
+    await (await job.delay()).result();
+
+    const handles = await job.delayMany([undefined, undefined]);
+    const why = async () => (await world.app.tasks.why(handles[1]?.id as string)).reasons[0]?.text;
+    await expect.poll(why, { timeout: HANG_MS }).toMatch(/could not start it.*cannot be read/);
+    const later = { ...systemClock, now: () => Date.now() + 31_000 };
+    const findings = async () => (await diagnose(world.app.store, later)).map((it) => it.message);
+    await expect
+      .poll(findings, { timeout: HANG_MS })
+      .toContainEqual(expect.stringMatching(/could not start it/));
+
+    await rm(trouble);
+    expect(await Promise.all(handles.map((handle) => handle.result()))).toEqual([1, 1]);
+  },
+);

@@ -117,6 +117,40 @@ test("a worker that can start no runner ends, and gives the task back", async ()
   expect(report).toEqual({ code: "PACKAGE_REPLACED", state: "pending" });
 });
 
+test.each([
+  ["its working directory", 'command: ["pwd"]', ""],
+  ["its working directory, whose path Node has cached", 'command: ["pwd"]', "process.cwd();"],
+  ["its program", 'command: [release + "/script"], cwd: "/"', 'process.chdir("/");'],
+])("a worker that has lost %s leaves a command to another", async (_what, options, before) => {
+  const program = `
+    import { commandTask } from "etask/tasks/command";
+    import { chmodSync } from "node:fs";
+    chmodSync("script", 0o755);
+    const job = commandTask({ name: "job", atMostOnce: true, ${options} });
+    const wrapped = job.derive({ name: "wrapped", run: (run, input, ctx) => run(input, ctx) });
+    const app = await createApp({ store, tasks: [job, wrapped], logger: false });
+    await app.createWorker().start();
+    const works = defineTask({ name: "job", run: (_, ctx) => ctx.attempt });
+    const healthy = await createApp({ store, tasks: [works], logger: false, beat: false });
+    process.chdir(release);
+    ${before}
+    remove();
+    const { error: final } = await (await wrapped.delay()).settle();
+    const handle = await job.delay();
+    let view;
+    do view = await app.tasks.get(handle.id);
+    while (view.state !== "scheduled" && view.state !== "failed" && (await turn()));
+    await healthy.createWorker().start();
+    const attempt = await handle.result().catch((error) => error.code);
+    finish({ final: final.code, waitsFor: view.waitsFor, attempt });`;
+  const turn = "const turn = () => new Promise((done) => setTimeout(done, 10, true));";
+  expect(await runInRelease(turn + program, { script: "#!/bin/sh\n" })).toEqual({
+    final: "COMMAND_NOT_FOUND",
+    waitsFor: "a worker that can start it",
+    attempt: 1,
+  });
+});
+
 test("an agent serves its first call, and ends when it cannot register again", async () => {
   const report = await runInRelease(`
     import { rpcTask, serveAgent } from "etask/tasks/rpc";

@@ -25,6 +25,7 @@ const LATE_LOADS: Readonly<Record<string, string>> = {
   "diagnosis/etcd.ts": "later: only for doctor",
   "diagnosis/on-demand.ts": "at the start of a Beat",
   "diagnosis/postgres.ts": "later: only for doctor",
+  "kinds/command/own-folders.ts": "reads no file",
   "kinds/http/http-client.ts": "with the alerts",
   "kinds/http/undici-parser.ts": "with the alerts, and when an HTTP task is defined",
   "kinds/rpc/grpc-call.ts": "when a gRPC task is defined",
