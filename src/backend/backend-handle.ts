@@ -1,6 +1,7 @@
+import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import { awaited, limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
-import { type Clock, holdProcess, releaseProcess } from "../base/time/clock.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import type { Epoch } from "../store/epochs.ts";

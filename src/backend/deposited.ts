@@ -1,7 +1,7 @@
 /** Tasks that this process has enqueued in a transaction which may still be open. */
 
+import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import { within } from "../base/async/within.ts";
-import { holdProcess, releaseProcess } from "../base/time/clock.ts";
 import { REQUEST_PREFIX, unwritten } from "../store/inbox.ts";
 import type { Store } from "../store/store.ts";
 import { taskKey } from "../task/keys/keyspace.ts";

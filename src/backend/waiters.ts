@@ -24,9 +24,9 @@
 
 import { onAbort } from "../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
+import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
-import { holdProcess, releaseProcess } from "../base/time/clock.ts";
 import { copyJson } from "../base/values/json.ts";
 import type { SharedWatch } from "../coordination/shared-watch.ts";
 import { TopicWatches } from "../coordination/topic-watches.ts";

@@ -11,6 +11,7 @@
  * Where watches may lose events, the topics of the wide one are checked (`checks/topic-checks.ts`).
  */
 import type { Runtime } from "../base/async/loop.ts";
+import { outsideClock } from "../base/events/outside.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
@@ -175,7 +176,7 @@ export class TopicWatches<Listener> {
 
   #reviewLater(wide: SharedWatch<Listener>): void {
     this.#wasBusy = this.#size > NARROW_MAX / 2;
-    this.#cancelReview = this.#runtime.clock.after(REVIEW_MS, () => {
+    this.#cancelReview = outsideClock(this.#runtime.clock).after(REVIEW_MS, () => {
       if (this.#wasBusy || wide.hasGap) this.#reviewLater(wide);
       else this.#split(wide);
     });

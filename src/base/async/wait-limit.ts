@@ -1,5 +1,6 @@
+import { holdProcess, releaseProcess } from "../async/hold-process.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../errors.ts";
-import { type Clock, holdProcess, releaseProcess } from "../time/clock.ts";
+import type { Clock } from "../time/clock.ts";
 import { type Duration, durationMs } from "../time/duration.ts";
 import { shown } from "../values/options.ts";
 import { onAbort } from "./aborted.ts";

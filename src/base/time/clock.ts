@@ -94,24 +94,10 @@ export function nextTurn(clock: Pick<Clock, "nextTurn">): Promise<void> {
   return new Promise((resolve) => clock.nextTurn(resolve));
 }
 
-/**
- * Number of callers that keep the process alive. They share one timer, as there may be thousands.
- */
-let holders = 0;
-let holding: NodeJS.Timeout | undefined;
-
-/** Keeps the process alive until {@link releaseProcess} has been called as many times. */
-export function holdProcess(): void {
-  holders += 1;
-  holding ??= setInterval(() => {}, 2 ** 31 - 1);
-}
-
-/** Takes back one call of {@link holdProcess}. */
-export function releaseProcess(): void {
-  holders -= 1;
-  if (holders > 0) return;
-  clearInterval(holding);
-  holding = undefined;
+/** Starts a timer that does nothing but keep the process alive. */
+export function keepAlive(): CancelTimer {
+  const timer = setInterval(() => {}, 2 ** 31 - 1);
+  return () => clearInterval(timer);
 }
 
 /** Shared by all copies of etask: a CommonJS program that tsx compiles loads two. */

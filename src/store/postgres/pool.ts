@@ -1,10 +1,6 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
-import {
-  type CancelTimer,
-  type Clock,
-  holdProcess,
-  releaseProcess,
-} from "../../base/time/clock.ts";
+import { holdProcess, releaseProcess } from "../../base/async/hold-process.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection, type Greeting, OVERDUE_MS } from "./connection.ts";

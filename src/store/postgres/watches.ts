@@ -1,9 +1,5 @@
-import {
-  type CancelTimer,
-  type Clock,
-  holdProcess,
-  releaseProcess,
-} from "../../base/time/clock.ts";
+import { holdProcess, releaseProcess } from "../../base/async/hold-process.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { Part } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent, WatchOptions } from "../store.ts";
