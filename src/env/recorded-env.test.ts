@@ -82,3 +82,9 @@ test("recorded env: a $ that stays text gets a warning, except in single quotes"
     expect.stringContaining("$ in B is not expanded"),
   ]);
 });
+
+test("recorded env: a reference that node --env-file has left is expanded too", async () => {
+  const files = { ".env": `DIR=data\nA=\${DIR}\nB=\${DIR}\nC='\${DIR}'` };
+  const loaded = { DIR: "data", A: `\${DIR}`, B: `own \${DIR}`, C: `\${DIR}` };
+  expect((await load([".env"], files, { ...loaded })).env).toEqual({ ...loaded, A: "data" });
+});

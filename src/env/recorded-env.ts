@@ -81,7 +81,8 @@ export function loadRecordedEnv(
   // A folder named `.env` is usually a virtual environment of Python.
   const exists = (path: string) => unlessFailing(() => !statSync(path).isDirectory());
   const files = recorded.paths.filter(exists).map(readFile);
-  const variables = variablesOf(files, (name) => typeof env[name] === "string");
+  const isSet = (name: string) => typeof env[name] === "string" && !isUnexpanded(files, name, env);
+  const variables = variablesOf(files, isSet);
   const values = expandReferences(variables, env);
   const warnings = files.flatMap((file) => file.warnings);
   for (const [name, variable] of variables) {
@@ -96,7 +97,7 @@ export function loadRecordedEnv(
       );
     }
   }
-  for (const [name, value] of textsOf(recorded.folder, values)) env[name] ??= value;
+  for (const [name, value] of textsOf(recorded.folder, values)) env[name] = value;
   return warnings.slice(0, WARNINGS_MAX);
 }
 
@@ -120,6 +121,12 @@ export function peekEnvFiles(
 function readFile(path: string): SharedEnvFile {
   const what = `The env file ${path}`;
   return parseSharedEnvFile(what, envFileBytes(path, what));
+}
+
+/** Whether a variable holds a file's text with its references, as after `node --env-file`. */
+function isUnexpanded(files: readonly SharedEnvFile[], name: string, env: NodeJS.Dict<string>) {
+  const own = files.find(({ variables }) => variables.has(name))?.variables.get(name);
+  return own !== undefined && !own.isLiteral && own.value.includes("${") && own.value === env[name];
 }
 
 /** Each variable as the first file sets it, with the name of that file. */

@@ -119,7 +119,7 @@ function modeWarning(
   return (
     `${path} sets another ETASK_STORE than this process uses. Next and Vite load that file, but ` +
     `${join(folder, "package.json")} does not record it. To use its store, set ETASK_STORE in ` +
-    `the environment, or start with: --env-file ${shellWord(path)}`
+    "the environment of this process."
   );
 }
 
@@ -156,10 +156,12 @@ function otherAppText(url: string, env: NodeJS.Dict<string>): string | undefined
     peekEnvFiles(record, env).get("ETASK_STORE") || projectStoreUrl(record.folder);
   const other = unloadedRecords().find((record) => !isSameStore(storeOf(record), url));
   if (!other) return undefined;
+  // Copied as it is written, a relative path would name yet another store.
+  const folderNote = storeOf(other).startsWith("embedded:") ? ", with an absolute path" : "";
   return (
     `No store is configured, so tasks are kept in the folder ${directoryOf(url)}, but the app ` +
     `that ${join(other.folder, "package.json")} records uses another store. To share it, ` +
-    `${adviceFor(other, "ETASK_STORE")}. To keep the folder, set ETASK_STORE=${shellWord(url)}`
+    `${adviceFor(other, "ETASK_STORE")}${folderNote}. To keep the folder, set ETASK_STORE=${shellWord(url)}`
   );
 }
 

@@ -49,7 +49,7 @@ test.each<[Record<string, string>, object, string?]>([
   expectWarning(await project.etask("enqueue mail", { NODE_ENV: "", ...env }), warning);
 });
 
-test("the file of a mode: --store, the advised --env-file and a pipe get no warning", async () => {
+test("the file of a mode: --store, --env-file and a pipe get no warning", async () => {
   await using project = await makeProject({ ...PROJECT, ".env.development": SHOP });
   execFileSync("mkfifo", [project.path(".env.development.local")]);
   for (const flag of ["--store embedded:a --app tasks.js", "--env-file .env.development"]) {
