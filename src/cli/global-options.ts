@@ -15,7 +15,8 @@ export function applyGlobalOptions(cli: Cli, program: Command, command: Command)
   // Under `--watch` the child loads them. Inherited values would hide an edit of the files.
   if (!command.opts().watch) {
     const named = loadEnvFiles(envFile, cli.env);
-    const recorded = loadProcessEnv(usesProject ? envFilesFor(options) : undefined, cli.env);
+    const files = usesProject ? envFilesFor(options) : undefined;
+    const recorded = loadProcessEnv(files, cli.env, store);
     for (const warning of [...named, ...recorded.warnings]) cli.output.note(warning);
     const modeWarning = store === undefined ? firstWarning(recorded.modeWarning) : undefined;
     if (modeWarning !== undefined) cli.output.note(modeWarning);

@@ -88,3 +88,9 @@ test("recorded env: a reference that node --env-file has left is expanded too", 
   const loaded = { DIR: "data", A: `\${DIR}`, B: `own \${DIR}`, C: `\${DIR}` };
   expect((await load([".env"], files, { ...loaded })).env).toEqual({ ...loaded, A: "data" });
 });
+
+test("recorded env: a store that expands to nothing is refused, an empty one is not", async () => {
+  const loading = load([".env"], { ".env": `URL=\nETASK_STORE=\${URL}` });
+  await expect(loading).rejects.toThrow("ETASK_STORE refers to a variable that is empty");
+  expect((await load([".env"], { ".env": "ETASK_STORE=" })).env).toEqual({ ETASK_STORE: "" });
+});

@@ -71,11 +71,13 @@ export function findProgramEnvFiles(script: string | undefined): RecordedEnv | u
  * Adds the variables of the files that exist to `env`, unless they are set, and returns warnings.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a file cannot be opened, a line that sets
- *   `ETASK_…` cannot be read, or a reference remains in `ETASK_STORE`.
+ *   `ETASK_…` cannot be read, or the references in `ETASK_STORE` give no store. A command's
+ *   `--store` takes its place then, if it is passed as `givenStore`.
  */
 export function loadRecordedEnv(
   recorded: RecordedEnv | undefined,
   env: NodeJS.Dict<string>,
+  givenStore?: string,
 ): string[] {
   if (!recorded) return [];
   // A folder named `.env` is usually a virtual environment of Python.
@@ -86,12 +88,13 @@ export function loadRecordedEnv(
   const values = expandReferences(variables, env);
   const warnings = files.flatMap((file) => file.warnings);
   for (const [name, variable] of variables) {
-    const unresolved = values.get(name)?.unresolved;
-    if (unresolved !== undefined) {
-      const message = `${variable.what}: ${unresolvedText(name, unresolved)}`;
-      if (name === "ETASK_STORE") throw new InvalidOptionsError(message);
-      warnings.push(message);
-    } else if (!variable.isLiteral && /\$[A-Za-z_]/.test(variable.value)) {
+    const fault = expansionFault(name, variable, values.get(name));
+    if (fault !== undefined && name === "ETASK_STORE") {
+      if (givenStore === undefined) throw new InvalidOptionsError(`${variable.what}: ${fault}`);
+      values.delete(name);
+      env[name] = givenStore;
+    } else if (fault !== undefined) warnings.push(`${variable.what}: ${fault}`);
+    else if (!variable.isLiteral && /\$[A-Za-z_]/.test(variable.value)) {
       warnings.push(
         `${variable.what}: the $ in ${name} is not expanded. Write a variable as \${NAME}, or use single quotes for a literal $.`,
       );
@@ -146,6 +149,13 @@ function textsOf(folder: string, values: ReadonlyMap<string, Expanded>): Map<str
     texts.set(name, name === "ETASK_STORE" ? storeFrom(folder, value) : value);
   }
   return texts;
+}
+
+function expansionFault(name: string, written: EnvValue, expanded: Expanded | undefined) {
+  if (expanded?.unresolved !== undefined) return unresolvedText(name, expanded.unresolved);
+  // An empty ETASK_STORE would select the default store.
+  if (name !== "ETASK_STORE" || expanded?.value !== "" || written.value === "") return undefined;
+  return "ETASK_STORE refers to a variable that is empty. Set that to the URL of the store.";
 }
 
 function unresolvedText(name: string, reference: string): string {

@@ -40,10 +40,11 @@ export interface LoadedEnv {
 export function loadProcessEnv(
   recorded: RecordedEnv | undefined,
   env: NodeJS.Dict<string>,
+  givenStore?: string,
 ): LoadedEnv {
   if (!recorded) return { warnings: [] };
   const before = { ...env };
-  const warnings = loadRecordedEnv(recorded, env);
+  const warnings = loadRecordedEnv(recorded, env, givenStore);
   FALLBACK.hasRecord = true;
   // The environment wins over every file, in frameworks too.
   if (before.ETASK_STORE !== undefined) return { warnings };

@@ -124,3 +124,9 @@ test.each<[string, object, string, string?]>([
   expectWarning(await project.node("agent.js", env), warning);
   expect([".etask", "shop"].filter((name) => existsSync(project.path(name)))).toEqual([folder]);
 });
+
+test("--store takes the place of a recorded store that cannot be expanded", async () => {
+  await using project = await makeProject({ ...PROJECT, ".env": `ETASK_STORE=\${UNSET}` });
+  expect((await project.etask("enqueue mail")).stderr).toContain("cannot be expanded");
+  expectWarning(await project.etask("enqueue mail --store embedded:a --app tasks.js"), undefined);
+});
