@@ -178,6 +178,8 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...waiting(attempt, earlier),
     ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlier)),
     ...acquitted(attempt.state),
+    // A whole backlog may be paused in this way, and would keep all newer tasks waiting.
+    ...(pause === "worker" && { sequence: placeAgain(attempt, facts.nextSequence()) }),
     ...(!isUnprepared(outcome) &&
       (unbegun
         ? { refused: refused + 1 }

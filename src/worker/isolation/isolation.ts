@@ -35,6 +35,8 @@ import { ChunkRelay } from "./runner-streams.ts";
 import { thrownThere } from "./thrown-elsewhere.ts";
 
 const OBEY_MS = 5_000;
+/** After a failed load, none is tried for a multiple of its time. Loads would fill all slots. */
+const LOAD_PAUSE = { factor: 10, msMax: 30_000 };
 
 /** An attempt whose handler can be killed while it runs isolated. */
 export interface Killable {
@@ -73,6 +75,8 @@ interface Isolated {
   readonly place: TaskPlace;
   /** A runner has loaded it at the worker's start, so a later failure is not the task's fault. */
   wasLoaded?: true;
+  /** The last such failure, which stands for further loads until a monotonic time. */
+  trouble?: { readonly error: unknown; readonly until: number };
 }
 
 /** The isolated tasks of one worker, and their runners. */
@@ -123,7 +127,10 @@ export class Isolation {
   async enter(task: RegisteredTask, attempt: Killable): Promise<IsolatedPlace> {
     const isolated = this.#of(task);
     if (isolated === "inline") throw new Error(`Task ${task.name} runs inline.`);
-    const { make, place } = isolated;
+    const { make, place, trouble } = isolated;
+    const { clock } = this.#deps.runtime;
+    const beganAt = clock.monotonic();
+    if (trouble && beganAt < trouble.until) throw trouble.error;
     const runner = this.#take(make, attempt);
     attempt.kill = () => runner.kill("over");
     const leave = () => {
@@ -136,7 +143,11 @@ export class Isolation {
       // Node remembers a failed import, so this runner would never load the task.
       runner.kill("stopped");
       leave();
-      throw isolated.wasLoaded ? asWorkerTrouble(error) : error;
+      if (!isolated.wasLoaded) throw error;
+      const now = clock.monotonic();
+      const pauseMs = Math.min(LOAD_PAUSE.msMax, LOAD_PAUSE.factor * (now - beganAt));
+      isolated.trouble = { error: asWorkerTrouble(error), until: now + pauseMs };
+      throw error;
     }
     return {
       run: (spec, context, bytesMax) => this.#run(runner, place, spec, context, bytesMax),

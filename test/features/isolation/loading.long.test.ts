@@ -4,7 +4,8 @@ import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
+import { listen } from "../../../src/base/events/events.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { defineTask, type RegisteredTask } from "../../../src/task/define/task.ts";
 import { makeDirectory } from "../../stores/embedded/directory.ts";
@@ -166,12 +167,20 @@ test.each(["thread", "process"] as const)(
     );
     const isolate = { kind, module: pathToFileURL(module).href };
     const job = defineTask({ name: "job", isolate, atMostOnce: true, run: () => 0 });
-    await using world = await startWorker([job], { concurrency: 1, isolation: { attemptsMax: 1 } });
+    const mail = defineTask({ name: "mail", run: () => "sent" });
+    const options = { concurrency: 1, isolation: { attemptsMax: 1 } };
+    await using world = await startWorker([job, mail], options);
     await writeFile(trouble, "");
     // This uses up the runner of the worker's start.
     await (await job.delay()).result();
 
+    const runners: unknown[] = [];
+    onTestFinished(listen("etask:runner:started", (event) => void runners.push(event)));
     const handles = await job.delayMany([undefined, undefined]);
+    const backlog = await job.delayMany(Array(100).fill(undefined));
+    expect(await (await mail.delay()).result()).toBe("sent");
+    expect(runners.length).toBeLessThan(50);
+    await Promise.all(backlog.map((handle) => handle.cancel()));
     const why = async () => (await world.app.tasks.why(handles[1]?.id as string)).reasons[0]?.text;
     await expect.poll(why, { timeout: HANG_MS }).toMatch(/could not start it.*cannot be read/);
     const later = { ...systemClock, now: () => Date.now() + 31_000 };
