@@ -4,6 +4,7 @@ import {
   failureCode,
   insideSteps,
   isCodeBelowFinal,
+  mayHideFinal,
   type TaskFailure,
 } from "./failure.ts";
 import type { FailReason } from "./records/entry-records.ts";
@@ -66,9 +67,7 @@ export function selectsError(value: string, given: FilteredFailure): boolean {
 }
 
 function hidesCode({ failure, reason }: FilteredFailure): boolean {
-  // compat(data): before 0.9.0, only the reason says that a task's own error may have been final.
-  const isUnmarked = failure.code === undefined && failure.isFinal === undefined;
-  return (reason === "no-retry" && isUnmarked) || isCodeBelowFinal(failure);
+  return isCodeBelowFinal(failure) || (reason === "no-retry" && mayHideFinal(failure));
 }
 
 /** The code, status or name in a value of {@link plainKindOf}. */

@@ -42,7 +42,7 @@ export interface TaskFailure {
   readonly errors?: readonly TaskFailure[];
   /**
    * @internal Only on an error whose code comes from a cause. True: it is final, or a cause that
-   * was left out is. False: it is not final, although the retry policy has refused it.
+   * was left out is. False: no error above that code is, although the reason is `no-retry`.
    */
   readonly isFinal?: boolean;
   /** @internal With a codec: the whole failure, of which the other fields are a summary. */
@@ -224,10 +224,18 @@ export function isCodeBelowFinal(failure: TaskFailure): boolean {
   const coded = firstCoded(failure);
   for (let each = failure; coded && each !== coded; each = each.cause as TaskFailure) {
     if (each.isFinal || each.code === "FINAL_ERROR") return true;
-    // compat(data): before 0.9.0, only the fields of a step's error say that it is final.
-    if (each.fields?.final === true && each.code !== "STEP_FAILED") return true;
   }
   return false;
+}
+
+/**
+ * Whether an error above {@link failureCode} may have been final, without a record of that.
+ * compat(data): before 0.9.0, an error with `final: true` left only the reason `no-retry`.
+ */
+export function mayHideFinal(failure: TaskFailure): boolean {
+  const thrown = insideSteps(failure);
+  const isUnmarked = failure.isFinal === undefined && !isCodeBelowFinal(failure);
+  return isUnmarked && thrown.code === undefined && firstCoded(thrown) !== undefined;
 }
 
 /**

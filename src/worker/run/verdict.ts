@@ -17,10 +17,10 @@ import {
 } from "../../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import {
-  failureCode,
   failureOf,
   hintsOf,
   isFinalFailure,
+  mayHideFinal,
   type TaskFailure,
   TimeoutError,
   warnOfInvalidRetryAfter,
@@ -132,8 +132,9 @@ function judge(judged: Judged, thrown: unknown, error: TaskFailure, timedOut: bo
   const policy = policyOf(judged.task);
   const record = recordOf(judged, policy);
   try {
-    if (hintsOf(thrown).final) return failed(error, "no-retry");
-    if (isRefused(policy, record, thrown, error)) return failed(notFinal(error), "no-retry");
+    if (hintsOf(thrown).final || isRefused(policy, record, thrown, error)) {
+      return failed(mayHideFinal(error) ? { ...error, isFinal: false } : error, "no-retry");
+    }
     if (judged.isSpent && !judged.step?.retry) return failed(error, timedOut ? "timeout" : "error");
     const outcome = again(judged, error, timedOut, (failures) =>
       pauseMs(policy, record, failures, thrown, judged),
@@ -236,11 +237,6 @@ function isRefused(
   // Errors from a runner have none of the definition's classes here; they were judged there.
   if (policy && !wasJudgedThere(thrown) && refusesRetry(policy, thrown)) return true;
   return noRetry.includes(name) || (code !== undefined && noRetry.includes(code));
-}
-
-/** The reason `no-retry` alone would hide the code of its cause from the filter `error`. */
-function notFinal(error: TaskFailure): TaskFailure {
-  return error.code === undefined && failureCode(error) ? { isFinal: false, ...error } : error;
 }
 
 function pauseMs(

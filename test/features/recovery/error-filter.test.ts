@@ -92,7 +92,6 @@ test("filter: the final errors that 0.8.0 has stored hide their causes too", () 
     selectsError("ECONNRESET", { failure, reason, isReasonNamed: false });
   expect(selects(own, "error")).toBe(true);
   expect(selects(own, "no-retry")).toBe(false);
-  expect(selects({ ...step, cause: own } as never, "no-retry")).toBe(true);
-  const final = { ...own, fields: { final: true } };
-  expect(selects({ ...step, cause: final } as never, "no-retry")).toBe(false);
+  expect(selects({ ...step, cause }, "no-retry")).toBe(true);
+  expect(selects({ ...step, cause: own } as never, "no-retry")).toBe(false);
 });
