@@ -40,10 +40,8 @@ test("suspects: whoever is alone fails the third time, the one that was last the
   expect(guiltyAfter("t", { ...KILLED, count: 1 })).toBe(3);
   expect(guiltyAfter("t", KILLED)).toBe(5);
   expect(guiltyAfter("beside", KILLED)).toBe(10);
-  // The first exit has cost no lease, so as many leases pass as with killed workers.
   const exited = { ...KILLED, exited: true };
-  expect(guiltyAfter("t", { ...exited, count: 1 })).toBe(4);
-  expect(guiltyAfter("t", exited)).toBe(6);
+  expect(guiltyAfter("t", { ...exited, count: 1 })).toBe(11);
   expect(guiltyAfter("beside", exited)).toBe(11);
   expect(guiltyAfter("t", { ...exited, stray: "t" })).toBe(3);
 });

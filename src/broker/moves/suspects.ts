@@ -18,9 +18,9 @@
  * each loss, for tasks that take longer to kill their process. In any case, a task fails after
  * {@link LOST_WORKERS_MAX} losses.
  *
- * Each loss normally takes the time of a lease, and that time lets people end a crash loop which
- * has nothing to do with the task. A first exit returns the task at once (`worker/departure.ts`),
- * so a task whose workers exit may be lost once more, unless its own error has ended the process.
+ * A process that exits knows whether a task that was lost before has made it do so. If none has,
+ * this is probably a crash loop that has nothing to do with its tasks. They then fail only after
+ * {@link LOST_WORKERS_MAX} losses, which takes as many leases (`worker/departure.ts`).
  *
  * A worker with many slots may lose many tasks at once. So suspects first start in groups, at most
  * {@link GROUPS} of them. The tasks of a group that is lost then start one by one.
@@ -63,7 +63,7 @@ export interface Remains {
   /** The tasks of its last batch. */
   readonly newest: readonly string[];
   /**
-   * The task that caused the unhandled error which ended the process, as far as known. Empty if it
+   * The task that ended the process, by an unhandled error or an exit, as far as known. Empty if it
    * was a task of another worker in the process.
    */
   readonly stray?: string;
@@ -89,13 +89,13 @@ export function blameFor(
     return { lost: before, accused: accusedBefore, guilty: false };
   }
   const lost = before + 1;
-  const excused = exited && stray === undefined ? 1 : 0;
-  const suspect = before - excused >= SUSPECT_FROM;
+  // The first exit has cost no lease, so it is not one of those losses.
+  if (exited && stray === undefined) return { lost, accused: 0, guilty: lost > LOST_WORKERS_MAX };
+  const suspect = before >= SUSPECT_FROM;
   const last = suspect && newest.length === 1 && newest[0] === id;
   const accused = last ? accusedBefore + 1 : 0;
   const alone = count === 1 || stray !== undefined;
-  const isTooOften = accused >= ACCUSED_MAX || lost - excused >= LOST_WORKERS_MAX;
-  const guilty = (suspect && alone) || isTooOften;
+  const guilty = (suspect && alone) || accused >= ACCUSED_MAX || lost >= LOST_WORKERS_MAX;
   return { lost, accused, guilty };
 }
 

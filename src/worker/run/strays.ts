@@ -18,6 +18,8 @@
  * possible tasks, and the loss counts against each running one. That is harmless: the next time,
  * the storage is in use.
  *
+ * A task that calls `process.exit` is recorded in the same way.
+ *
  * The thread that renews the lease writes the record, because the main thread gets no further turn.
  * All workers of a process die together, so each of them writes one. Other copies of etask in this
  * process have listeners of their own, which recognize each other by {@link OURS}.
@@ -189,7 +191,9 @@ function report(error: unknown, source: Attempt | undefined): void {
 }
 
 function onExit(code: number | undefined): readonly LastWait[] {
-  if (!code || !named || systemClock.monotonic() > named.at + ENDS_WITHIN_MS) return [];
-  const { source } = named;
-  return [...witnesses].flatMap((witness) => witness(source));
+  if (code === undefined) return [];
+  const isNamed = code !== 0 && named && systemClock.monotonic() <= named.at + ENDS_WITHIN_MS;
+  // `process.exit` calls its listeners in the context of its caller.
+  const source = (isNamed && named?.source) || handlers.getStore();
+  return source ? [...witnesses].flatMap((witness) => witness(source)) : [];
 }

@@ -1,4 +1,5 @@
-/** Workers for one task type. SIGALRM makes the process exit, or reject a promise. */
+/** Workers for one task type. SIGALRM makes the process or a handler exit, or is a rejection. */
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask, type TaskContext } from "../../../src/index.ts";
 import { commandTask } from "../../../src/kinds/command/index.ts";
@@ -7,7 +8,8 @@ import { LONG_LEASE_MS } from "../../support/leases.ts";
 const limit = { running: 1 };
 
 async function run(seconds: number, ctx: TaskContext): Promise<void> {
-  ctx.progress(50);
+  ctx.progress(ctx.attempt);
+  if (how === "handler") await once(process, "SIGALRM").then(exit);
   await sleep(seconds * 1_000, undefined, { signal: ctx.signal });
 }
 
@@ -33,13 +35,13 @@ function exit(): void {
   Object.assign(Atomics, {
     wait: (array: Int32Array, index: number, value: number) => wait(array, index, value),
   });
-  if (how === "exit") process.exit(0);
+  if (how !== "rejection") process.exit(0);
   void Promise.reject(new Error("nobody awaits this"));
 }
 
 // Isolated runners load this module too, but without these arguments.
 if (how) {
-  process.on("SIGALRM", exit);
+  if (how !== "handler") process.on("SIGALRM", exit);
   const tasks = [inline, thread, child, command].filter(({ name }) => name === type);
   const app = await createApp({ store, tasks, beat: false });
   await app.createWorker({ leaseTtl: LONG_LEASE_MS }).start();

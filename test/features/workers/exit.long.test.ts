@@ -66,15 +66,19 @@ test.each(["command", "thread"])("exit: a finished %s does not keep the lease", 
   expect(await workersAfterExit()).toEqual([]);
 });
 
-test("exit: in a crash loop, a task waits out three leases before it fails", async () => {
+test.each([
+  ["a crash loop", "exit", "succeeded"],
+  ["its own exits", "handler", "failed"],
+])("exit: after the first, a task waits out the lease in %s", async (_, how, state) => {
   const { app, store, start, workersAfterExit } = await setup("inline");
   const { id } = await start();
   expect(await workersAfterExit()).toEqual([]);
-  for (const attempt of [2, 3, 4]) {
-    await using program = new Program([compiledProgram(PROGRAM), store, "inline", "exit"]);
+  for (const attempt of [2, 3]) {
+    await using program = new Program([compiledProgram(PROGRAM), store, "inline", how]);
     await program.line(/^ready/);
     const view = () => app.tasks.get(id);
-    await expect.poll(view, { timeout: HANG_MS }).toMatchObject({ state: "running", attempt });
+    const running = { state: "running", attempt, progress: { percent: attempt } };
+    await expect.poll(view, { timeout: HANG_MS }).toMatchObject(running);
     program.signal("SIGALRM");
     await program.ended;
     const { entries } = await app.store.range(prefixRange("worker/"));
@@ -82,8 +86,7 @@ test("exit: in a crash loop, a task waits out three leases before it fails", asy
     for (const { lease } of entries) await app.store.revoke(lease as string);
   }
   await app.createWorker({ leaseTtl: LONG_LEASE_MS }).start();
-  await app.tasks.handle(id).settle();
-  expect(await app.tasks.get(id)).toMatchObject({ state: "failed", reason: "worker-lost" });
+  expect(await app.tasks.handle(id).settle()).toMatchObject({ state });
 });
 
 test("exit: a task that was lost once and has ended does not keep the lease", async () => {
