@@ -1,7 +1,6 @@
 import { shellWord } from "../../base/text/shell-word.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { failureText } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
@@ -16,6 +15,7 @@ import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
 import { type WhyStep, whyDeferred } from "./why-deferred.ts";
 import { isHeldCall, whyHeldCall } from "./why-held-call.ts";
+import { whyPaused } from "./why-paused.ts";
 
 /** Precedes the refusal that a transactional step waits out. */
 export const BLOCKED = "A transactional step cannot use its database, and waits until it can";
@@ -68,35 +68,6 @@ export async function whyScheduled(
 function withRetryNow(reason: WhyReason, id: string): WhyReason {
   const explained = withDetails(reason, ["Once the cause is fixed, a retry tries it now"]);
   return withRemedy(explained, { action: "retry", task: id });
-}
-
-/** Whether a paused task waits for its key. */
-export function pausedForKey({ error }: TaskView): boolean {
-  return error?.code === "DECODE_FAILED";
-}
-
-/** Why a task waits for a fix of its code, or for its key. Texts of users come from `seen`. */
-export function whyPaused(task: TaskView, { error }: TaskView, now: number): WhyReason {
-  const { id, dueAt, worker } = task;
-  const leftMs = (dueAt?.getTime() ?? now) - now;
-  const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
-  const retry = { action: "retry", task: id } as const;
-  if (pausedForKey(task)) {
-    const cause = error?.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
-    const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;
-    return because("key-missing", text, retry);
-  }
-  if (error?.code === "REPLAY_DIVERGED") {
-    const text =
-      `It is paused, because its replay has left its history. The next replay is ${next}. ` +
-      error.message.replace(/\.$/, "");
-    return because("replay-failed", text, retry);
-  }
-  const text =
-    "It is paused, because a replay threw at a point that the workflow had already passed" +
-    `${error ? `: ${failureText(error)}` : ""}. Roll back or fix the deploy. The next replay is ` +
-    next;
-  return because("replay-failed", text, retry);
 }
 
 /** Why no Beat will make the task ready, if that is so. */
