@@ -174,8 +174,12 @@ export class TaskEditor implements TaskControl {
       return { ...part, answer: { task, plan } };
     };
     const { answer, revision } = await this.#act("retry", id, given, decide);
-    const { reruns, keeps, warnings, lateResults, divergence, others = [] } = answer.plan;
-    const details = { ...(lateResults && { lateResults }), ...(divergence && { divergence }) };
+    const { reruns, keeps, warnings, cautions, lateResults, divergence, others = [] } = answer.plan;
+    const details = {
+      ...(cautions?.length && { cautions }),
+      ...(lateResults && { lateResults }),
+      ...(divergence && { divergence }),
+    };
     if (given.dryRun) return { reruns, keeps, warnings, ...details };
     await endBackoffs(this.#store, others, clock.now());
     const { spec, state } = answer.task;

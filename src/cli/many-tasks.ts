@@ -54,7 +54,10 @@ export function changeCommand(
       shown.filterFlags,
     );
     command.option("--all", "select all tasks that the command applies to");
-    const readBulk = addFlags(command, onlyFields(ofMany, [...Object.keys(BULK), "skipWarnings"]));
+    const readBulk = addFlags(
+      command,
+      onlyFields(ofMany, [...Object.keys(BULK), "skipWarnings", "skipCautions"]),
+    );
     const readOwn = addFlags(command, own, shown.flags);
     const readSeen = addFlags(command, SEEN);
     shown.moreFlags?.(command);
@@ -92,7 +95,7 @@ function singleValued({ state, ...others }: InputFields): InputFields {
 function filterUnlessIds(
   ids: readonly string[],
   filter: OperationInput,
-  { all, dryRun, limit, cursor, ifRevision, skipWarnings }: OperationInput,
+  { all, dryRun, limit, cursor, ifRevision, skipWarnings, skipCautions }: OperationInput,
 ): OperationInput | undefined {
   if (filter.prefix === "") {
     throw new InvalidOptionsError("--prefix is empty; for all tasks, use --all.");
@@ -104,8 +107,9 @@ function filterUnlessIds(
         "Task ids cannot be combined with filters, --all, --limit, --cursor or --dry-run.",
       );
     }
-    if (skipWarnings) {
-      throw new InvalidOptionsError("--skip-warnings requires a filter or --all. Remove the ids.");
+    if (skipWarnings || skipCautions) {
+      const flag = skipWarnings ? "--skip-warnings" : "--skip-cautions";
+      throw new InvalidOptionsError(`${flag} requires a filter or --all. Remove the ids.`);
     }
     for (const id of ids) requireId(id);
     return undefined;
@@ -196,7 +200,7 @@ export async function retryMatching(run: CommandRun): Promise<void> {
       more,
       cursor,
       dryRun,
-      ...(skipWarnings && { warned }),
+      ...((skipWarnings || input.skipCautions === true) && { warned }),
     });
   if (ids.length + skipped === 0 && !more) {
     const what = `${state.join(" or ")} tasks`;

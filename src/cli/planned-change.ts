@@ -64,7 +64,7 @@ export function divergenceLines({ requested, recorded, undosAtRisk }: RetryDiver
 }
 
 function planLines(id: string, plan: RetryPlan): string[] {
-  const { reruns, keeps, warnings, lateResults = [], divergence } = plan;
+  const { reruns, keeps, warnings, cautions = [], lateResults = [], divergence } = plan;
   const lines = [
     ...(divergence ? divergenceLines(divergence) : []),
     ...(reruns.length > 0 ? [`  runs again: ${reruns.join(", ")}`] : []),
@@ -75,6 +75,7 @@ function planLines(id: string, plan: RetryPlan): string[] {
         : `  reuses:     the late result of ${task}`,
     ),
     ...warnings.map((warning) => `  warning:    ${warning}`),
+    ...cautions.map((caution) => `  caution:    ${caution}`),
   ];
   return lines.length > 0 ? [`Plan for ${id}:`, ...lines] : [];
 }

@@ -367,7 +367,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...SEEN,
     },
     returns:
-      "{ id, revision, generation, warnings }; with dryRun, { reruns, keeps, warnings, divergence }.",
+      "{ id, revision, generation, warnings }; with dryRun, { reruns, keeps, warnings, cautions, divergence }.",
     run: ({ tasks }, { id, ...options }) => tasks.retry(id, planOptions(options)),
   }),
   "tasks.retryMany": operation({
@@ -380,10 +380,11 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...CHANGES,
       ...BULK,
       skipWarnings: field("boolean", "skip the tasks whose plans have warnings"),
+      skipCautions: field("boolean", "skip the tasks whose plans have cautions"),
       ...ACCEPT_CODE,
     },
     returns:
-      "{ retried, skipped, ids, more, cursor }; with skipWarnings, also warned; with acceptCode, divergences and refused.",
+      "{ retried, skipped, ids, more, cursor }; with skipWarnings or skipCautions, also warned; with acceptCode, divergences and refused.",
     run: ({ tasks }, { filter, ...options }) => tasks.retryMany({ ...Object(filter), ...options }),
   }),
   "tasks.resolve": operation({

@@ -36,6 +36,7 @@ export type AcceptOptions = Pick<ManualRetryOptions, "acceptCode" | "ifDivergenc
 export interface CodeAcceptance {
   readonly divergence: RetryDivergence;
   readonly warnings: string[];
+  readonly cautions?: string[];
   readonly write: Write;
 }
 

@@ -14,6 +14,7 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import { hadAtMostOnce, hasBegunThisRun, mayHaveCalls } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { amendedTask } from "./amendment.ts";
+import { mayHaveDoneWork } from "./done-work.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
 import type { LateCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
@@ -21,7 +22,7 @@ import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
 
 /**
  * Finds the tasks that run again because the retry forgets the steps in `keys`, and that have
- * `atMostOnce` or an unknown outcome. Searches the tasks of these steps and all their descendants.
+ * `atMostOnce`, an unknown outcome or a refused result. Searches these steps at all depths.
  * Omits what an undo has reversed, because that work may safely be done again.
  */
 export async function forgottenAtMostOnce(
@@ -42,7 +43,7 @@ export async function forgottenAtMostOnce(
     const [childName = ""] = task.id.slice(id.length + 1).split("/");
     if (undoneTasks.has(task.spec.parent?.id ?? "")) undoneTasks.add(task.id);
     if (undoneTasks.has(task.id) || !steps.has(stepOfTask(childName, run.records))) continue;
-    if (hasAtMostOnce(task) || hasUnknownOutcome(task)) found.push(task);
+    if (hasAtMostOnce(task) || hasUnknownOutcome(task) || mayHaveDoneWork(task)) found.push(task);
     if (!task.state.undo) continue;
     const flow = await readEndedRun(store, task, run.amendment);
     for (const undoneId of undoneIn(flow)) undoneTasks.add(undoneId);
@@ -76,9 +77,7 @@ export function atMostOnceWarnings(
   const unknown = repeated.filter((task) => hasUnknownOutcome(task) && keys.has(task.id));
   const interrupted = repeated.filter((task) => wasInterrupted(task) && !unknown.includes(task));
   const withLateResult = repeated.filter((task) => hasLateResult(task) && !wasInterrupted(task));
-  const succeeded = repeated.filter(
-    (task) => hasAtMostOnce(task) && task.state.state === "succeeded",
-  );
+  const succeeded = repeated.filter(hasSucceededOnce);
   const warn = (names: readonly string[], verb: string, rest: string) =>
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
   // A result can be given to the retried task if that is no step, or to a step of a failed task.
@@ -119,6 +118,15 @@ export function atMostOnceWarnings(
       "which has atMostOnce, has succeeded and was not undone.",
     ),
   ];
+}
+
+/** Whether {@link atMostOnceWarnings} names a task that runs again. */
+export function isWarnedOf(task: TaskAtEnd): boolean {
+  return wasInterrupted(task) || hasLateResult(task) || hasSucceededOnce(task);
+}
+
+function hasSucceededOnce(task: TaskAtEnd): boolean {
+  return hasAtMostOnce(task) && task.state.state === "succeeded";
 }
 
 /**

@@ -28,13 +28,21 @@ import type { Edit } from "../moves/edit.ts";
 import { type Amendment, amendedTask } from "./amendment.ts";
 import { atMostOnceWarnings, forgottenAtMostOnce } from "./at-most-once.ts";
 import {
+  cautionsOf,
+  type Repeat,
+  repeatedChunk,
+  repeatedFunctions,
+  repeatedTask,
+  repeatedTasks,
+} from "./cautions.ts";
+import {
   choiceBelow,
   decideRetry,
   type RetryDecision,
   type StepsDecision,
   stepsOfRun,
 } from "./decision.ts";
-import { type EndedRun, endOfStep, readEndedRun, startedAfter } from "./ended-run.ts";
+import { type EndedRun, endOfStep, readEndedRun, startedAfter, undoneSteps } from "./ended-run.ts";
 import { lateCallsOf } from "./late-calls.ts";
 import { beginsAnew } from "./next-run.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
@@ -73,6 +81,8 @@ interface Place {
 interface Subplan extends PlanAndAdvice {
   /** It repeats a step that has succeeded, at any depth. */
   readonly repeats?: boolean;
+  /** What the cautions of the whole plan name. */
+  readonly mayBeDone?: readonly Repeat[];
 }
 
 /** Reads what a retry of an ended task would do. */
@@ -94,17 +104,25 @@ export async function planRetry(
   const lost = lostByRetry(task);
   if (lost) warnings.push(lost);
   const steps = await planSteps(store, run, edit, { path: [], above: [] });
-  const { repeats: _forParents, ...plan } = mergedPlan([
+  // A workflow that only continues after a resolved step repeats nothing.
+  const isResolved = amendment !== undefined && steps.reruns.length === 0;
+  const {
+    repeats: _forParents,
+    mayBeDone = [],
+    ...plan
+  } = mergedPlan([
     {
       reruns: [],
       keeps: [],
       warnings: [...warnings, ...(await aboutFailedUndos(store, task, amendment))],
       lateResults,
+      mayBeDone: isResolved ? [] : repeatedTask(run.task, prospects),
     },
     steps,
   ]);
   requireListed(task.id, edit, plan.reruns);
-  return plan;
+  const cautions = cautionsOf(run.task, mayBeDone);
+  return { ...plan, ...(cautions.length > 0 && { cautions }) };
 }
 
 /** A failed undo does not hold a retry back, so a person has to decide about it. */
@@ -136,7 +154,9 @@ async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place):
       ...atMostOnceWarnings(run, repeated, path),
       ...aboutSkippedUndos(run, stepsOfRun(run), path),
     ];
-    return { reruns: all, keeps: [], warnings };
+    const steps = { run, reruns: stepsOfRun(run), undone: undoneSteps(run) };
+    const mayBeDone = [...repeatedTasks(repeated), ...repeatedFunctions(steps, path)];
+    return { reruns: all, keeps: [], warnings, mayBeDone };
   }
   if (isUndoing(task.state)) {
     const open = [...undosIn(run.records)].filter(([, { record }]) => !record.done || record.error);
@@ -158,7 +178,8 @@ async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place):
   const plans: Subplan[] = [];
   for (const decision of histories)
     plans.push(await planHistory(store, decision, spec, edit, place));
-  return mergedPlan(plans);
+  const merged = mergedPlan(plans);
+  return { ...merged, mayBeDone: [...repeatedChunk(run), ...(merged.mayBeDone ?? [])] };
 }
 
 async function planHistory(
@@ -202,6 +223,7 @@ async function planHistory(
       ...(await forgottenNodeWarnings(store, plain)),
     ],
     lateResults,
+    mayBeDone: [...repeatedTasks(repeated, prospects), ...repeatedFunctions(decision, path)],
     needsFrom: neededFrom(decision, path),
     expiresAt: earliestExpiry(tasks.map(({ spec }) => spec).filter(({ dated }) => dated)),
     repeats: reruns.some((key) => forgets.has(key) && isVisible(run, key)),
@@ -221,6 +243,7 @@ function mergedPlan(plans: readonly Subplan[]): Subplan {
     ...(late.length > 0 && { lateResults: late.slice(0, LATE_RESULTS_MAX) }),
     needsFrom: plans.find(({ needsFrom }) => needsFrom !== undefined)?.needsFrom,
     expiresAt: earliestExpiry(plans),
+    mayBeDone: plans.flatMap(({ mayBeDone = [] }) => mayBeDone),
     repeats: plans.some(({ repeats }) => repeats),
   };
 }

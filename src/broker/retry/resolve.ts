@@ -29,8 +29,9 @@ import { isFinal } from "../../task/records/state.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
 import type { Edit } from "../moves/edit.ts";
-import { hasLateResult, wasInterrupted } from "./at-most-once.ts";
+import { isWarnedOf } from "./at-most-once.ts";
 import type { BeginFacts } from "./begin-run.ts";
+import { mayHaveDoneWork } from "./done-work.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
 import { asEnded } from "./open-tasks.ts";
 import {
@@ -169,7 +170,7 @@ async function planResolve(
   // A cancel may have come too late, and then a retry would repeat the work.
   const ended = asEnded(task);
   const isCancelled = task.state?.state === "cancelled";
-  const mayBeDone = isCancelled && (wasInterrupted(ended) || hasLateResult(ended));
+  const mayBeDone = isCancelled && (isWarnedOf(ended) || mayHaveDoneWork(ended) !== undefined);
   if (name !== undefined || !mayBeDone) requireFailed(task);
   if (name === undefined) {
     if (facts.edit.rerun) {

@@ -21,6 +21,7 @@ import type {
   EditOptions,
   ManualRetryOptions,
   RetryDivergence,
+  RetryPlan,
 } from "../../task/define/control.ts";
 import { actOnMany, type ManyProgress, type ManyWork } from "../../task/query/act-on-many.ts";
 import { type Selection, selectionOf } from "../../task/query/filter.ts";
@@ -44,6 +45,11 @@ export interface RetryManyOptions extends DeadLetterFilter {
   readonly dryRun?: boolean;
   /** Skips the tasks whose plan has a warning. Default false. */
   readonly skipWarnings?: boolean;
+  /**
+   * Skips the tasks whose plan has a caution. Default false. To skip every task that may have done
+   * its work, pass `skipWarnings` too.
+   */
+  readonly skipCautions?: boolean;
   /** Changes to each retried task. */
   readonly change?: EditOptions;
   /** Selects the workflows that a divergence has paused, and accepts the present code for them. */
@@ -61,12 +67,19 @@ export interface RetryManyReport {
    * `unique` key belongs to another task, or some of their steps still run.
    */
   readonly skipped: number;
-  /** With `skipWarnings`: the first 1,000 tasks that it has skipped. They count as `skipped`. */
-  readonly warned?: readonly { readonly id: string; readonly warnings: readonly string[] }[];
+  /** The first 1,000 tasks that `skipWarnings` or `skipCautions` has added to `skipped`. */
+  readonly warned?: readonly {
+    readonly id: string;
+    readonly warnings: readonly string[];
+    /** With `skipCautions`, if its plan has any. */
+    readonly cautions?: readonly string[];
+  }[];
   /** With `acceptCode`: the divergence of each task in `ids`. */
   readonly divergences?: readonly (RetryDivergence & { readonly id: string })[];
   /** With `acceptCode`: the first 1,000 different warnings in the plans of the tasks in `ids`. */
   readonly warnings?: readonly string[];
+  /** The same for their cautions. Absent if there are none. */
+  readonly cautions?: readonly string[];
   /** With `acceptCode`: the first 1,000 tasks that were refused. They count as `skipped`. */
   readonly refused?: readonly { readonly id: string; readonly message: string }[];
   /** The ids of the retried tasks, the oldest failure of each queue first. */
@@ -100,6 +113,7 @@ const OPTIONS = [
   "cursor",
   "dryRun",
   "skipWarnings",
+  "skipCautions",
   "change",
   "acceptCode",
   "ifDivergence",
@@ -107,6 +121,7 @@ const OPTIONS = [
 const WARNED_MAX = 1_000;
 const REFUSALS: readonly string[] = ["INVALID_OPTIONS", "TASK_RUNNING", "CHANGED_SINCE"];
 
+type Warned = NonNullable<RetryManyReport["warned"]>[number];
 type Retry = (id: string, options: ManualRetryOptions, view: ItemView) => Promise<unknown>;
 
 /**
@@ -121,8 +136,15 @@ export async function retryMany(
 ): Promise<RetryManyReport> {
   requireKnownKeys("retryMany", options, OPTIONS);
   const { limit = 1_000, cursor: from, dryRun = false, change = {}, ...rest } = options;
-  const { skipWarnings = false, acceptCode: _, ifDivergence: _shown, ...filter } = rest;
+  const {
+    skipWarnings = false,
+    skipCautions = false,
+    acceptCode: _,
+    ifDivergence: _shown,
+    ...filter
+  } = rest;
   requireBoolean("skipWarnings", skipWarnings);
+  requireBoolean("skipCautions", skipCautions);
   requireInteger("limit", limit, 1, 10_000);
   requireBoolean("dryRun", dryRun);
   if (change.ifRevision !== undefined) {
@@ -149,13 +171,14 @@ export async function retryMany(
   const ids: string[] = [];
   const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);
   const start = place ? place.id : from;
-  const warned: { id: string; warnings: string[] }[] = [];
+  const warned: Warned[] = [];
+  const skips = skipWarnings || skipCautions;
   const edit = resolveEdit("retryMany change", change, clock.now());
   const act: ManyWork["act"] = async (id, seen, view) => {
-    const task = skipWarnings ? await readTask(store, id) : undefined;
-    const warnings = task ? (await planRetry(view(store), task, edit)).warnings : [];
-    if (warnings.length > 0) {
-      if (warned.length < WARNED_MAX) warned.push({ id, warnings });
+    const task = skips ? await readTask(store, id) : undefined;
+    const skip = task && reasonsToSkip(await planRetry(view(store), task, edit), options);
+    if (skip) {
+      if (warned.length < WARNED_MAX) warned.push({ id, ...skip });
       return false;
     }
     if (!dryRun) await retry(id, { ...change, ...seen }, view);
@@ -174,7 +197,16 @@ export async function retryMany(
   );
   const cursor = report.cursor && isFailed ? `${begin}/${report.cursor}` : report.cursor;
   const more = cursor !== undefined;
-  return { retried: ids.length, skipped, ids, more, cursor, ...(skipWarnings && { warned }) };
+  return { retried: ids.length, skipped, ids, more, cursor, ...(skips && { warned }) };
+}
+
+/** What a plan says against its retry, if these options skip the task for that. */
+export function reasonsToSkip(
+  { warnings, cautions = [] }: Pick<RetryPlan, "warnings" | "cautions">,
+  { skipWarnings, skipCautions }: Pick<RetryManyOptions, "skipWarnings" | "skipCautions">,
+): Omit<Warned, "id"> | undefined {
+  if (skipCautions && cautions.length > 0) return { warnings, cautions };
+  return skipWarnings && warnings.length > 0 ? { warnings } : undefined;
 }
 
 /** Accepts the present code for the matching workflows that a divergence has paused. */
@@ -184,7 +216,7 @@ async function acceptMany(
   filter: RetryEndedOptions,
   options: RetryManyOptions & { readonly limit: number },
 ): Promise<RetryManyReport> {
-  const { limit, cursor: from, dryRun, skipWarnings, change } = options;
+  const { limit, cursor: from, dryRun, skipWarnings, skipCautions, change } = options;
   const given = { state: filter.state, reason: filter.reason, "change.input": change?.input };
   const [wrong] = Object.entries(given).find(([, value]) => value !== undefined) ?? [];
   if (wrong) {
@@ -195,20 +227,24 @@ async function acceptMany(
   const state = ["scheduled", "pending", "running"] as const;
   const selection = selectionOf({ ...filter, state }, clock.now(), hasDiverged);
   const divergences: (RetryDivergence & { id: string })[] = [];
-  const warned: { id: string; warnings: string[] }[] = [];
+  const warned: Warned[] = [];
   const refused: { id: string; message: string }[] = [];
   const allWarnings = new Set<string>();
+  const allCautions = new Set<string>();
   const accept = async (id: string, view: ItemView) => {
     const task = await readTask(store, id);
     if (!task) return false;
-    const { divergence, warnings } = await planAcceptance(view(store), task, options);
-    if (skipWarnings && warnings.length > 0) {
-      if (warned.length < WARNED_MAX) warned.push({ id, warnings });
+    const plan = await planAcceptance(view(store), task, options);
+    const { divergence, warnings, cautions = [] } = plan;
+    const skip = reasonsToSkip(plan, options);
+    if (skip) {
+      if (warned.length < WARNED_MAX) warned.push({ id, ...skip });
       return false;
     }
     if (!dryRun) await retry(id, { ...change, acceptCode: true, ifDivergence: divergence }, view);
     divergences.push({ id, ...divergence });
     for (const warning of warnings) allWarnings.add(warning);
+    for (const caution of cautions) allCautions.add(caution);
     return true;
   };
   const act: ManyWork["act"] = (id, _seen, view) =>
@@ -224,7 +260,14 @@ async function acceptMany(
   divergences.sort((one, other) => (one.id < other.id ? -1 : 1));
   const ids = divergences.map(({ id }) => id);
   const warnings = [...allWarnings].slice(0, WARNED_MAX);
-  const lists = { divergences, warnings, refused, ...(skipWarnings && { warned }) };
+  const cautions = [...allCautions].slice(0, WARNED_MAX);
+  const lists = {
+    divergences,
+    warnings,
+    ...(cautions.length > 0 && { cautions }),
+    refused,
+    ...((skipWarnings || skipCautions) && { warned }),
+  };
   return { retried: ids.length, skipped, ids, more: cursor !== undefined, cursor, ...lists };
 }
 

@@ -2,7 +2,7 @@
  * A manual retry, from its options to its commit. The other files of this folder are its steps:
  *
  * 1. `ended-run.ts` reads the history, and `decision.ts` decides what runs again.
- * 2. `plan.ts` and `warnings.ts` tell a person that decision.
+ * 2. `plan.ts`, `warnings.ts` and `cautions.ts` tell a person that decision.
  * 3. `begin-run.ts` builds one part from it, with the spec and state of `next-run.ts`.
  * 4. `deferral.ts` lets the run start once the tasks of earlier runs have ended.
  *

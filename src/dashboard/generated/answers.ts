@@ -313,6 +313,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "fields": {"type":"object","additionalProperties":{}},
       "cause": {"$ref":"#/components/schemas/TaskFailure"},
       "errors": {"type":"array","items":{"$ref":"#/components/schemas/TaskFailure"}},
+      "isFinal": {"type":"boolean"},
       "encoded": {}
     },
     "required": ["name","message"]
@@ -887,6 +888,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "reruns": {"type":"array","items":{"type":"string"}},
       "keeps": {"type":"array","items":{"type":"string"}},
       "warnings": {"type":"array","items":{"type":"string"}},
+      "cautions": {"type":"array","items":{"type":"string"}},
       "lateResults": {
         "type": "array",
         "items": {
@@ -920,7 +922,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "type": "object",
           "properties": {
             "id": {"type":"string"},
-            "warnings": {"type":"array","items":{"type":"string"}}
+            "warnings": {"type":"array","items":{"type":"string"}},
+            "cautions": {"type":"array","items":{"type":"string"}}
           },
           "required": ["id","warnings"]
         }
@@ -939,6 +942,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
         }
       },
       "warnings": {"type":"array","items":{"type":"string"}},
+      "cautions": {"type":"array","items":{"type":"string"}},
       "refused": {
         "type": "array",
         "items": {
@@ -962,6 +966,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "reruns": {"type":"array","items":{"type":"string"}},
       "keeps": {"type":"array","items":{"type":"string"}},
       "warnings": {"type":"array","items":{"type":"string"}},
+      "cautions": {"type":"array","items":{"type":"string"}},
       "lateResults": {
         "type": "array",
         "items": {

@@ -104,6 +104,11 @@ export interface RetryPlan {
   /** What a person should check before the retry. */
   readonly warnings: string[];
   /**
+   * What the retry runs again although it may have done its work, unless a warning says so: tasks
+   * with `atMostOnce` that have begun, and refused results. Absent if there are none.
+   */
+  readonly cautions?: string[];
+  /**
    * The first 100 tasks that take the result of an earlier call, instead of calling their agent
    * again. `pending`: the task will wait for that result. Absent if there are none.
    */

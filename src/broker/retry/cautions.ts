@@ -1,0 +1,104 @@
+/**
+ * The cautions of a retry's plan: what runs again although it may have done its work.
+ *
+ * They are no warnings, because `skipWarnings` selects by those, and scripts rely on that. A task
+ * that `at-most-once.ts` warns of gets no caution.
+ */
+
+import { firstFew } from "../../base/text/first-few.ts";
+import { shown } from "../../base/values/options.ts";
+import { generationOf } from "../../task/records/current.ts";
+import { chunkKey } from "../../task/steps/step-record.ts";
+import { isWarnedOf } from "./at-most-once.ts";
+import type { StepsDecision } from "./decision.ts";
+import { isRefusedResult, mayHaveDoneWork } from "./done-work.ts";
+import type { EndedRun } from "./ended-run.ts";
+import type { LateCalls } from "./late-calls.ts";
+import type { TaskAtEnd } from "./open-tasks.ts";
+import { namesInPlan } from "./warnings.ts";
+
+/** The most names that one caution lists. */
+const NAMES_MAX = 100;
+
+/** A task or step that a retry runs again although it may have done its work. */
+export interface Repeat {
+  /** The id of a task, or the quoted name of a step. */
+  readonly name: string;
+  readonly why: "atMostOnce" | "result";
+}
+
+/** The retried task itself. */
+export function repeatedTask(task: TaskAtEnd, prospects: LateCalls["prospects"]): Repeat[] {
+  // Only a step gets a warning after its success.
+  return task.state.state === "succeeded" ? repeatOf(task) : repeatedTasks([task], prospects);
+}
+
+/** Those of the `retried` tasks that have no warning, and take no late result. */
+export function repeatedTasks(
+  retried: readonly TaskAtEnd[],
+  prospects: LateCalls["prospects"] = new Map(),
+): Repeat[] {
+  return retried.filter((task) => !prospects.has(task.id) && !isWarnedOf(task)).flatMap(repeatOf);
+}
+
+function repeatOf(task: TaskAtEnd): Repeat[] {
+  const why = mayHaveDoneWork(task);
+  return why ? [{ name: task.id, why }] : [];
+}
+
+/** The functions that run again after their results were refused, and that were not undone. */
+export function repeatedFunctions(
+  { run, reruns, undone }: Pick<StepsDecision, "run" | "reruns" | "undone">,
+  path: readonly string[],
+): Repeat[] {
+  const refused = reruns.filter((key) => {
+    const { kind, error } = run.records.get(key)?.record ?? {};
+    // The record of a child or a map only repeats the error of its task.
+    return !kind?.startsWith("task") && !undone.includes(key) && isRefusedResult(error);
+  });
+  return namesInPlan(run, refused, path).map((name) => ({ name: shown(name), why: "result" }));
+}
+
+/** A chunk, if the result of one of its inputs was refused. */
+export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
+  const progress = task.spec.chunk ? records.get(chunkKey(task.spec))?.record : undefined;
+  // A chunk without failures does not update its record at the end.
+  const isOutdated =
+    task.state.state === "succeeded" && generationOf(progress) !== generationOf(task.state);
+  const { items = [] } = (progress?.result ?? {}) as { items?: readonly unknown[] };
+  const hasRefused = !isOutdated && items.some((item) => isRefusedResult(Object(item).error));
+  return hasRefused ? [{ name: task.id, why: "result" }] : [];
+}
+
+/** The cautions for a retry of `task`: one about itself, and one for each kind of its steps. */
+export function cautionsOf(task: TaskAtEnd, repeats: readonly Repeat[]): string[] {
+  const own = repeats.find(({ name }) => name === task.id);
+  const cautions = own ? [aboutTask(task, own)] : [];
+  const remedy = task.state.state === "failed" ? "resolve the step" : "reverse it first";
+  for (const why of ["atMostOnce", "result"] as const) {
+    const steps = repeats.filter((repeat) => repeat.why === why && repeat.name !== task.id);
+    const names = [...new Set(steps.map(({ name }) => name))];
+    if (names.length === 0) continue;
+    cautions.push(
+      `The retry reruns ${firstFew(names, NAMES_MAX)}, ${BECAUSE[why]}. Check whether the work ` +
+        `was done, and ${remedy} if it was.`,
+    );
+  }
+  return cautions;
+}
+
+const BECAUSE = {
+  atMostOnce: "which has atMostOnce and had begun",
+  result: "whose result was refused after it had run",
+};
+
+function aboutTask({ id, state: { state } }: TaskAtEnd, { why }: Repeat): string {
+  if (state === "succeeded") {
+    return `The retry repeats ${id}, which has atMostOnce and has succeeded. Check that this is wanted.`;
+  }
+  const remedy =
+    state === "expired"
+      ? "do not retry it if it was."
+      : `resolve the task if it was: etask tasks resolve ${id} --result JSON`;
+  return `The retry reruns ${id}, ${BECAUSE[why]}. Check whether the work was done, and ${remedy}`;
+}
