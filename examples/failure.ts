@@ -7,7 +7,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask, snooze } from "etask";
 
-class AccountClosed extends Error {}
+class AccountClosed extends Error {
+  // Nobody has to act on it, so it posts no alert.
+  readonly noAlert = true;
+}
 
 const charge = defineTask({
   name: "account.charge",

@@ -69,8 +69,8 @@ export function storable(error: unknown): unknown {
   const hasRequest = (each: object) =>
     ai.AISDKError.isInstance(each) || EXCHANGE_FIELDS.some((field) => field in each);
   if (!chainOf(error).some(hasRequest)) return error;
-  const { final, retryAfterMs, pausesLimit } = Object(error);
-  return Object.assign(bare(error), { final, retryAfterMs, pausesLimit });
+  const { final, retryAfterMs, pausesLimit, noAlert } = Object(error);
+  return Object.assign(bare(error), { final, retryAfterMs, pausesLimit, noAlert });
 }
 
 /** Whether an error that came in place of a response shows that the provider did no work. */

@@ -1,7 +1,7 @@
 /** What an incident has left behind, once its finding is gone. */
 import { ageText } from "../base/time/duration.ts";
 import type { Store } from "../store/store.ts";
-import { wordOfKind } from "../task/failure-kind.ts";
+import { withoutRoutine, wordOfKind } from "../task/failure-kind.ts";
 import { incidentCommand } from "./ended-advice.ts";
 import { readEnds } from "./ends.ts";
 import { type Incident, LATELY_MS } from "./finding.ts";
@@ -25,7 +25,7 @@ export async function readAftermath(
       end.name === name &&
       end.code === state &&
       (reason === undefined || end.reason === reason) &&
-      (error === undefined || end.error === error),
+      (error === undefined || withoutRoutine(end.error ?? "") === withoutRoutine(error)),
   );
   const isSample = ends.some(({ code, more }) => more && code === state);
   const subject = `${name}${error ? ` (${wordOfKind(error)})` : ""}`;

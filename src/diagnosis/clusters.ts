@@ -29,7 +29,7 @@ import { readEachRelease } from "../task/read/read-statistics.ts";
 import { readReleases } from "../task/read/releases.ts";
 import { type AttemptView, type TaskView, viewOf } from "../task/read/view.ts";
 import { keepsFailing } from "../task/records/member-records.ts";
-import type { KindStatistics } from "../task/records/statistics.ts";
+import { alertingCount, type KindStatistics } from "../task/records/statistics.ts";
 import { errorTrait } from "./causes.ts";
 import { adviseDrain } from "./drain-advice.ts";
 import {
@@ -46,6 +46,7 @@ import { codesOf, isUnreached } from "./gist.ts";
 const CLUSTERS_MAX = 10;
 /** The statistics from this long before and after a deploy tell whether it began the failures. */
 const AROUND_MS = 180_000;
+const FAILURES = ["failed", "retry", "timeout"] as const;
 
 /** One finding for each release, worker, node or tag on which failures cluster. */
 export async function checkClusters(
@@ -88,9 +89,9 @@ function ofReleases(all: readonly OutcomeRow[], deploy: Deploy | undefined): Fai
       sumOfTallies(
         kinds
           .filter(({ name }) => name === rows[0]?.name)
-          .map(({ ended: { succeeded = 0, failed = 0, retry = 0, timeout = 0 } }) => ({
-            succeeded,
-            failed: failed + retry + timeout,
+          .map((kind) => ({
+            succeeded: kind.ended.succeeded ?? 0,
+            failed: FAILURES.reduce((sum, ending) => sum + alertingCount(kind, ending), 0),
           })),
       );
     if (works(tallyOf(deploy.own))) return [];
@@ -159,7 +160,9 @@ function factsOf(
 function failureIn({ attempts, error }: TaskView, { kind, subject, rows }: FailureCluster) {
   const isThere = ({ agent = subject, worker }: AttemptView) =>
     rows.some((row) => row.worker.id === worker) && (kind !== "node" || agent === subject);
-  return attempts.findLast((each) => each.error && isThere(each))?.error ?? error;
+  return (
+    attempts.findLast((each) => each.error && !each.error.noAlert && isThere(each))?.error ?? error
+  );
 }
 
 async function findingOf(

@@ -4,7 +4,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import type { EndedSelection } from "../broker/why/fix.ts";
 import { because } from "../broker/why/reason.ts";
 import type { TaskFailure } from "../task/failure.ts";
-import { plainKindOf, wordOfKind } from "../task/failure-kind.ts";
+import { plainKindOf, withoutRoutine, wordOfKind } from "../task/failure-kind.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { endedAdvice, mayHaveFinished } from "./ended-advice.ts";
@@ -80,11 +80,16 @@ async function groupOf(
   const filter = subject === undefined ? { name, since } : await selectionOf(scene, newest, since);
   const facts = {
     filter,
-    isMixed: subject === undefined,
+    isMixed: subject === undefined || selectsRoutine(filter, newest),
     needsCheck: newest.isUnknown || (failing?.[0] !== undefined && failing.every(mayHaveFinished)),
     isDangerous: failing?.some(({ atMostOnce }) => atMostOnce) ?? false,
   };
   return found.map((each) => ({ ...each, ...endedAdvice(facts, each.reason) }));
+}
+
+/** A filter without an error also selects the routine failures of its type. */
+function selectsRoutine({ reason, error }: EndedSelection, { isBesideRoutine }: End): boolean {
+  return Boolean(isBesideRoutine && reason && !error);
 }
 
 /** Selects the ends like this one, also those that are yet to come. */
@@ -92,7 +97,8 @@ async function selectionOf(scene: Scene, end: End, since: string): Promise<Ended
   const { name, reason, error } = end;
   if (!reason) return { name, state: "expired", since };
   if (end.isUnknown) return { name, error: "OUTCOME_UNKNOWN", since };
-  return { name, reason, ...(error && (await maySeeError(scene, end)) && { error }), since };
+  if (!error || !(await maySeeError(scene, end))) return { name, reason, since };
+  return { name, reason, error: end.isBesideRoutine ? withoutRoutine(error) : error, since };
 }
 
 /** Whether the reader may see the code or name that tells this end from others. */

@@ -20,6 +20,7 @@ import { readOr } from "../task/read/task-reader.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import type { FailReason } from "../task/records/entry-records.ts";
 import { LATELY_MS } from "./finding.ts";
+import { isRoutineEntry, readAlerting } from "./routine-failures.ts";
 
 /** Most queues with failed tasks that are examined. */
 const QUEUES_MAX = 200;
@@ -44,6 +45,8 @@ export interface End {
   readonly subject: string;
   /** Some ends were not read. */
   readonly more: boolean;
+  /** Failures with `noAlert` were left out beside it. */
+  readonly isBesideRoutine?: boolean;
 }
 
 interface Period {
@@ -54,7 +57,10 @@ interface Period {
 /** The part of an index from a time on. */
 type Index = (from: number) => KeyRange;
 
-/** The oldest and the newest ends of a period, at most so many of each index or queue. */
+/**
+ * The oldest and the newest ends of a period, at most so many of each index or queue. Routine
+ * failures are left out.
+ */
 export async function readEnds(
   store: Store,
   period: Period,
@@ -65,13 +71,20 @@ export async function readEnds(
     const { queue } = parseFailedKey(key) ?? {};
     return queue ? [indexOf(queue)] : [];
   });
+  let isBesideRoutine = false;
   const ends = await inLanes([indexOf(undefined), ...failed], async (index) => {
-    const { entries, more } = await store.range(index(period.from), { limit: most.oldest });
+    const { entries, more, hasRoutine } = await readAlerting(
+      store,
+      index(period.from),
+      most.oldest,
+    );
+    isBesideRoutine ||= hasRoutine;
     const newest = more ? await readNewest(store, index, period, most.newest) : [];
     const later = newest.filter(({ key }) => key > (entries.at(-1)?.key ?? ""));
-    return [...entries, ...later].flatMap((entry) => endOf(entry, more) ?? []);
+    const alerting = [...entries, ...later.filter((entry) => !isRoutineEntry(entry))];
+    return alerting.flatMap((entry) => endOf(entry, more) ?? []);
   });
-  return ends.flat();
+  return ends.flat().map((end) => (isBesideRoutine ? { ...end, isBesideRoutine } : end));
 }
 
 /** The index of a queue's failed tasks, or that of all expired ones. */
@@ -105,7 +118,7 @@ export async function readBeginnings(
       const { entries, more } = await store.range(range, { limit });
       const earlier = entries.flatMap((entry) => endOf(entry, more) ?? []);
       for (const subject of open) {
-        const first = earlier.find((end) => end.subject === subject);
+        const first = earlier.find((end) => end.subject === subject && !end.failure?.noAlert);
         const at = (first ?? (more ? earlier.at(-1) : undefined))?.at;
         if (at !== undefined) beginnings.set(subject, Math.min(at, beginnings.get(subject) ?? at));
         if (!first || first.at - since >= LATELY_MS) open.delete(subject);

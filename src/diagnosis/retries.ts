@@ -84,10 +84,11 @@ function retryingOf(task: StoredTask): Retrying | undefined {
   if (task.state && pauseCauseOf(task.state) === "worker") {
     return { view, failures: 0, since: task.state.pausedAt ?? 0, at: task.state.at };
   }
-  const { tries, at, blocked } = task.state?.asleep?.failing ?? {};
+  const { tries, at, blocked, error } = task.state?.asleep?.failing ?? {};
+  if ((error ?? task.attempts.findLast((each) => each.error)?.error)?.noAlert) return undefined;
   if (tries !== undefined && at !== undefined)
     return { view, failures: tries, since: at, at, isBlocked: blocked === 1 };
-  const failed = task.attempts.filter(({ error }) => error);
+  const failed = task.attempts.filter((each) => each.error && !each.error.noAlert);
   const [first, last] = [failed[0], failed.at(-1)];
   if (!first || !last || isFinal(view.state)) return undefined;
   const times = { since: first.endedAt, at: last.endedAt };

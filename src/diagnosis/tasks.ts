@@ -32,6 +32,7 @@ import {
 import { readMinutes } from "../task/read/read-statistics.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
+import { type AttemptEnding, alertingCount } from "../task/records/statistics.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { isRoutinePause } from "../task/steps/paused.ts";
 import { checkDurations } from "./durations.ts";
@@ -284,9 +285,10 @@ async function failingGroups(
   if (tasks.length === 0) return [];
   const { kinds } = await readMinutes(store, now - RECENT_MS, now);
   return [...groupBy(tasks, ({ view }) => view.name)].flatMap(([name, own]) => {
-    const ends = kinds.filter((kind) => kind.name === name).map((kind) => kind.ended);
-    const successes = ends.reduce((sum, { succeeded = 0 }) => sum + succeeded, 0);
-    const failures = ends.reduce((sum, { retry = 0, timeout = 0 }) => sum + retry + timeout, 0);
+    const ends = kinds.filter((kind) => kind.name === name);
+    const countOf = (ending: AttemptEnding) =>
+      ends.reduce((sum, kind) => sum + alertingCount(kind, ending), 0);
+    const [successes, failures] = [countOf("succeeded"), countOf("retry") + countOf("timeout")];
     // Steps are not in the statistics, and record only their last failure.
     const isStepOutage = own.some((task) => task.view.asleep && task.failures >= 3);
     const hasBlocked = own.some(({ isBlocked }) => isBlocked);

@@ -28,7 +28,10 @@ const ofQueue = (name: MetricName): string => `max by (queue) (${name})`;
 const ofStore = (name: MetricName): string => `max(${name})`;
 const lately = (name: MetricName, where = ""): string => `increase(${name}${where}[10m])`;
 
-const FAILED = `sum by (task) (${lately("etask_attempts_total", '{outcome="failed"}')})`;
+const ALL_FAILED = `sum by (task) (${lately("etask_attempts_total", '{outcome="failed"}')})`;
+const ROUTINE = `sum by (task) (${lately("etask_routine_failures_total")})`;
+/** compat(live, 0.8): an older process does not report routine failures. */
+const FAILED = `(${ALL_FAILED} - ${ROUTINE} or ${ALL_FAILED})`;
 const ENDED = `sum by (task) (${lately("etask_attempts_total", '{outcome=~"succeeded|failed"}')})`;
 const SLOW: MetricName = "etask_store_call_seconds";
 const LEADING: MetricName = "etask_beat_leading";

@@ -20,6 +20,11 @@ export const METRICS = {
     labels: ["queue", "task", "outcome"],
     help: "Attempts that ended in this process; retry and timeout are followed by another attempt.",
   },
+  etask_routine_failures_total: {
+    type: "counter",
+    labels: ["queue", "task"],
+    help: "Those attempts with the outcome failed whose error had noAlert.",
+  },
   etask_attempt_duration_seconds: {
     type: "histogram",
     labels: ["queue", "task"],

@@ -111,6 +111,7 @@ export class ProcessMetrics implements Disposable {
     return [
       ...COUNTERS.map((name) => ({ name, series: this.#counters.get(name)?.series ?? [] })),
       { name: "etask_attempts_total", series: kinds.flatMap(outcomesOf) },
+      { name: "etask_routine_failures_total", series: kinds.map(routineFailuresOf) },
       { name: "etask_attempt_duration_seconds", series: timesOf("ran") },
       { name: "etask_task_wait_seconds", series: timesOf("waited") },
       { name: "etask_store_call_seconds", series: this.#calls.values() },
@@ -127,6 +128,10 @@ export class ProcessMetrics implements Disposable {
   #count(name: (typeof COUNTERS)[number], ...labels: readonly string[]): void {
     this.#counters.get(name)?.add(labels);
   }
+}
+
+function routineFailuresOf({ queue, name, routine }: Statistics["kinds"][number]): Series {
+  return { labels: [queue, name], value: routine?.failed ?? 0 };
 }
 
 /** A series that starts with its first failure shows no increase, so both outcomes start at 0. */

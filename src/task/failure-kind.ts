@@ -22,6 +22,8 @@ const PLAIN_LENGTH_MAX = 64;
 const ONLY = "only:";
 /** The errors of an API's client often differ in nothing but their status. */
 const STATUS = "status:";
+/** A code alone would also select the errors with `noAlert`. */
+const CODE = "code:";
 
 /** The value of the filter `error` that selects just this kind of failure. An alert may show it. */
 export function plainKindOf(failure: TaskFailure): string {
@@ -43,6 +45,11 @@ export function filteredKindOf(failure: TaskFailure, reason: FailReason | undefi
   return plainKindOf(outer);
 }
 
+/** Turns a value of {@link plainKindOf} into one that selects no error with `noAlert`. */
+export function withoutRoutine(kind: string): string {
+  return [ONLY, STATUS, CODE].some((prefix) => kind.startsWith(prefix)) ? kind : `${CODE}${kind}`;
+}
+
 /** A failure, and what else decides whether the filter `error` selects it. */
 interface FilteredFailure {
   readonly failure: TaskFailure;
@@ -54,11 +61,14 @@ interface FilteredFailure {
 /**
  * Whether a value of the filter `error` selects a failure. A handler wraps an error in a final one
  * so that nobody repeats the task. So the code of that cause counts only if the filter asks for
- * final errors, by the reason `no-retry`.
+ * final errors, by the reason `no-retry`. A value with a prefix stands for the group of a finding,
+ * which has no errors with `noAlert`.
  */
 export function selectsError(value: string, given: FilteredFailure): boolean {
   const { failure, reason, isReasonNamed } = given;
   if (value === failure.name || value === failure.code) return true;
+  if (failure.noAlert && value === withoutRoutine(value)) return false;
+  if (value.startsWith(CODE)) return selectsError(value.slice(CODE.length), given);
   const mayBeFinal = isReasonNamed && reason === "no-retry";
   if (value === failureCode(failure)) return mayBeFinal || !hidesCode(given);
   return [errorKind(failure), plainKindOf(failure), filteredKindOf(failure, reason)].includes(
@@ -72,7 +82,7 @@ function hidesCode({ failure, reason }: FilteredFailure): boolean {
 
 /** The code, status or name in a value of {@link plainKindOf}. */
 export function wordOfKind(kind: string): string {
-  return kind.replace(ONLY, "").replace(STATUS, "status ");
+  return kind.replace(ONLY, "").replace(CODE, "").replace(STATUS, "status ");
 }
 
 /** Whether a code has a form that libraries use. */

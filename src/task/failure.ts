@@ -32,6 +32,8 @@ export interface TaskFailure {
   readonly undoOf?: string;
   /** The error's `status` or `statusCode`, if that is a whole number from 1 to 999. */
   readonly status?: number;
+  /** The error is routine, and so no finding; see {@link FailureHints.noAlert}. */
+  readonly noAlert?: boolean;
   /**
    * For a step or a task with `onFailed`: the error's own JSON fields, up to 4 KiB. Passwords of
    * URLs, and headers for authorization and cookies, are masked.
@@ -108,6 +110,7 @@ export function failureOf(
     (code === undefined || code === "STEP_FAILED") &&
     firstCoded(inner) !== undefined &&
     [thrown, ...causes.slice(0, -1)].some(isFinalError);
+  const noAlert = hintsOf(thrown).noAlert && code !== "OUTCOME_UNKNOWN" && !isOutcomeUnknown(inner);
   return {
     name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
     message: storedText(memberOf(thrown, "message") ?? "", MESSAGE_LENGTH_MAX),
@@ -119,6 +122,7 @@ export function failureOf(
     ...factsIn({ status: memberOf(thrown, "statusCode") }),
     ...factsIn({ status: memberOf(thrown, "status") }),
     ...statedFacts(thrown),
+    ...(noAlert && { noAlert }),
     ...(inner && { cause: inner }),
     ...(fields && { fields }),
     ...(errors.length > 0 ? { errors } : undefined),
@@ -184,6 +188,7 @@ export function rebuildError(failure: TaskFailure, hints: FailureHints = {}): Er
     ...(code === undefined ? undefined : { code }),
     ...(cause === undefined ? undefined : { cause: rebuildError(cause) }),
     ...(errors === undefined ? undefined : { errors: errors.map((each) => rebuildError(each)) }),
+    ...(failure.noAlert && { noAlert: true }),
     ...hints,
   };
   for (const [member, value] of Object.entries(members)) {
@@ -254,7 +259,7 @@ const BRIEF_LENGTH_MAX = 500;
  * a code, the name of a step's error does.
  */
 export function briefFailure(failure: TaskFailure): TaskFailure {
-  const { name, code, message, cause, encoded } = failure;
+  const { name, code, message, cause, noAlert, encoded } = failure;
   const inner = firstCoded(cause) ?? (code === "STEP_FAILED" && cause && insideSteps(cause));
   const isFinal = (code !== "FINAL_ERROR" && isCodeBelowFinal(failure)) || failure.isFinal;
   return {
@@ -262,6 +267,7 @@ export function briefFailure(failure: TaskFailure): TaskFailure {
     message: shortened(message, BRIEF_LENGTH_MAX),
     ...(code === undefined ? undefined : { code }),
     ...factsIn(failure),
+    ...(noAlert && { noAlert }),
     ...(inner && {
       cause: { name: inner.name, message: "", ...(inner.code && { code: inner.code }) },
     }),
@@ -403,7 +409,7 @@ export const ABORT_TEXTS: Readonly<Record<AbortReason, string>> = {
   preempted: "The host no longer has capacity for idle tasks; the task goes back to its queue.",
 };
 
-/** Fields by which an error that a handler throws, of any class, controls further attempts. */
+/** Fields by which an error that a handler throws, of any class, controls what follows. */
 export interface FailureHints {
   /** There is no further attempt; the task fails with the reason `no-retry`. */
   readonly final?: boolean;
@@ -414,12 +420,23 @@ export interface FailureHints {
    * means the task's last `starts` limit, or without one its last limit.
    */
   readonly pausesLimit?: boolean | string;
+  /**
+   * The error is routine, such as a declined card. The task is retried or fails as usual, but is no
+   * finding and posts no alert. The same goes for a workflow that fails because of that step.
+   */
+  readonly noAlert?: boolean;
 }
 
 /** A failure that is not retried. Throw it from a handler. */
 export class FinalError extends EtaskError implements FailureHints {
   readonly code = "FINAL_ERROR";
   readonly final = true;
+  declare noAlert?: boolean;
+
+  constructor(message?: string, options?: ErrorOptions & Pick<FailureHints, "noAlert">) {
+    super(message, options);
+    if (options?.noAlert !== undefined) this.noAlert = options.noAlert;
+  }
 }
 
 /** A task, with the workflows of which it is a step. */
@@ -466,6 +483,7 @@ export function hintsOf(thrown: unknown): FailureHints {
     ...(memberOf(thrown, "final") === true ? { final: true } : undefined),
     ...(retryAfterMs === undefined ? undefined : { retryAfterMs }),
     ...(pausesLimit === true || typeof pausesLimit === "string" ? { pausesLimit } : undefined),
+    ...(memberOf(thrown, "noAlert") === true ? { noAlert: true } : undefined),
   };
 }
 

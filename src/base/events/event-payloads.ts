@@ -399,6 +399,7 @@ export interface Failure {
   readonly message: string;
   readonly code?: string;
   readonly stack?: string;
+  readonly noAlert?: boolean;
   readonly cause?: Failure;
   readonly errors?: readonly Failure[];
 }

@@ -1,13 +1,15 @@
 /** The subject and severity of a reason, which follow from its code and its task. */
 import type { TaskView } from "../../task/read/view.ts";
-import type { WhyReason } from "./reason.ts";
+import type { See, WhyReason } from "./reason.ts";
 import { GRACE_MS, RULES } from "./rules.ts";
 import type { ProblemSeverity, ProblemSubject } from "./statement.ts";
 
-/** Completes a reason. `seen` is its task, as far as the reader may see that. */
-export function assessed(reason: WhyReason, seen: TaskView | undefined): WhyReason {
+/** Completes a reason about a task, as far as the reader may see that. */
+export function assessed(reason: WhyReason, task: TaskView | undefined, see: See): WhyReason {
+  const seen = task && see(task);
   const subject = reason.subject ?? (seen && subjectOf(reason, seen));
-  const severity = severityOf(reason);
+  const isRoutine = task?.error?.noAlert && ["failed", "retry-later"].includes(reason.code);
+  const severity = isRoutine ? undefined : severityOf(reason);
   return { ...reason, ...(subject && { subject }), ...(severity && { severity }) };
 }
 

@@ -148,8 +148,9 @@ export class HoldUpSearch {
     if (isBroken(reason)) return { task, reason, blocks: true };
     if (NO_NODE.includes(reason.code)) return this.#withoutNode(task, reason);
     if (asleep?.failing) {
-      const { tries = 0, blocked } = asleep.failing;
-      return { task, reason, blocks: Boolean(blocked) || tries >= FAILURES_MIN };
+      const { tries = 0, blocked, error } = asleep.failing;
+      const keepsFailing = tries >= FAILURES_MIN && !error.noAlert;
+      return { task, reason, blocks: Boolean(blocked) || keepsFailing };
     }
     if (reason.code === "retry-later") return { task, reason, blocks: this.#keepsFailing(task) };
     const isHeld = reason.code === "put-off" && (await isHeldOften(this.#store, this.#now, task));
@@ -188,7 +189,7 @@ export class HoldUpSearch {
   }
 
   #keepsFailing({ attempts }: StoredTask): boolean {
-    const failed = attempts.filter(({ error }) => error);
+    const failed = attempts.filter(({ error }) => error && !error.noAlert);
     return failed.length >= FAILURES_MIN && this.#hasLasted(failed[0]?.endedAt ?? this.#now);
   }
 

@@ -106,8 +106,8 @@ export async function whyOf(
     const after = await readTask(store, id);
     if (look < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
     const state = task && currentState(task.spec, task.state).state;
-    const seen = task && see(viewOf(task));
-    const [first, ...more] = reasons.map((each) => assessed(each, seen)) as [
+    const view = task && viewOf(task);
+    const [first, ...more] = reasons.map((each) => assessed(each, view, see)) as [
       WhyReason,
       ...WhyReason[],
     ];

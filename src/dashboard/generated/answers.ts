@@ -310,6 +310,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "signal": {"type":"string"},
       "undoOf": {"type":"string"},
       "status": {"type":"number","format":"double"},
+      "noAlert": {"type":"boolean"},
       "fields": {"type":"object","additionalProperties":{}},
       "cause": {"$ref":"#/components/schemas/TaskFailure"},
       "errors": {"type":"array","items":{"$ref":"#/components/schemas/TaskFailure"}},

@@ -48,7 +48,7 @@ export function errorOf(message: FailureMessage): Error {
 
 /** In messages, missing values are empty. */
 function failureIn(given: FailureMessage): TaskFailure {
-  const { name, message, code, stack, cause, errors, exitCode, signal } = given;
+  const { name, message, code, stack, cause, errors, exitCode, signal, noAlert } = given;
   const fields = given.fieldsJson
     ? errorFieldsOf(fieldsIn(Buffer.from(given.fieldsJson)))
     : undefined;
@@ -58,6 +58,7 @@ function failureIn(given: FailureMessage): TaskFailure {
     ...(code ? { code } : undefined),
     ...(stack ? { stack } : undefined),
     ...factsIn({ exitCode, signal }),
+    ...(noAlert && { noAlert }),
     ...(fields && { fields }),
     ...(cause ? { cause: failureIn(cause) } : undefined),
     ...(errors?.length ? { errors: errors.map(failureIn) } : undefined),

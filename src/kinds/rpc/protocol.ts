@@ -60,6 +60,7 @@ export interface FailureMessage {
   readonly fieldsJson?: string;
   readonly exitCode?: number;
   readonly signal?: string;
+  readonly noAlert?: boolean;
 }
 
 /** The call was accepted; with its state. */

@@ -20,6 +20,7 @@ const RESERVED: ReadonlySet<string> = new Set([
   "final",
   "retryAfterMs",
   "pausesLimit",
+  "noAlert",
 ]);
 
 /** Like `failureOf`, with the fields of the error and its causes. Never throws. */

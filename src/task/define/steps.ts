@@ -265,6 +265,8 @@ export class StepFailedError extends EtaskError implements FailureHints {
   /** The id of the step's task, if the step is a task. */
   readonly id: string | undefined;
   declare cause: CopiedCause["cause"];
+  /** Set if the step's error has it. */
+  declare noAlert?: boolean;
 
   constructor(step: string, failure: TaskFailure, id?: string, input?: string) {
     const { name, message } = failure;
@@ -274,6 +276,7 @@ export class StepFailedError extends EtaskError implements FailureHints {
     });
     this.step = step;
     this.id = id;
+    if (failure.noAlert) this.noAlert = true;
     withFacts(this, { step });
   }
 }

@@ -48,8 +48,8 @@ export interface TaskFilter extends RootFilter {
   /**
    * Only tasks whose last attempt ended with an error of this name or code. The error of a failed
    * step counts too, and so does the code of a cause, if the error has none itself. The cause of a
-   * final error counts only with `reason: "no-retry"`. `only:Error` and `status:401` select exactly
-   * the errors that findings group by that name or status.
+   * final error counts only with `reason: "no-retry"`. `only:Error`, `status:401` and `code:EPIPE`
+   * select the errors that findings group by that name, status or code, so none with `noAlert`.
    */
   readonly error?: string;
   /** Only tasks that failed for this reason. */

@@ -23,7 +23,7 @@ import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
 import { lineKey, lineOf, poolOf } from "../keys/limit-keys.ts";
-import { hasSteps, hasYielded, isUndoing, waitsForFix } from "./current.ts";
+import { hasSteps, hasYielded, isUndoing, pauseCauseOf, waitsForFix } from "./current.ts";
 import { type Form, formOf } from "./form.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import { positionOf } from "./position.ts";
@@ -102,9 +102,15 @@ export function entriesOf(
   return [...entries, { key: form.expireKey(state.expireAt, id), value }];
 }
 
-/** Whether a scheduled task waits for another attempt, or try of a step, after an error. */
-function isRetry({ error, asleep, calls }: StateRecord): boolean {
-  return asleep ? asleep.failing !== undefined : error !== undefined && calls === undefined;
+/**
+ * Whether a scheduled task waits for another attempt, or try of a step, after an error. Routine
+ * errors are left out, because they would fill the samples of that index.
+ */
+function isRetry(state: StateRecord): boolean {
+  const { error, asleep, calls } = state;
+  if (asleep) return asleep.failing !== undefined && !asleep.failing.error.noAlert;
+  if (error === undefined || calls !== undefined) return false;
+  return !error.noAlert || pauseCauseOf(state) !== undefined;
 }
 
 function troubleEntry(index: TroubleIndex, at: number, { id, name }: IndexedTask): IndexEntry {

@@ -52,6 +52,8 @@ const KIND = {
   queue: "text",
   name: "text",
   ended: "endings",
+  /** Those among `ended` whose error had `noAlert`. */
+  routine: "endings?",
   ran: "times",
   /**
    * How long they were ready before they started; only for first attempts, or pauses would count.
@@ -73,6 +75,12 @@ export interface EndedAttempt {
   readonly waitedMs?: number | undefined;
   /** Only for the end of a task with steps or snoozes. */
   readonly lastedMs?: number | undefined;
+  readonly failure?: { readonly noAlert?: boolean } | undefined;
+}
+
+/** How many attempts had this ending, without those whose error was routine. */
+export function alertingCount({ ended, routine }: KindStatistics, ending: AttemptEnding): number {
+  return (ended[ending] ?? 0) - (routine?.[ending] ?? 0);
 }
 
 const STATISTICS = { kinds: "kinds", release: "text?" } as const;
@@ -125,6 +133,7 @@ class Kind implements KindStatistics {
   readonly ran = new TimeCounter();
   readonly waited = new TimeCounter();
   lasted?: TimeCounter;
+  routine?: Partial<Record<AttemptEnding, number>>;
 
   constructor(queue: string, name: string) {
     this.queue = queue;
@@ -133,6 +142,11 @@ class Kind implements KindStatistics {
 
   count(ending: AttemptEnding, count: number): void {
     this.ended[ending] = (this.ended[ending] ?? 0) + count;
+  }
+
+  countRoutine(ending: AttemptEnding, count: number): void {
+    this.routine ??= {};
+    this.routine[ending] = (this.routine[ending] ?? 0) + count;
   }
 
   get whole(): TimeCounter {
@@ -156,9 +170,11 @@ export class Statistics {
   }
 
   /** Counts an attempt. */
-  note({ queue, name, ranMs, waitedMs, lastedMs }: EndedAttempt, ending: AttemptEnding): void {
+  note(attempt: EndedAttempt, ending: AttemptEnding): void {
+    const { queue, name, ranMs, waitedMs, lastedMs, failure } = attempt;
     const kind = this.#of(queue, name);
     kind.count(ending, 1);
+    if (failure?.noAlert) kind.countRoutine(ending, 1);
     kind.ran.note(ranMs);
     if (waitedMs !== undefined) kind.waited.note(waitedMs);
     if (lastedMs !== undefined) kind.whole.note(lastedMs);
@@ -166,10 +182,13 @@ export class Statistics {
 
   /** Adds the counts of other statistics. */
   add({ kinds }: StatisticsRecord): void {
-    for (const { queue, name, ended, ran, waited, lasted } of kinds) {
+    for (const { queue, name, ended, routine = {}, ran, waited, lasted } of kinds) {
       const kind = this.#of(queue, name);
       for (const [ending, count] of Object.entries(ended)) {
         kind.count(ending as AttemptEnding, count);
+      }
+      for (const [ending, count] of Object.entries(routine)) {
+        kind.countRoutine(ending as AttemptEnding, count);
       }
       kind.ran.add(ran);
       kind.waited.add(waited);

@@ -263,11 +263,12 @@ export class OutcomeRecorder {
     const waited = isFirst ? { waitedMs: Math.max(0, takenAt - readyAt(spec)) } : undefined;
     const ending = endingOf(outcome);
     const [{ name }, { queue }] = [ready, position];
-    book?.note({ name, queue, ranMs, lastedMs: lastedMs(run, ending, endedAt), ...waited }, ending);
+    const failure = "error" in outcome ? outcome.error : undefined;
+    const times = { ranMs, lastedMs: lastedMs(run, ending, endedAt), ...waited };
+    book?.note({ name, queue, failure, ...times }, ending);
     const routine = isRoutine(outcome, endedAt - (state.pausedAt ?? endedAt));
     const end = routine ? undefined : successOrFailure(outcome);
     if (end) this.#deps.recent?.note(spec ?? ready, run.agentCalls?.facts?.agent, end, endedAt);
-    const failure = "error" in outcome ? outcome.error : undefined;
     ended?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
     if (outcome.kind === "snoozed" && outcome.pausedBy && outcome.pause === "code") {
       const { delayMs, pausedBy } = outcome;
@@ -425,12 +426,15 @@ function isRoutine(outcome: Outcome | { readonly kind: "cancelled" }, pausedMs: 
   return outcome.pause === "release" || isRoutinePause(outcome.pausedBy, pausedMs);
 }
 
-/** A failed try of a step and a replay that throws are failures, although they use no attempt. */
+/**
+ * A failed try of a step and a replay that throws are failures, although they use no attempt. A
+ * routine error is neither.
+ */
 function successOrFailure(outcome: Outcome | { readonly kind: "cancelled" }) {
   if (outcome.kind === "succeeded") return "succeeded";
-  const isPutOff =
-    outcome.kind === "asleep" ? outcome.failing : outcome.kind === "snoozed" && outcome.pausedBy;
-  return isPutOff || "error" in outcome ? "failed" : undefined;
+  if (outcome.kind === "snoozed") return outcome.pausedBy && "failed";
+  const failing = outcome.kind === "asleep" ? outcome.failing : outcome;
+  return failing && "error" in failing && !failing.error?.noAlert ? "failed" : undefined;
 }
 
 function endingOf(outcome: Outcome | { readonly kind: "cancelled" }): AttemptEnding {

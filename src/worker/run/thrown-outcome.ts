@@ -6,7 +6,7 @@
 import { isEtaskError } from "../../base/errors.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
-import type { AbortReason } from "../../task/failure.ts";
+import { type AbortReason, isOutcomeUnknown } from "../../task/failure.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { pauseAfter } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
@@ -68,8 +68,17 @@ export function unfinishedOutcome(run: AttemptRun, deps: ThrownDeps, thrown: unk
 /** The outcome of an attempt that has thrown `error`. A misuse of steps replaces the error. */
 export function thrownOutcome(run: AttemptRun, deps: ThrownDeps, error: unknown): Outcome {
   const outcome = unfinishedOutcome(run, deps, run.workflow?.misuse ?? error);
-  if (outcome.kind === "failed") run.workflow?.failedBy(error);
-  return outcome;
+  if (outcome.kind !== "failed" || !run.workflow) return outcome;
+  run.workflow.failedBy(error);
+  const { noAlert, ...alerting } = outcome.error;
+  return noAlert && hasUnknownOutcome(run.workflow) ? { ...outcome, error: alerting } : outcome;
+}
+
+/** Whether a step's outcome is unknown. Only the failure of its workflow can report that. */
+function hasUnknownOutcome({ journal }: Workflow): boolean {
+  const steps = [...journal.recordsOf("").values()].map(({ record }) => record.error);
+  const tasks = [...journal.tasks.values()].map(({ state }) => state?.error);
+  return [...steps, ...tasks].some(isOutcomeUnknown);
 }
 
 /** Like {@link unfinishedOutcome}, for the function of a step or for one input of a chunk. */

@@ -167,7 +167,7 @@ test("call: what a method throws fails the attempt with its name, code, cause an
     methods: {
       write: ({ final }: { final: boolean }) => {
         const error = new RangeError("no space", { cause: new Error("sector 7") });
-        throw Object.assign(error, { code: "ENOSPC", final });
+        throw Object.assign(error, { code: "ENOSPC", final, noAlert: final });
       },
     },
   });
@@ -181,7 +181,8 @@ test("call: what a method throws fails the attempt with its name, code, cause an
   });
   expect((await again.state()).attempt).toBe(3);
   const once = await write.delay({ final: true });
-  expect(await failureOf(once.result(WAIT))).toMatchObject({ code: "ENOSPC" });
+  expect(await failureOf(once.result(WAIT))).toMatchObject({ code: "ENOSPC", noAlert: true });
+  expect((await again.state()).error).not.toHaveProperty("noAlert");
   expect(await once.state()).toMatchObject({ attempt: 1, reason: "no-retry" });
 });
 

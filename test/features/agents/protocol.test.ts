@@ -69,6 +69,7 @@ test.each<CallEvent>([
       stack: "",
       cause: null,
       final: true,
+      noAlert: true,
       retryAfterMs: 2,
       fieldsJson: '{"status":429}',
       signal: "",

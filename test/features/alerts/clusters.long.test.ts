@@ -14,7 +14,7 @@ import { openCluster, until } from "../fleets/cluster.ts";
 
 const [never, always] = [() => false, () => true];
 
-async function openFleet(world: World) {
+async function openFleet(world: World, noAlert = false) {
   const app = await world.app([]);
   let count = 0;
   const clusters = async (options = {}) =>
@@ -23,7 +23,7 @@ async function openFleet(world: World) {
     );
   const start = async (name: string, fails: (input: number) => boolean, release?: string) => {
     const run = (input: number) => {
-      if (fails(input)) throw new Error("no disk");
+      if (fails(input)) throw Object.assign(new Error("no disk"), { noAlert });
     };
     const own = await world.app([defineTask({ name: "job", retry: { attempts: 3 }, run })]);
     const worker = own.createWorker({ name, ...(release && { release }) });
@@ -83,6 +83,14 @@ test("clusters: a tag whose last tasks ran during an outage is not named after i
   await work(30);
   isDown = false;
   expect(await work(150)).toEqual([]);
+});
+
+test("clusters: routine errors name no worker, release or tag", async () => {
+  await using world = createWorld();
+  const { start, work } = await openFleet(world, true);
+  await start("old", (input) => input % 5 === 2, "v1");
+  await start("new", always, "v2");
+  expect(await work(60)).toEqual([]);
 });
 
 test("clusters: random failures name nothing", async () => {

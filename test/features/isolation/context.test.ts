@@ -107,7 +107,7 @@ each(
     expect(await handle.state()).toMatchObject({ reason: "no-retry", attempts: [{}] });
     const final = await task.delay({ act: "final" });
     await final.settle();
-    expect((await final.state()).reason).toBe("no-retry");
+    expect(await final.state()).toMatchObject({ reason: "no-retry", error: { noAlert: true } });
     const program = await task.delay({ act: "programFails" });
     expect(await errorOf(program)).toMatchObject({ exitCode: 73 });
   },

@@ -113,7 +113,7 @@ const acts = {
     throw new DiskGoneError(text, { cause: new TypeError("inner") });
   },
   final: () => {
-    throw Object.assign(new Error("for good"), { final: true });
+    throw Object.assign(new Error("for good"), { final: true, noAlert: true });
   },
   chatter: async (_act: Act, ctx: TaskContext) => {
     const channel = parentPort ?? process;

@@ -71,6 +71,8 @@ const CASES: Readonly<Record<string, readonly [fires: World, quiet: World]>> = {
       'etask_attempts_total{task="t",outcome="retry"}': "0+1000x30",
     },
     {
+      'etask_attempts_total{task="card",outcome="failed"}': "0+20x30",
+      'etask_routine_failures_total{task="card"}': "0+20x30",
       'etask_attempts_total{task="t",outcome="failed"}': "0+2x30",
       'etask_attempts_total{task="t",outcome="succeeded"}': "0+1000x30",
     },

@@ -176,8 +176,11 @@ export class Waits {
     const { isDeaf } = step.work;
     if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
     if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
-    if (state.is === "paused" && (!this.#failing || state.failing?.blocked))
-      this.#failing = state.failing;
+    if (state.is === "paused" && state.failing) {
+      // A routine error must not hide that of another step.
+      const isGraver = state.failing.blocked || this.#failing?.error.noAlert;
+      if (!this.#failing || isGraver) this.#failing = state.failing;
+    }
     if (state.is === "paused" && state.failing && !state.isResumed)
       this.#retryAt = Math.max(this.#retryAt ?? 0, state.until);
     step.work.waitsOn?.(this, wakes);

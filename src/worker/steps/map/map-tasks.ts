@@ -49,8 +49,6 @@ export class MapTasks {
   /** Inputs of the ended tasks, and the failed ones among them; a chunk has several. */
   inputs: number;
   failed: number;
-  /** The first failure, by the revision of its task's end. */
-  failure: MapFailure | undefined;
   /** The end of the last task. */
   last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
   /** What need not run again, also within a chunk, has the inputs that the handler gives now. */
@@ -62,6 +60,9 @@ export class MapTasks {
   /** The indexes below `#known` of the tasks that are not counted yet. */
   readonly #open: Set<number>;
   #known: number;
+  /** The first failure, by the revision of its task's end, and the first that needs attention. */
+  #first: MapFailure | undefined;
+  #firstAlerting: MapFailure | undefined;
 
   constructor(engine: Engine, key: string, tally: MapTally | undefined) {
     this.#engine = engine;
@@ -70,6 +71,11 @@ export class MapTasks {
     this.#known = tally?.known ?? 0;
     this.inputs = tally?.inputs ?? 0;
     this.failed = tally?.failed ?? 0;
+  }
+
+  /** The first failure, except that a routine one does not hide another. */
+  get failure(): MapFailure | undefined {
+    return (this.#first?.error.noAlert && this.#firstAlerting) || this.#first;
   }
 
   get ended(): number {
@@ -134,10 +140,17 @@ export class MapTasks {
     this.inputs += inputs;
     this.failed += failures.length;
     this.isSame &&= isDeepStrictEqual(given[indexInStep(task)]?.input, spec.input);
-    if (first && revision < (this.failure?.revision ?? Infinity)) {
-      const input = task.state?.state === "succeeded" && { input: nameOfInput(task, first.index) };
-      this.failure = { error: first.error, revision, ...input };
-    }
+    const earlier = (known: MapFailure | undefined, own: typeof first) => {
+      if (!own || (known && known.revision <= revision)) return known;
+      const input = task.state?.state === "succeeded" && { input: nameOfInput(task, own.index) };
+      return { error: own.error, revision, ...input };
+    };
+    this.#first = earlier(this.#first, first);
+    // The map itself cancels the tasks that have not started when one fails.
+    const alerting = failures.find(
+      ({ error }) => !error.noAlert && error.code !== "TASK_CANCELLED",
+    );
+    this.#firstAlerting = earlier(this.#firstAlerting, alerting);
     if (revision > this.last.revision) this.last = { revision, time: task.state?.at ?? 0 };
     return true;
   }

@@ -265,6 +265,10 @@ export const agentDescriptor: object = {
                     "signal": {
                       "type": "string",
                       "id": 11
+                    },
+                    "noAlert": {
+                      "type": "bool",
+                      "id": 12
                     }
                   }
                 },

@@ -1,0 +1,96 @@
+/**
+ * Reads an index of ended tasks past the failures with `noAlert`, which would fill its samples.
+ *
+ * A long stretch of such failures is read once. From then on it is only counted, and read again if
+ * its count has changed. So a busy shop's declined cards do not use up the budget of the checks.
+ */
+import { remember } from "../base/collections/remember.ts";
+import { afterKey, countIn } from "../store/range.ts";
+import type { Entry, KeyRange, Store } from "../store/store.ts";
+import { parseFailedKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeFailed } from "../task/records/decode.ts";
+
+/** Most routine failures that one sample reads, and most stretches that it counts. */
+const READ_MAX = 10_000;
+const STRETCHES_MAX = 100;
+/** A shorter stretch is cheaper to read than to count, and a longer one too costly to read again. */
+const STRETCH = { min: 20, max: 1_000 };
+
+/** A part of an index that holds only routine failures. */
+interface Stretch extends KeyRange {
+  readonly count: number;
+}
+
+/** For each store, by their starts. */
+const stretches = new WeakMap<Store, Map<string, Stretch>>();
+
+/** The beginning of a range, without its routine failures. */
+export interface AlertingPage {
+  readonly entries: readonly Entry[];
+  readonly more: boolean;
+  /** It has left out routine failures. */
+  readonly hasRoutine: boolean;
+}
+
+/** Whether an entry is the dead letter of an error with `noAlert`. */
+export function isRoutineEntry(entry: Entry): boolean {
+  return Boolean(parseFailedKey(entry.key) && readOr(entry, decodeFailed)?.error.noAlert);
+}
+
+/** The first `limit` entries that are not routine. Without routine failures, this is one read. */
+export async function readAlerting(
+  store: Store,
+  range: KeyRange,
+  limit: number,
+): Promise<AlertingPage> {
+  const known = stretches.get(store) ?? new Map<string, Stretch>();
+  stretches.set(store, known);
+  const entries: Entry[] = [];
+  let { start } = range;
+  let [read, counted, hasRoutine] = [0, 0, false];
+  /** The routine failures right before `start`. */
+  let open: Stretch | undefined;
+  const keepOpen = () => {
+    if (open && open.count >= STRETCH.min) remember(known, open.start, open, STRETCHES_MAX);
+  };
+  while (start < range.end && entries.length < limit && read < READ_MAX) {
+    const next = counted < STRETCHES_MAX ? firstIn(known, { start, end: range.end }) : undefined;
+    if (next && next.start <= start) {
+      counted += 1;
+      if ((await countIn(store, next)) !== next.count) known.delete(next.start);
+      else [open, start, hasRoutine] = [next, next.end, true];
+      continue;
+    }
+    const end = next?.start ?? range.end;
+    const page = await store.range({ start, end }, { limit: hasRoutine ? STRETCH.max : limit });
+    for (const entry of page.entries) {
+      start = afterKey(entry.key);
+      if (isRoutineEntry(entry)) {
+        open = extended(open, entry.key);
+        [read, hasRoutine] = [read + 1, true];
+        keepOpen();
+      } else {
+        entries.push(entry);
+        open = undefined;
+      }
+    }
+    if (!page.more) start = end;
+  }
+  const more = start < range.end || entries.length > limit;
+  return { entries: entries.slice(0, limit), more, hasRoutine };
+}
+
+/** The first known stretch that overlaps a range. */
+function firstIn(known: ReadonlyMap<string, Stretch>, range: KeyRange): Stretch | undefined {
+  return [...known.values()]
+    .filter(({ start, end }) => end > range.start && start < range.end)
+    .sort((a, b) => (a.start < b.start ? -1 : 1))[0];
+}
+
+/** The stretch that ends with this key: the one before it, or else a new one. */
+function extended(before: Stretch | undefined, key: string): Stretch {
+  const end = afterKey(key);
+  if (!before || before.count >= STRETCH.max) return { start: key, end, count: 1 };
+  return { start: before.start, end, count: before.count + 1 };
+}
