@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { CHANGES } from "../broker/why/changes.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { NO_WRITES, nodesAway, withCauses } from "./causes.ts";
@@ -72,8 +73,8 @@ test.each([
 });
 
 test("causes: tasks that expired for another cause are not said to need more slots", () => {
-  const retry = "etask tasks retry a";
-  const fix = { action: "retry", task: "a" } as const;
+  const fix = CHANGES.retryIncident({ name: "a", state: "expired", since: "1h" });
+  const retry = fix.command;
   const [, expired] = withCauses([
     { ...error("disk-full", "cause", ""), [FACTS]: { explains: [["code expired"]] } },
     { level: "warning", check: "", code: "expired", message: "", ...advise("Add slots:", fix) },

@@ -6,6 +6,7 @@
 
 import { groupBy } from "../base/collections/group-by.ts";
 import { digestOf } from "../base/values/digest.ts";
+import { CHANGES } from "../broker/why/changes.ts";
 import { briefFailure, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { FindingCode } from "./codes.ts";
@@ -93,8 +94,10 @@ export function withCauses(given: readonly Finding[]): Finding[] {
     }
     // More slots would not have helped, but the tasks still need their retry.
     const { code, fix } = finding;
-    if (code === "expired" && (fix?.action === "retry" || fix?.action === "retryMany"))
-      return { ...bare, ...link, ...advise(["Fix the cause, then retry", ":"], fix) };
+    if (code === "expired" && fix?.action === "retryMany") {
+      const retry = advise(["Fix the cause, then retry", ":"], CHANGES.retryIncident(fix.filter));
+      return { ...bare, ...link, ...retry };
+    }
     return { ...(MISLEADING.includes(finding.code) ? bare : finding), ...link };
   });
 }

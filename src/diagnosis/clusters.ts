@@ -9,6 +9,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { listNodes } from "../broker/nodes/list.ts";
+import type { Look } from "../broker/why/changes.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { failureText } from "../task/failure.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
@@ -223,7 +224,7 @@ async function placeOf(
       const tag = task?.tags.find((each) => digestOf(each) === subject);
       const words = ["Check the data and accounts that these tasks share", ":"] as const;
       if (tag === undefined) return ["with one tag", advise(words, `etask tasks get ${tasks[0]}`)];
-      const command = `etask tasks list ${shellOption("--tag", tag)}`;
+      const command: Look = `etask tasks list ${shellOption("--tag", tag)}`;
       return [`with the tag ${tag}`, advise(words, command)];
     }
   }

@@ -5,7 +5,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
-import { cancelCommand } from "../broker/why/fix.ts";
+import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
 import { withRemedy } from "../broker/why/reason.ts";
 import { OWN_TIME } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
@@ -20,7 +20,7 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
 import { placeTraits } from "./causes.ts";
-import { adviseAs, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 import { checkHeldCalls } from "./held-calls.ts";
 import { slowdowns } from "./slowdowns.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
@@ -99,12 +99,11 @@ async function lateFinding(
       ...(spec.unique === undefined ? [] : ["Calls with the same unique key start no new task"]),
       reason.text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
       ...(cancel?.cautions ?? []),
-      ...(all ? ["After a cancel, etask tasks retry with the same ids runs them again"] : []),
     ],
     subject: { kind: "type", name: spec.name, count: own.length },
   };
-  const remedy = cancel?.remedy ?? (reason.remedy ? reason : `etask tasks why ${id}`);
-  const advised = withRemedy(reason, remedy);
+  const usual = reason.remedy ? reason : (`etask tasks why ${id}` as const);
+  const advised = withRemedy(reason, cancel?.remedy ?? usual);
   const explains = code === "running" ? own.map((each) => [`stalled behind ${each.task.id}`]) : [];
   // A wait for a signal or a snooze does not end when other tasks of its type move again.
   const traits = code === "late" || code === "running" ? placeTraits(viewOf(task)) : [];
@@ -113,10 +112,7 @@ async function lateFinding(
       ...warning(
         rule.code,
         statement,
-        adviseAs(
-          isSilent ? "Check its worker:" : rule.advice,
-          all ? withRemedy(reason, all) : advised,
-        ),
+        advise(isSilent ? "Check its worker:" : rule.advice, all ?? advised),
       ),
       key: `${rule.code} ${spec.name}`,
       since: new Date(since),
@@ -129,12 +125,12 @@ async function lateFinding(
 }
 
 /** One command for the oldest tasks, if several of them can be cancelled without hitting others. */
-async function cancelOfAll(store: Store, own: readonly Late[]): Promise<string | undefined> {
+async function cancelOfAll(store: Store, own: readonly Late[]): Promise<CheckedRemedy | undefined> {
   const harmless = await inLanes(own.slice(0, CANCELS_MAX), async ({ task }) =>
     (await cancelAdvice(store, task)).cautions.length === 0 ? [task.id] : [],
   );
   const ids = harmless.flat();
-  return ids.length > 1 && ids[0] === own[0]?.task.id ? cancelCommand(ids) : undefined;
+  return ids.length > 1 && ids[0] === own[0]?.task.id ? CHANGES.cancelAllOverdue(ids) : undefined;
 }
 
 function subjectOf(count: number, name: string, more: boolean): string {

@@ -7,7 +7,7 @@ import type { TaskFailure } from "../task/failure.ts";
 import { plainKindOf, withoutRoutine, wordOfKind } from "../task/failure-kind.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
-import { endedAdvice, mayHaveFinished } from "./ended-advice.ts";
+import { endedAdvice } from "./ended-advice.ts";
 import { type End, readBeginnings, readEnds } from "./ends.ts";
 import { type AlikeFailures, ERROR_GROUPS_MAX, errorGroups } from "./error-groups.ts";
 import { LATELY_MS, type Scene } from "./finding.ts";
@@ -16,6 +16,8 @@ import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
 /** Most ended tasks that are read of one index or queue. */
 const ENDED_MAX = { oldest: 1_000, newest: 100 };
+/** Most failed steps of one group whose retries are examined. */
+const STEPS_MAX = 4;
 
 /** The groups by type, reason and error. */
 export async function ended(scene: Scene): Promise<Group[]> {
@@ -78,13 +80,20 @@ async function groupOf(
   );
   const since = new Date(beganAt).toISOString();
   const filter = subject === undefined ? { name, since } : await selectionOf(scene, newest, since);
-  const facts = {
-    filter,
-    isMixed: subject === undefined || selectsRoutine(filter, newest),
-    needsCheck: newest.isUnknown || (failing?.[0] !== undefined && failing.every(mayHaveFinished)),
-    isDangerous: failing?.some(({ atMostOnce }) => atMostOnce) ?? false,
-  };
-  return found.map((each) => ({ ...each, ...endedAdvice(facts, each.reason) }));
+  const isMixed = subject === undefined || selectsRoutine(filter, newest);
+  const needsCheck = items.some(({ isUnknown, hasBegun }) => isUnknown || hasBegun);
+  const others = await inLanes(isMixed || needsCheck ? [] : atOtherSteps(items), ({ id }) =>
+    withReason(scene, "failures", { ...group, first: id }),
+  );
+  const examples = [...found, ...others.flat()].map(({ reason }) => reason);
+  const advice = endedAdvice({ filter, isMixed, needsCheck }, examples);
+  return found.map((each) => ({ ...each, ...advice }));
+}
+
+/** One workflow for each step that has failed others than the newest. Their retries may differ. */
+function atOtherSteps(ends: readonly End[]): End[] {
+  const byStep = groupBy(ends.toReversed(), ({ failure }) => failure?.step ?? "");
+  return [...byStep.values()].slice(1, STEPS_MAX).flatMap((own) => own.slice(0, 1));
 }
 
 /** A filter without an error also selects the routine failures of its type. */

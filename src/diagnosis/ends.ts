@@ -41,6 +41,8 @@ export interface End {
   /** See {@link filteredKindOf}. */
   readonly error: string | undefined;
   readonly isUnknown: boolean;
+  /** It had begun under `atMostOnce`. */
+  readonly hasBegun: boolean;
   /** Its type, reason and error. It does not reveal the error. */
   readonly subject: string;
   /** Some ends were not read. */
@@ -153,5 +155,6 @@ function endOf(entry: Entry, more: boolean): End | undefined {
   const isUnknown = error === "OUTCOME_UNKNOWN";
   const kind = error && !isUnknown ? ` ${digestOf(error)}` : "";
   const subject = `${name} ${isUnknown ? "unknown" : (reason ?? code)}${kind}`;
-  return { ...place, name, code, reason, failure, error, isUnknown, subject, more };
+  const hasBegun = letter?.began !== undefined;
+  return { ...place, name, code, reason, failure, error, isUnknown, hasBegun, subject, more };
 }

@@ -145,7 +145,7 @@ function outOfSpace(server: Answered, ownBytes: number | undefined): Finding {
   const others = takenByOthers(dbSizeBytes, ownBytes);
   const first = others
     ? OTHERS_ADVICE
-    : "If tasks take the space, remove some (etask tasks remove still works). Compact etcd, or " +
+    : "If tasks take the space, remove some, which still works. Compact etcd, or " +
       "raise --quota-backend-bytes.";
   const advice =
     `Workers hold task results until there is space. ${first} Then defragment each member, and ` +

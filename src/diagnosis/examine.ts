@@ -98,8 +98,8 @@ function layoutFinding(layout: number): Finding {
   if (layout >= SEED_LAYOUT) return ok("schema", message);
   const words =
     `With layout ${SEED_LAYOUT}, children, ticks and hooks keep their idempotency keys through ` +
-    "a failover or restore. Once all processes have this release, and you will not roll back, run:";
-  return { ...ok("schema", message), ...advise(words, "etask store upgrade") };
+    "a failover or restore. Once all processes have this release, and you will not roll back, check:";
+  return { ...ok("schema", message), ...advise(words, "etask store upgrade --dry-run") };
 }
 
 /** The findings of both examinations, each cause followed by its consequences. */

@@ -1,5 +1,6 @@
 import { counted } from "../base/text/counted.ts";
-import { commandFields, type EndedSelection, type Fix } from "../broker/why/fix.ts";
+import type { CheckedRemedy, Look } from "../broker/why/changes.ts";
+import type { EndedSelection, Fix } from "../broker/why/fix.ts";
 import type { See, WhyReason } from "../broker/why/reason.ts";
 import {
   type ProblemSeverity,
@@ -113,10 +114,14 @@ export type AdviceFields = Pick<Finding, "advice" | "command" | "fix" | "hint">;
  */
 export type AdviceWords = string | readonly [hint: string, joint: string];
 
-/** Advice that ends with a fix, or another command. Quote free text in that with `shellWord`. */
-export function advise(words: AdviceWords, fix: Fix | string): AdviceFields {
-  const fields = commandFields(fix);
-  return { ...wordsBefore(words, fields.command), ...fields };
+/** Advice that ends with a command. Quote free text in that with `shellWord`. */
+export function advise(
+  words: AdviceWords | undefined,
+  given: Look | CheckedRemedy | WhyReason,
+): AdviceFields {
+  if (typeof given === "string") return { ...wordsBefore(words ?? "", given), command: given };
+  const { remedy, command, fix } = given;
+  return { ...wordsBefore(words ?? "", remedy), ...(command && { command }), ...(fix && { fix }) };
 }
 
 function wordsBefore(words: AdviceWords, command = ""): AdviceFields {
@@ -128,12 +133,6 @@ function wordsBefore(words: AdviceWords, command = ""): AdviceFields {
 /** The advice as one text, with its command. */
 export function adviceOf({ advice = "", command = "" }: Finding): string {
   return advice.includes(command) ? advice : `${advice} Run: ${command}`.trimStart();
-}
-
-/** Advice that ends with the remedy of a reason, and has its command. */
-export function adviseAs(words: AdviceWords | undefined, reason: WhyReason): Advice {
-  const { remedy, command, fix } = reason;
-  return { ...wordsBefore(words ?? "", remedy), ...(command && { command }), ...(fix && { fix }) };
 }
 
 /** Advice of either form as fields. */

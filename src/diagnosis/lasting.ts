@@ -1,6 +1,6 @@
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
-import type { Fix } from "../broker/why/fix.ts";
+import { CHANGES } from "../broker/why/changes.ts";
 import { causeLine, type ProblemStatement } from "../broker/why/statement.ts";
 import { failureText, isOutcomeUnknown } from "../task/failure.ts";
 import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
@@ -12,37 +12,37 @@ import { nodeOf } from "./gist.ts";
 const READS_MAX = 200;
 const NAMED_MAX = 5;
 
-const retry = (task: string): Fix => ({ action: "retry", task });
+const why = (task: string) => `etask tasks why ${task}` as const;
 
 const WORDS = {
   "undo-failed": {
     what: "could not be undone",
     advice: ["Fix the cause, then run the remaining undos again", ":"],
-    remedy: retry,
+    remedy: CHANGES.retryUndos,
     ifRemoved: "Undo its steps yourself",
   },
   "replaced-too-late": {
     what: "did not start, because a replaced task may have done the work",
-    advice: ["Check what the replaced task did", ". To run the new one anyway:"],
-    remedy: (id: string): Fix => ({ action: "retry", task: id, dangerous: true }),
+    advice: ["Check what the replaced task did, and retry the new one only if that is safe", ":"],
+    remedy: why,
     ifRemoved: "Check what the replaced task did",
   },
   "outcome-unknown": {
     what: "ended with an unknown outcome",
     advice: ["Check what it did, then retry or resolve it", ":"],
-    remedy: (id: string) => `etask tasks why ${id}`,
+    remedy: why,
     ifRemoved: "Check what it did",
   },
   "hook-failed": {
     what: "could not complete onFailed",
     advice: ["Fix the cause, then run the hook again", ":"],
-    remedy: retry,
+    remedy: CHANGES.retryHook,
     ifRemoved: "Do the work of the hook yourself",
   },
   "hook-missing": {
     what: "did not run, because no worker has that onFailed",
     advice: ["Deploy the hook again, or do its work yourself and cancel it", ":"],
-    remedy: (id: string): Fix => ({ action: "cancel", task: id }),
+    remedy: CHANGES.cancelMissingHook,
     ifRemoved: "Do the work of the hook yourself",
   },
 } as const;
@@ -70,20 +70,20 @@ function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
   const failure = seen?.error;
   const node = seen && nodeOf(seen);
   const when = `${ageText(now - at)} ago${node === undefined ? "" : ` on node ${node}`}`;
-  const why = (textOf: typeof failureText) =>
+  const detail = (textOf: typeof failureText) =>
     task ? (failure ? `: ${textOf(failure)}` : "") : ", and has been removed since";
   const event = code === "hook-missing" ? "Its workflow stopped waiting for it" : "It failed";
   const statement: ProblemStatement = {
     headline: `task ${id} (${name}) ${what}`,
-    cause: `${event} ${when}${why(causeLine)}`,
+    cause: `${event} ${when}${detail(causeLine)}`,
     subject: { kind: "task", name: id },
   };
   const help = task
     ? advise(advice, remedy(id))
-    : advise([ifRemoved, ", then run:"], `etask findings dismiss ${id}`);
+    : advise([ifRemoved, ", then run:"], CHANGES.dismissFinding(id));
   return {
     ...error(code, statement, help),
-    message: `${statement.headline}. ${event} ${when}${why(failureText)}`,
+    message: `${statement.headline}. ${event} ${when}${detail(failureText)}`,
     key: `${code} ${id} ${at}`,
     since: new Date(at),
     queue,

@@ -5,6 +5,7 @@ import { judgeNode } from "../broker/nodes/judge-node.ts";
 import { isNodeDown, type NodeView, signsOfNode } from "../broker/nodes/list.ts";
 import { isRebooting } from "../broker/nodes/reboots.ts";
 import { firstAwaited } from "../broker/nodes/waiting.ts";
+import { CHANGES } from "../broker/why/changes.ts";
 import type { ProblemSubject } from "../broker/why/statement.ts";
 import type { Store } from "../store/store.ts";
 import { isDown, listAcceptances } from "../task/nodes/acceptances.ts";
@@ -102,10 +103,10 @@ async function drainedFinding(
   const names = drained.map(({ name }) => name);
   const headline = `these nodes are drained, so they take no new calls: ${firstFew(names, 5)}`;
   const advice = agent
-    ? advise([`Tasks are waiting for ${agent}. When its maintenance is done, resume it`, ":"], {
-        action: "resumeAgent",
-        agent,
-      })
+    ? advise(
+        [`Tasks are waiting for ${agent}. When its maintenance is done, resume it`, ":"],
+        CHANGES.resumeAgent(agent),
+      )
     : advise(
         ["Resume each node when it is repaired or its maintenance is done", ". To list them, run:"],
         "etask agents list --all",

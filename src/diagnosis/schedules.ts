@@ -4,6 +4,7 @@ import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { declaredIn } from "../broker/declarations/live-declarers.ts";
+import { CHANGES } from "../broker/why/changes.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
@@ -95,7 +96,7 @@ function problemOf(
 ): ScheduleProblem | undefined {
   if (nextTick !== undefined && now - nextTick >= GRACE_MS) {
     const what = `has not started the run that was due ${ageText(now - nextTick)} ago`;
-    const advice = advise("", paused ? { action: "resumeSchedule", schedule: name } : "etask beat");
+    const advice = advise("", paused ? CHANGES.resumeSchedule(name) : "etask beat");
     return { kind: "late", since: nextTick, what, cause: paused ? "paused" : "unhandled", advice };
   }
   if (paused) return undefined;
@@ -116,7 +117,7 @@ function problemOf(
     return { kind: "behind", since: oldest, what, cause: "overlap", advice: overlapAdvice(runs) };
   }
   if (nextTick === undefined || declared?.droppedAt === undefined) return undefined;
-  const remove = { action: "removeSchedule", schedule: name } as const;
+  const remove = CHANGES.removeDroppedSchedule(name);
   return {
     kind: "dropped",
     since: declared.droppedAt,

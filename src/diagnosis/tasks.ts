@@ -9,7 +9,8 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import { digestOf } from "../base/values/digest.ts";
-import { aboutTask, because, template, type WhyReason, withError } from "../broker/why/reason.ts";
+import { template } from "../broker/why/changes.ts";
+import { aboutTask, because, type WhyReason, withError } from "../broker/why/reason.ts";
 import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
 import { pausedForKey, whyPaused } from "../broker/why/why-paused.ts";
@@ -38,7 +39,7 @@ import { isRoutinePause } from "../task/steps/paused.ts";
 import { checkDurations } from "./durations.ts";
 import { ended } from "./ended.ts";
 import { errorGroups } from "./error-groups.ts";
-import { advise, adviseAs, FACTS, type Finding, problem, type Scene } from "./finding.ts";
+import { advise, FACTS, type Finding, problem, type Scene } from "./finding.ts";
 import { gistOf, withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
 import { hasWaitedTooLong } from "./patience.ts";
@@ -90,7 +91,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const kind = { level, check: rule.check, code: reason.code } as const;
   const ofRule = rule.command
     ? advise(rule.advice ?? "", rule.command)
-    : adviseAs(rule.advice, reason);
+    : advise(rule.advice, reason);
   // With the key of a paused limit, because that is what "Resume" acts on.
   const keyOf = (about: string) =>
     JSON.stringify([

@@ -72,9 +72,9 @@ function unknownTask({ name, record: { definition } }: StoredSchedule): Finding 
   const advice = advise(
     [
       "Add the task to a worker's createApp({ tasks }), or start its worker",
-      ". If the schedule is obsolete, run:",
+      ". To see whether the schedule is obsolete, run:",
     ],
-    { action: "removeSchedule", schedule: name },
+    `etask schedules get ${name}`,
   );
   return {
     ...warning("schedule-task-unknown", statement, advice),

@@ -3,11 +3,12 @@ import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import type { QueueLoad } from "../broker/queues/queue-view.ts";
 import { listLostWorkers } from "../broker/queues/worker-view.ts";
+import type { Look } from "../broker/why/changes.ts";
 import { RESTART_HITS } from "../broker/why/rules.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
+import { resumeRemedy } from "../broker/why/why-waiting.ts";
 import { BLOCKED_RANGE } from "../task/keys/diagnosis-keys.ts";
 import { placeText } from "../task/keys/worker-name.ts";
-import { resumeCommand } from "../task/processes/loss-record.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readNamed } from "../task/read/task-reader.ts";
 import { decodeBlocked } from "../task/records/decode-members.ts";
@@ -73,7 +74,7 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
       ? `worker ${last.name} was lost ${ago} ago with ${tasks}`
       : `${lost.length} workers were lost with ${tasks}, most recently ${last.name}, ${ago} ago`;
   const statement = { headline, subject: { kind: "worker", count: lost.length } } as const;
-  const look = last.tasks[0] ? `etask tasks why ${last.tasks[0]}` : "etask workers lost";
+  const look: Look = last.tasks[0] ? `etask tasks why ${last.tasks[0]}` : "etask workers lost";
   const advice = advise(["Check its log and its host's memory", ". For its tasks, run:"], look);
   return [
     { ...warning("worker-lost", statement, advice), key: "lost", since: (lost.at(-1) ?? last).at },
@@ -84,7 +85,7 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
 export function forgottenPause({ queue, paused, waiting }: QueueLoad, now: number): Finding[] {
   if (!paused || waiting > 0 || now - paused.at.getTime() < PAUSE_MS_LONG) return [];
   const headline = `queue ${queue} has been paused for ${ageText(now - paused.at.getTime())}`;
-  const advice = advise("", resumeCommand(queue, paused.by));
+  const advice = advise("", resumeRemedy(queue, paused.by));
   const subject = { kind: "queue", name: queue } as const;
   const finding = warning("pause-forgotten", { headline, subject }, advice);
   return [{ ...finding, key: `paused ${queue}`, since: paused.at, queue }];

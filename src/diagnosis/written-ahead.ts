@@ -1,11 +1,11 @@
 /** Names what a clock that was ahead has postponed, each with the command that corrects it. */
 
-import { shellOption, shellWord } from "../base/text/shell-word.ts";
+import { shellWord } from "../base/text/shell-word.ts";
 import { isFromAhead } from "../base/time/clock.ts";
-import { ageText, durationText } from "../base/time/duration.ts";
+import { ageText } from "../base/time/duration.ts";
 import { schedulesFromAhead, tasksFromAhead } from "../beat/written-ahead.ts";
 import type { LimitView } from "../broker/limits/limit-view.ts";
-import { fixCommand } from "../broker/why/fix.ts";
+import { CHANGES } from "../broker/why/changes.ts";
 import type { Store } from "../store/store.ts";
 import { advise, type Finding, firstFindings, warning } from "./finding.ts";
 
@@ -32,17 +32,15 @@ async function taskFindings(store: Store, now: number): Promise<Finding[]> {
       `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
         `${ageText(aheadMs)} late`,
       delayMs === undefined
-        ? {
-            advice:
+        ? advise(
+            [
               "A workflow's sleep cannot be rescheduled, so let it wake late. Cancelling it and " +
-              "enqueuing it again runs its undos and repeats its steps. If it cannot wait: " +
-              fixCommand({ action: "cancel", task: id }),
-            command: `etask tasks tree ${id}`,
-          }
-        : advise(
-            `${IF_RIGHT} reschedule it:`,
-            `etask tasks edit ${id} --in ${durationText(delayMs)}`,
-          ),
+                "enqueuing it again runs its undos and repeats its steps",
+              ":",
+            ],
+            `etask tasks tree ${id}`,
+          )
+        : advise(`${IF_RIGHT} reschedule it:`, CHANGES.correctDelay(id, delayMs)),
     ),
   );
 }
@@ -52,8 +50,7 @@ async function scheduleFindings(store: Store, now: number): Promise<Finding[]> {
     warning(
       "written-ahead",
       `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`,
-      `${IF_RIGHT} recalculate it: etask schedules pause ${name} && ` +
-        fixCommand({ action: "resumeSchedule", schedule: name }),
+      advise(`${IF_RIGHT} recalculate it:`, CHANGES.correctSchedule(name)),
     ),
   );
 }
@@ -62,13 +59,12 @@ function pauseFindings(limits: readonly LimitView[], now: number): Finding[] {
   return limits.flatMap(({ limit: name, paused }) =>
     paused.flatMap(({ key, at, until }) => {
       if (!until || !isFromAhead(at.getTime(), now)) return [];
-      const which = key === undefined ? name : `${name} ${shellOption("--key", key)}`;
       const what = key === undefined ? `limit ${name}` : `key ${shellWord(key)} of limit ${name}`;
       return warning(
         "written-ahead",
         `${what} seems to have been paused by a clock that was ahead: the pause lasts ` +
           `until ${until.toISOString()}`,
-        advise(`${IF_RIGHT} end the pause:`, `etask limits resume ${which}`),
+        advise(`${IF_RIGHT} end the pause:`, CHANGES.resumeLimit({ name, key })),
       );
     }),
   );

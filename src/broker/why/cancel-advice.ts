@@ -5,15 +5,14 @@ import { readOutlines } from "../../task/read/outline.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
-import { type Fix, fixCommand } from "./fix.ts";
+import { CHANGES, type CheckedRemedy, type Look } from "./changes.ts";
 
 /** If the cancel may run undos, which cannot be taken back, the command only shows the steps. */
 export async function cancelAdvice(
   store: Store,
   task: StoredTask,
-): Promise<{ readonly cautions: readonly string[]; readonly remedy: Fix | string }> {
+): Promise<{ readonly cautions: readonly string[]; readonly remedy: Look | CheckedRemedy }> {
   const { id, spec, state } = task;
-  const cancel = { action: "cancel", task: id } as const;
   const above = tasksAbove(spec);
   const cautions = [
     ...(hasSteps(state) ? [`Cancelling ${id} also stops its unfinished steps`] : []),
@@ -21,9 +20,9 @@ export async function cancelAdvice(
   ];
   const tree = [...(await readOutlines(store, above)), task];
   const undoing = tree.find((each) => each?.state?.undo);
-  if (!undoing) return { cautions, remedy: cancel };
+  if (!undoing) return { cautions, remedy: CHANGES.cancelOverdue(id) };
   const undos =
     `Workflow ${undoing.id} then undoes its finished steps, for every tenant that has one, so ` +
-    `check them first. To cancel anyway, run "${fixCommand(cancel)}"`;
+    "check them first";
   return { cautions: [...cautions, undos], remedy: `etask tasks tree ${undoing.id}` };
 }

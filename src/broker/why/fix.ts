@@ -33,11 +33,6 @@ export type Fix =
 /** What the command of a finding does. */
 export type FindingRemedy = Fix;
 
-/** A command, and the operation that it was made from. A string is a command without a button. */
-export function commandFields(fix: Fix | string): { readonly command: string; readonly fix?: Fix } {
-  return typeof fix === "string" ? { command: fix } : { command: fixCommand(fix), fix };
-}
-
 /** The command that carries out a fix, quoted for a POSIX shell. */
 export function fixCommand(fix: Fix): string {
   switch (fix.action) {
@@ -46,9 +41,10 @@ export function fixCommand(fix: Fix): string {
       return `etask tasks retry ${fix.task}${from}${fix.dryRun ? " --dry-run" : ""}`;
     }
     case "retryMany":
-      return `etask tasks retry ${selectionText(fix.filter)} --skip-warnings`;
+      // It also selects tasks that no sample has seen, such as those that have yet to fail.
+      return `etask tasks retry ${selectionText(fix.filter)} --skip-warnings --skip-cautions`;
     case "cancel":
-      return cancelCommand([fix.task]);
+      return `etask tasks cancel ${fix.task}`;
     case "drainAgent":
       return `etask agents drain ${shellWord(fix.agent)}`;
     case "resumeAgent":
@@ -58,11 +54,6 @@ export function fixCommand(fix: Fix): string {
     case "removeSchedule":
       return `etask schedules remove ${shellWord(fix.schedule)}`;
   }
-}
-
-/** The command that cancels these tasks. A button cancels only one. */
-export function cancelCommand(ids: readonly string[]): string {
-  return `etask tasks cancel ${ids.join(" ")}`;
 }
 
 /** A selection as the options of a command. */

@@ -2,7 +2,8 @@ import type { Revision } from "../../store/store.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import type { TaskState } from "../../task/records/state.ts";
-import { commandFields, type Fix } from "./fix.ts";
+import type { CheckedRemedy, Look } from "./changes.ts";
+import type { Fix } from "./fix.ts";
 import { causeLine, type ProblemSeverity, type ProblemSubject } from "./statement.ts";
 
 /** The reasons for the state of a task, as stable names for programs. */
@@ -87,7 +88,12 @@ export interface WhyReason {
   readonly limit?: WhyLimit;
   /** What it waits for makes no progress: a deadlock, or a stuck holder of a slot or permit. */
   readonly stalled?: true;
+  /** @internal A retry would repeat work that may be done. */
+  readonly [NEEDS_CHECK]?: true;
 }
+
+/** @internal The key of a field that JSON omits, because only the diagnosis needs it. */
+export const NEEDS_CHECK: unique symbol = Symbol("needs check");
 
 /** A limit that keeps a task from starting. */
 export interface WhyLimit {
@@ -148,13 +154,8 @@ export interface TaskWhy {
 /** Reduces a task to what the reader may see. Reasons contain no other texts of users. */
 export type See = (task: TaskView) => TaskView;
 
-/** A fix; a complete command; or one with a placeholder, and maybe another that needs none. */
-export type WhyRemedy = Fix | string | Pick<WhyReason, "remedy" | "command" | "fix"> | undefined;
-
-/** A remedy with a placeholder, such as `FILE`. `command` is a useful step that needs none. */
-export function template(remedy: string, command?: string): WhyRemedy {
-  return { remedy, ...(command && { command }) };
-}
+/** A command that only looks, a remedy of `changes.ts`, or that of another reason. */
+export type WhyRemedy = Look | CheckedRemedy | WhyReason | undefined;
 
 /** Creates a reason. */
 export function because(
@@ -170,10 +171,7 @@ export function because(
 export function withRemedy(old: WhyReason, given: WhyRemedy): WhyReason {
   const { command: _command, fix: _fix, ...reason } = old;
   if (!given) return { ...reason, remedy: undefined };
-  if (typeof given === "string" || "action" in given) {
-    const fields = commandFields(given);
-    return { ...reason, remedy: fields.command, ...fields };
-  }
+  if (typeof given === "string") return { ...reason, remedy: given, command: given };
   const { remedy, command, fix } = given;
   return { ...reason, remedy, ...(command && { command }), ...(fix && { fix }) };
 }

@@ -2,6 +2,7 @@
  * When a reason of `why` needs attention. Each way in which work can fail to get done is a reason,
  * so the compiler asks for a row here whenever one is added. `diagnosis/` applies the table.
  */
+import type { Look } from "./changes.ts";
 import type { WhyCode, WhyReason } from "./reason.ts";
 
 /** How long something that nobody wants may last, because a deploy or a retry may end it. */
@@ -42,7 +43,7 @@ export interface Rule {
   /** What helps, before the command of the reason. */
   readonly advice?: RuleAdvice;
   /** For a reason that has no command. */
-  readonly command?: string;
+  readonly command?: Look;
 }
 
 const MISSING = { isError: true, afterMs: 0 } as const;
@@ -218,12 +219,9 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   },
   // Reported for the worker, see `diagnosis/silent-workers.ts`.
   "worker-silent": { check: "workers", afterMs: 0 },
-  failed: { check: "failures", afterMs: 0, advice: ["Fix the cause, then retry them", ", as in:"] },
-  expired: {
-    check: "failures",
-    afterMs: 0,
-    advice: ["Free or add slots, or raise expiresIn. Then retry them", ", as in:"],
-  },
+  // Their advice is in `diagnosis/ended-advice.ts`.
+  failed: { check: "failures", afterMs: 0 },
+  expired: { check: "failures", afterMs: 0 },
   // A workflow that waits for a task is reported through that task.
   steps: OWN_TIME.steps,
   "steps-passed-by": undefined,

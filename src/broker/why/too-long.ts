@@ -137,10 +137,11 @@ async function behindHanging(
   const types = await readTimesByType(store, now);
   const hung = await readBounded(store, tasks.slice(0, HOLDERS_MAX), async ({ id }, store) => {
     const task = await readOutline(store, id);
-    if (!task) return undefined;
-    const { name, warnMs } = task.spec;
-    const ms = warnMs ?? OWN_TIME.running.factor * usualTime(types, name, "ran").ms;
-    return now - lastProgressAt(task) >= Math.max(STALL_MS, ms) ? task : undefined;
+    // The same threshold as that of `running-too-long`, but a task that reports progress is alive.
+    const allowance = task && allowanceOf(task, types);
+    if (!task || allowance?.code !== "running") return undefined;
+    const ms = Math.max(STALL_MS, allowance.until - allowance.since);
+    return now - lastProgressAt(task) >= ms ? task : undefined;
   });
   if (!hung[0] || hung.includes(undefined)) return reason;
   const { id } = hung[0];

@@ -6,6 +6,7 @@ import { downNodeAdvice } from "../../task/nodes/node-permits.ts";
 import { agentIn, readRestart } from "../../task/read/live-agents.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
+import type { Look } from "./changes.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 /**
@@ -30,7 +31,7 @@ export async function whyAtNode(
   const name = seen.agent === undefined ? "its agent" : `agent ${seen.agent}`;
   if (call && (isRunning || !call.record.end)) {
     const permits = !isRunning && task.spec.limits ? "; the task keeps its permits meanwhile" : "";
-    const remedy = seen.agent === undefined ? REMEDY : `etask agents get ${seen.agent}`;
+    const remedy: Look = seen.agent === undefined ? REMEDY : `etask agents get ${seen.agent}`;
     return [because("at-node", `${await textOf(store, now, call, name)}${permits}`, remedy)];
   }
   if (all.some((each) => each.id === task.id && isDown(each))) {

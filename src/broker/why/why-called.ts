@@ -30,7 +30,8 @@ import { type NodeFaults, readNodeFaults } from "../nodes/faults.ts";
 import { judgeNode } from "../nodes/judge-node.ts";
 import { listNodes, type NodeState, type NodeView, signsOfNode } from "../nodes/list.ts";
 import { readReboots } from "../nodes/reboots.ts";
-import { because, stalled, template, type WhyReason, type WhyRemedy } from "./reason.ts";
+import { CHANGES } from "./changes.ts";
+import { because, stalled, type WhyReason, type WhyRemedy } from "./reason.ts";
 
 const REMEDY = "etask agents list";
 
@@ -191,8 +192,8 @@ async function absenceText(store: Store, now: number, calls: string, id: string)
 
 /** A reader who may not see the agent's name gets the list of agents. */
 function atAgent(verb: "get" | "resume", name: string, { waitsFor }: TaskView): WhyRemedy {
-  if (waitsFor === undefined) return template(`etask agents ${verb} NAME`, REMEDY);
-  return verb === "resume" ? { action: "resumeAgent", agent: name } : `etask agents get ${name}`;
+  if (waitsFor === undefined) return REMEDY;
+  return verb === "resume" ? CHANGES.resumeAgent(name) : `etask agents get ${name}`;
 }
 
 /** Names the calls that are in the way, first of all one that should have stopped. */

@@ -49,7 +49,7 @@ async function whyOpenSteps(open: readonly StoredTask[], due: string, whyStep: W
   const text =
     `It starts when these tasks of its earlier run have ended${due}: ${names}. ` +
     `${step.id} ${doing}`;
-  const remedy = why?.remedy ? why : `etask tasks why ${step.id}`;
+  const remedy = why?.remedy ? why : (`etask tasks why ${step.id}` as const);
   return because("earlier-steps", text, remedy, why?.limit);
 }
 

@@ -6,6 +6,9 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { FailReason } from "../../task/records/entry-records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
+import { isRefusedResult } from "../retry/done-work.ts";
+import { CHANGES, retryPlan } from "./changes.ts";
 import { because, type WhyReason, withError } from "./reason.ts";
 
 const FAILED: Record<FailReason, string> = {
@@ -21,7 +24,7 @@ const FAILED: Record<FailReason, string> = {
 export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: TaskView): WhyReason {
   const end = currentState(spec, state);
   const ago = `${ageText(now - end.at)} ago`;
-  const again = { action: "retry", task: id } as const;
+  const again = CHANGES.retryTask(id);
   const hook = seen.hook ? ` (its onFailed hook is task ${seen.hook})` : "";
   switch (end.state) {
     case "succeeded":
@@ -35,14 +38,22 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
     default: {
       if (spec.replace && end.error?.code === "REPLACED_TOO_LATE") {
         const text = `It failed ${ago}, before its handler was called`;
-        return withError(because("failed", text, { ...again, dangerous: true }), seen.error);
+        return withError(because("failed", text, retryPlan(id, { dangerous: true })), seen.error);
       }
-      const isUnknown = end.error?.code === "OUTCOME_UNKNOWN";
-      const why = isUnknown ? "it was interrupted" : FAILED[end.reason ?? "error"];
+      const why = failedBecause(end);
       const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}`;
-      const remedy = isOutcomeUnknown(end.error) ? `etask tasks get ${id}` : again;
+      const remedy = isOutcomeUnknown(end.error) ? (`etask tasks get ${id}` as const) : again;
       const reason = withError(because("failed", text, remedy), seen.error);
       return { ...reason, text: `${reason.text}${hook}` };
     }
   }
+}
+
+function failedBecause({ reason = "error", error }: StateRecord): string {
+  if (error?.code === "OUTCOME_UNKNOWN") return "it was interrupted";
+  if (isRefusedResult(error)) return "its handler ran, but its result was refused";
+  if (reason !== "invalid" || error?.code === "INVALID_INPUT") return FAILED[reason];
+  return error?.code === "RECORD_MALFORMED"
+    ? "one of its records is damaged"
+    : "its handler has passed on a value that cannot be stored";
 }

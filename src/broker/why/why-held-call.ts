@@ -45,10 +45,7 @@ export async function whyHeldCall(
   const next = left === undefined ? "is checking again" : `checks again in ${left}`;
   const text = `It was postponed before its call, and ${next}${what}`;
   const out = (await listNodes(store)).filter(isOut);
-  if (out.length === 0) {
-    const remedy = left === undefined ? `etask tasks get ${id}` : `etask tasks edit ${id} --in 0`;
-    return because("put-off", text, remedy);
-  }
+  if (out.length === 0) return because("put-off", text, `etask tasks get ${id}`);
   return because("put-off", `${text}. Meanwhile ${outText(out, now)}`, "etask agents list --all");
 }
 

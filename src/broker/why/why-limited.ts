@@ -11,10 +11,11 @@ import type { RunningTask } from "../../task/read/running-view.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/records/limit-record.ts";
 import type { Budget } from "../limits/budget.ts";
 import type { BudgetLimit } from "../limits/budget-book.ts";
-import { keyOption } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
 import { bookOf } from "../limits/permits-of.ts";
+import type { Look } from "./changes.ts";
+import { CHANGES } from "./changes.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
 import { because, stalled, type WhyLimit, type WhyReason, withRemedy } from "./reason.ts";
 import { RESTART_HITS } from "./rules.ts";
@@ -67,7 +68,7 @@ export async function whyLimited(
       if (atNodes[0]) {
         const { text } = fullOf(holders.map(({ id }) => ({ id })));
         const texts = [text, ...atNodes.slice(0, 3).map(nodePermitText)];
-        const remedy = `etask agents get ${atNodes[0].node}`;
+        const remedy: Look = `etask agents get ${atNodes[0].node}`;
         const held = because("limit", texts.join(". "), remedy, aboutOf(limit.name, limit.key));
         const lost = new Set(atNodes.flatMap(({ overdue, task }) => (overdue ? task : [])));
         const isLost = lost.size > 0 && lost.size >= holders.length;
@@ -140,8 +141,8 @@ function pauseReason(
     pause.until === undefined
       ? `was paused${whose} ${ageText(now - pause.at)} ago`
       : `is paused${whose} for another ${ageText(pause.until - now)}`;
-  const remedy = `etask limits resume ${name}${isForAll ? "" : keyOption(key)}`;
   const limit: WhyLimit = { ...aboutOf(name, isForAll ? undefined : key), paused: true };
+  const remedy = CHANGES.resumeLimit(limit);
   return because("limit-paused", `Limit ${name} ${since}${byWhom(pause)}`, remedy, limit);
 }
 
@@ -184,8 +185,8 @@ function fullReason(
 
 /** Only a deadlock is a reason to raise a full limit. Otherwise the limit is doing its job. */
 function withRaise(full: WhyReason, { name, key }: LimitRecord): WhyReason {
-  const [[kind, number] = []] = Object.entries(full.limit?.more ?? {});
-  return withRemedy(full, kind && `etask limits set ${name}${keyOption(key)} --${kind} ${number}`);
+  const [more] = Object.entries(full.limit?.more ?? {});
+  return withRemedy(full, more && CHANGES.raiseDeadlockedLimit(aboutOf(name, key), ...more));
 }
 
 function holderText({ id, hangsIn }: LimitHolder): string {
@@ -207,13 +208,12 @@ function whyBudget(
   const isOver = cost > rate.count;
   const count = isOver ? cost : Math.min(COST_MAX, 2 * rate.count);
   const starts = numberText({ perMs: rate.perMs, count });
-  const remedy = `etask limits set ${name}${keyOption(key)} --starts ${starts}`;
   const about = { name, ...(key !== undefined && { key: keyText(key) }), more: { starts } };
   const whose = about.key === undefined ? "" : ` for ${about.key}`;
   const allows = `${name} allows ${rate.count} per ${durationText(rate.perMs)}${whose}`;
   if (isOver) {
     const text = `It costs ${cost}, but budget ${allows}. Raise the budget, or cancel the task`;
-    return because("over-budget", text, remedy, about);
+    return because("over-budget", text, CHANGES.raiseBudget(about, starts), about);
   }
   const ahead = budget.next?.id === id ? undefined : budget.next;
   const leftMs = budget.fitsAt(cost + (ahead?.cost ?? 0)) - now;

@@ -13,7 +13,7 @@ export function whyPaused(task: TaskView, { error }: TaskView, now: number): Why
   const { id, dueAt, worker } = task;
   const leftMs = (dueAt?.getTime() ?? now) - now;
   const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
-  const retry = { action: "retry", task: id } as const;
+  const retry = `etask tasks get ${id}` as const;
   if (pausedForKey(task)) {
     const cause = error?.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
     const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;

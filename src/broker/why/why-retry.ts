@@ -7,25 +7,26 @@ import { TaskNotUniqueError } from "../../task/failure.ts";
 import { lostByRetry } from "../../task/indexes/refused.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { hadAtMostOnce, hasSteps, isUndoing } from "../../task/records/current.ts";
+import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { requireFree } from "../moves/claim-holder.ts";
+import { mayHaveDoneWork } from "../retry/done-work.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
-import { readFailedWorkflow } from "../retry/failed-step.ts";
 import { planRetry } from "../retry/plan.ts";
-import { type Fix, fixCommand } from "./fix.ts";
-import { template, type WhyReason, type WhyRemedy, withDetails, withRemedy } from "./reason.ts";
+import { CHANGES, retryPlan } from "./changes.ts";
+import { NEEDS_CHECK, type WhyReason, type WhyRemedy, withDetails, withRemedy } from "./reason.ts";
 
-/** Most failed steps of one workflow that are examined. */
-const CAUSES_MAX = 5;
-
-type Retry = Fix & { readonly action: "retry" };
+const MAY_BE_DONE =
+  "It may have done its work, so check what it did. Retry only if it had no effect; otherwise " +
+  "resolve it";
 
 interface RetryAdvice {
   readonly sentences: readonly string[];
   /** How to use the command. */
   readonly usage?: string;
   readonly remedy: WhyRemedy;
+  /** A retry would repeat work that may be done. */
+  readonly needsCheck?: boolean;
 }
 
 /** Replaces a remedy that is a plain retry, if that cannot work or needs a person's decision. */
@@ -39,41 +40,27 @@ export function withRetryAdvice(
   const checked = reasons.map(async (reason) => {
     const { fix } = reason;
     if (fix?.action !== "retry" || fix.task !== task.id) return reason;
-    const isDangerous = await failedAtMostOnce(store, task);
-    const retry: Retry = isDangerous ? { ...fix, dangerous: true } : fix;
-    const advice = await adviceFor(store, now, task, retry);
-    if (!advice) return withRemedy(reason, retry);
+    const advice = await adviceFor(store, now, task, reason);
+    if (!advice) return reason;
     const told = withDetails(reason, advice.sentences, usage ? advice.usage : undefined);
-    return withRemedy(told, advice.remedy);
+    return withRemedy(
+      { ...told, ...(advice.needsCheck && { [NEEDS_CHECK]: true }) },
+      advice.remedy,
+    );
   });
   return Promise.all(checked);
-}
-
-/** Whether a task has ended and has `atMostOnce`, or a step that has failed it does. */
-async function failedAtMostOnce(store: Store, task: StoredTask): Promise<boolean> {
-  const { spec, state } = task;
-  if (!state || !isFinal(state.state) || isUndoing(state)) return false;
-  if (hadAtMostOnce(spec, state)) return state.attempt > 0;
-  if (state.state !== "failed" || !hasSteps(state)) return false;
-  const { causes } = await readFailedWorkflow(store, task);
-  for (const {
-    tasks: [child],
-  } of causes.slice(0, CAUSES_MAX)) {
-    if (child && (await failedAtMostOnce(store, child))) return true;
-  }
-  return false;
 }
 
 async function adviceFor(
   store: Store,
   now: number,
   task: StoredTask,
-  retry: Retry,
+  retry: WhyReason,
 ): Promise<RetryAdvice | undefined> {
   const { spec, state } = task;
   // A retry only ends the pause or the backoffs of an open workflow, also if it is a step.
   if (state && !isFinal(state.state)) return undefined;
-  if (isUndoing(state)) return undoAdvice(store, task, retry);
+  if (isUndoing(state)) return undoAdvice(store, task);
   const lost = lostByRetry(task);
   if (lost) {
     const sentences = [lost, "Correct the call and repeat it, then remove this task"];
@@ -90,7 +77,7 @@ async function adviceFor(
     const sentences = [`Task ${error.holder} has its unique key now, so it cannot be retried`];
     return { sentences, remedy: undefined };
   }
-  const advice = await adviceByPlan(store, now, task, retry);
+  const advice = await adviceByPlan(store, now, task);
   if (spec.unique === undefined && !spec.replace) return advice;
   const caution =
     "Its unique key was released when it ended, so check that no later task has done its work";
@@ -101,26 +88,30 @@ async function adviceByPlan(
   store: Store,
   now: number,
   task: StoredTask,
-  retry: Retry,
 ): Promise<RetryAdvice | undefined> {
   const { id, spec, state } = task;
   if (state?.error?.code === "INVALID_INPUT" && !hasSteps(state)) {
-    const sentences = ["A retry needs a valid input, unless the task's schema has changed"];
-    const withInput = `${fixCommand(retry)} --input JSON`;
-    return { sentences, remedy: template(withInput, `etask tasks get ${id}`) };
+    const sentences = ["A retry needs a valid input, or workers whose schema accepts this one"];
+    if (!mayHaveDoneWork(task)) return { sentences, remedy: CHANGES.retryWithInput(id) };
   }
   if (state?.state === "cancelled" && spec.ending) {
     const sentences = ["The cancel is complete. Retry it only if its work is wanted after all"];
-    return { sentences, remedy: { ...retry, dryRun: true } };
+    return { sentences, remedy: retryPlan(id) };
   }
   if (await store.get(removingKey(id)))
     return { sentences: ["It is being removed, so it cannot be retried"], remedy: undefined };
-  const { warnings, needsFrom, expiresAt = Infinity } = await planRetry(store, task, {});
+  const plan = await planRetry(store, task, {});
+  const { cautions = [], needsFrom, expiresAt = Infinity } = plan;
+  const warnings = [...cautions, ...plan.warnings];
   if (expiresAt <= now) {
     const late =
       `A step had to start by ${new Date(expiresAt).toISOString()}, so a retry fails again unless ` +
       "the handler passes a later expiresAt. Start a new workflow for the remaining work";
     return { sentences: [late], remedy: `etask tasks tree ${id}` };
+  }
+  const needsCheck = cautions.length > 0 || mayHaveDoneWork(task) !== undefined;
+  if (needsCheck && !hasSteps(state) && state?.state === "failed") {
+    return { sentences: [MAY_BE_DONE], remedy: CHANGES.resolveTask(id), needsCheck };
   }
   // Both remedies may repeat work that has succeeded, so they only show the plan.
   const usage = "Check the plan, then run the command without --dry-run";
@@ -131,11 +122,11 @@ async function adviceByPlan(
       `otherwise it needs new results, from ${shown(needsFrom)} or an earlier step. ` +
       "That repeats the step and all later ones, with their effects";
     const all = new Set([same, ...warnings, ...fromThere.warnings]);
-    const remedy: Retry = { ...retry, from: needsFrom, dryRun: true, dangerous: true };
-    return { sentences: [...all], usage, remedy };
+    const remedy = retryPlan(id, { from: needsFrom, dangerous: true });
+    return { sentences: [...all], usage, remedy, needsCheck };
   }
   if (warnings.length === 0) return undefined;
-  return { sentences: warnings, usage, remedy: { ...retry, dryRun: true, dangerous: true } };
+  return { sentences: warnings, usage, remedy: retryPlan(id, { dangerous: true }), needsCheck };
 }
 
 /** `undefined` if a retry from that step would be refused, as for the loser of a race. */
@@ -149,12 +140,12 @@ async function planFrom(store: Store, task: StoredTask, from: string) {
 }
 
 /** A child whose undo has failed comes first: until then, a retry of its parent fails again. */
-async function undoAdvice(store: Store, task: StoredTask, retry: Retry) {
+async function undoAdvice(store: Store, task: StoredTask): Promise<RetryAdvice | undefined> {
   const { tasks } = await readEndedRun(store, task);
   const child = [...tasks.values()].find(({ failed, state }) => failed && isUndoing(state));
   if (!child) {
     const sentences = ["A retry only completes the undos. To run the steps again, retry once more"];
-    return task.spec.parent ? undefined : { sentences, remedy: retry };
+    return task.spec.parent ? undefined : { sentences, remedy: CHANGES.retryUndos(task.id) };
   }
   const sentences = [`Repair its step ${child.id} first, and then retry this task`];
   return { sentences, remedy: `etask tasks why ${child.id}` };

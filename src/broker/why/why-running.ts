@@ -12,7 +12,9 @@ import type { FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
-import { because, type See, template, type WhyReason, withDetails } from "./reason.ts";
+import type { Look } from "./changes.ts";
+import { template } from "./changes.ts";
+import { because, type See, type WhyReason, withDetails } from "./reason.ts";
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
@@ -53,7 +55,7 @@ export async function whyRunning(
     const text =
       `Its worker ${state.worker} ${whose}, as can happen after a failover. It stays running ` +
       "until the Beat's scan of all tasks reaches it, or the store is repaired";
-    return [because("worker-gone", text, "etask store repair"), ...atNode];
+    return [because("worker-gone", text, "etask store repair --dry-run"), ...atNode];
   }
   const silent = worker && (await findSilent(store, [worker.id]));
   if (silent) return [whyWorkerSilent(task, silent, atNode.length > 0), ...atNode];
@@ -91,7 +93,9 @@ export async function whyRunning(
       : `on worker ${state?.worker}, which lost its lease and has reclaimed it`;
     const agent = seen.agent === undefined ? "" : `, on agent ${seen.agent}`;
     const text = `Attempt ${state?.attempt} has been running${since} ${where}${agent}`;
-    const look = hasSteps(state) ? `etask tasks tree ${id}` : `etask tasks log ${id} --follow`;
+    const look: Look = hasSteps(state)
+      ? `etask tasks tree ${id}`
+      : `etask tasks log ${id} --follow`;
     reasons.push(because("running", text, look));
   }
   return isHandled ? [...reasons, ...atNode] : [...atNode, ...reasons];

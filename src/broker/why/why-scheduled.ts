@@ -1,4 +1,3 @@
-import { shellWord } from "../../base/text/shell-word.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
@@ -9,7 +8,15 @@ import { currentState, hasYielded, isDeferred, pauseCauseOf } from "../../task/r
 import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused } from "../../task/steps/paused.ts";
-import { because, template, type WhyReason, withDetails, withError, withRemedy } from "./reason.ts";
+import { CHANGES } from "./changes.ts";
+import {
+  because,
+  type WhyReason,
+  type WhyRemedy,
+  withDetails,
+  withError,
+  withRemedy,
+} from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
 import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
@@ -67,7 +74,7 @@ export async function whyScheduled(
 
 function withRetryNow(reason: WhyReason, id: string): WhyReason {
   const explained = withDetails(reason, ["Once the cause is fixed, a retry tries it now"]);
-  return withRemedy(explained, { action: "retry", task: id });
+  return withRemedy(explained, CHANGES.retryStepsNow(id));
 }
 
 /** Why no Beat will make the task ready, if that is so. */
@@ -104,11 +111,8 @@ export async function whySteps(
     ...(signals.some(isCallbackSignal) ? ["a call with the token of its callback"] : []),
     ...(until === undefined ? [] : [`a timer in ${leftText(until - now)}`]),
   ];
-  const tree = `etask tasks tree ${id}`;
-  const remedy =
-    signal === undefined
-      ? tree
-      : template(`etask tasks signal ${id} ${shellWord(signal)} --value JSON`, tree);
+  const remedy: WhyRemedy =
+    signal === undefined ? `etask tasks tree ${id}` : CHANGES.sendSignal(id, signal);
   const waits = `${steps?.stopping ? STOPPING : IN_PROGRESS}is waiting for step ${waitsFor}`;
   if (wakes.length === 0 && steps?.stopping) return because("steps", waits, remedy);
   const isOpen = task && !isFinal(currentState(task.spec, task.state).state);
@@ -129,10 +133,11 @@ export function quotesReason({ code, text }: WhyReason, cause: WhyReason): boole
 }
 
 function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: string): WhyReason {
-  const remedy = `etask tasks edit ${id} --in 0`;
+  // Somebody has chosen that time, so starting the task early is no remedy.
+  const remedy = `etask tasks get ${id}` as const;
   if (pauseCauseOf(state) === "worker") {
     const text = `${unstartedText(seen)}. The next try starts in ${left}`;
-    return withError(because("retry-later", text, `etask tasks get ${id}`), seen.error);
+    return withError(because("retry-later", text, remedy), seen.error);
   }
   if (state?.error) {
     const next =
@@ -151,7 +156,7 @@ function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: stri
     const text =
       `It is due in ${left}; further calls with its debounce key can postpone it until ` +
       `${until} at the latest`;
-    return because("debounced", text, remedy);
+    return because("debounced", text);
   }
-  return because("due-later", `It is due in ${left}`, remedy);
+  return because("due-later", `It is due in ${left}`);
 }

@@ -56,7 +56,7 @@ function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolea
 /** Skipped undos leave work in place, so the command only shows the steps. */
 function offer(id: string, subject: string): WhyReason {
   const text =
-    `${subject} cannot finish at present. If you cannot fix that, check the steps, and end the ` +
-    `task without undoing them: "etask tasks cancel ${id} --no-undo"`;
+    `${subject} cannot finish at present. If you cannot fix that, check the steps. A cancel of ` +
+    `${id} with --no-undo ends it without undoing them`;
   return because("undo", text, `etask tasks tree ${id}`);
 }

@@ -10,7 +10,7 @@ import { keyText } from "../../task/keys/key-text.ts";
 import { lineRange, linesRange } from "../../task/keys/limit-keys.ts";
 import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
-import { resumeCommand } from "../../task/processes/loss-record.ts";
+import { REVIEW_AUTHOR } from "../../task/processes/loss-record.ts";
 import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { workersFor } from "../../task/read/missing-worker.ts";
 import { listRunning, type RunningTask } from "../../task/read/running-view.ts";
@@ -23,8 +23,9 @@ import type { QueueRecord } from "../../task/records/queue-record.ts";
 import { sampleLines } from "../limits/line-limits.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
+import { CHANGES, type CheckedRemedy, type Look, template } from "./changes.ts";
 import { holdersOf } from "./limit-holders.ts";
-import { because, stalled, template, type WhyReason } from "./reason.ts";
+import { because, stalled, type WhyReason } from "./reason.ts";
 import { RESTART_HITS, STALL_MS } from "./rules.ts";
 import { behind } from "./too-long.ts";
 import { whyLimited } from "./why-limited.ts";
@@ -103,7 +104,12 @@ export async function obstaclesTo(
 
 function pausedReason(queue: string, paused: NonNullable<QueueRecord["paused"]>, now: number) {
   const since = `Queue ${queue} was paused ${ageText(now - paused.at)} ago`;
-  return because("paused", `${since}${byWhom(paused)}`, resumeCommand(queue, paused.by));
+  return because("paused", `${since}${byWhom(paused)}`, resumeRemedy(queue, paused.by));
+}
+
+/** What leads to the end of a queue's pause, without skipping the review after a restore. */
+export function resumeRemedy(queue: string, pausedBy: string | undefined): Look | CheckedRemedy {
+  return pausedBy === REVIEW_AUTHOR ? "etask store review" : CHANGES.resumeQueue(queue);
 }
 
 function noIdleHostReason(workers: readonly LiveWorker[], now: number): WhyReason {
@@ -131,7 +137,7 @@ async function busyReason(
   if (free.some(({ id }) => runs(id) < limit)) return undefined;
   if (free.length > 0) {
     const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${before}`;
-    const remedy = `etask tasks list --queue ${queue} --state running`;
+    const remedy: Look = `etask tasks list --queue ${queue} --state running`;
     return behind(store, because("queue-limit", text, remedy), ofQueue, now, readsLeases);
   }
   const places = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
@@ -245,10 +251,11 @@ async function whyOnceMore(
     `It runs once more after ${whose} has ended: only one task with key ` +
     `${keyText(limit.key ?? "")} runs at a time`;
   const stall = reasons.find((each) => each.stalled);
-  if (!stall) return [because("limit", text, first && `etask tasks why ${first}`)];
+  const look: Look | undefined = first === undefined ? undefined : `etask tasks why ${first}`;
+  if (!stall) return [because("limit", text, look)];
   // Of the stalls, only a deadlock offers a higher limit.
   const [remedy, evidence] = stall.limit?.more
-    ? [`etask tasks why ${first}`, "That task waits for this one in turn"]
+    ? [look, "That task waits for this one in turn"]
     : [stall, stall.text];
   return [stalled(because("limit", text, remedy), evidence)];
 }

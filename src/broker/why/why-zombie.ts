@@ -8,6 +8,7 @@ import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Zombie } from "../moves/zombie-marks.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
+import { RESTART_HITS } from "./rules.ts";
 
 /** Why a task with `replace` waits although the tasks before it have ended. */
 export async function whyZombie(store: Store, { id, root, worker }: Zombie): Promise<WhyReason> {
@@ -16,14 +17,14 @@ export async function whyZombie(store: Store, { id, root, worker }: Zombie): Pro
   const text =
     `It waits for the work that it replaces: the handler of task ${id} has ignored its signal, ` +
     `and is still running in ${place}`;
-  const advice = "To start beside that handler, which may then write last, cancel with --no-undo";
   // One cancel covers all zombies below the root, but it must not hit a new run of that.
   const target = (await hasEnded(store, root)) ? root : id;
-  const remedy = (await hasEnded(store, target))
-    ? `etask tasks cancel ${target} --no-undo`
-    : undefined;
-  const reason = because("earlier-steps", text, remedy);
-  return remedy ? stalled(reason, advice) : reason;
+  const reason = because("earlier-steps", text, "etask workers list");
+  if (!(await hasEnded(store, target))) return reason;
+  const advice =
+    `If the handler does not return, restart that worker (${RESTART_HITS}). After a cancel of ` +
+    `${target} with --no-undo, this task starts beside that handler, which may then write last`;
+  return stalled(reason, advice);
 }
 
 /** The zombie of an ended task that keeps the only permit of a limit. */

@@ -7,7 +7,6 @@
  */
 
 import { firstFew } from "../../base/text/first-few.ts";
-import { shellOption } from "../../base/text/shell-word.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
@@ -24,15 +23,9 @@ import { stoppedBy } from "../../task/steps/above.ts";
 import { readPassed } from "../../task/steps/step-record.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { assessed } from "./assess.ts";
+import { CHANGES, type CheckedRemedy, retryPlan, template } from "./changes.ts";
 import { HoldUpSearch } from "./hold-up.ts";
-import {
-  because,
-  type See,
-  type TaskWhy,
-  template,
-  type WhyReason,
-  withDetails,
-} from "./reason.ts";
+import { because, type See, type TaskWhy, type WhyReason, withDetails } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
@@ -193,7 +186,7 @@ async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyR
   const parent = task.spec.parent && (await readTask(store, task.spec.parent.id));
   if (parent && parent.state?.state !== "failed") return [];
   if (state.error?.code === "OUTCOME_UNKNOWN") {
-    return [hasSteps(state) ? workflowAdvice(id) : advice(id, id)];
+    return [hasSteps(state) ? workflowAdvice(id) : advice(id, CHANGES.resolveTask(id))];
   }
   const workflow = await readFailedWorkflow(store, task);
   const step = workflow.causes.find(({ tasks }) => isOutcomeUnknown(tasks[0]?.state?.error));
@@ -201,11 +194,10 @@ async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyR
   if (!child || wasUndone(workflow, step.name)) {
     const text = "Its interrupted step can no longer be resolved, so check the plan of a retry";
     const root = task.spec.parent?.root ?? task.spec.parent?.id ?? id;
-    const retry = { action: "retry", task: root, dryRun: true, dangerous: true } as const;
-    return [because("outcome-unknown", text, retry)];
+    return [because("outcome-unknown", text, retryPlan(root, { dangerous: true }))];
   }
   if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyUnknown(store, child);
-  const reason = advice(child.id, `${id} ${shellOption("--step", step.name)}`);
+  const reason = advice(child.id, CHANGES.resolveStep(id, step.name, child.id));
   if (!task.spec.ending) return [reason];
   const check = "Steps were undone, so check the plan, then run the command without --dry-run";
   return [{ ...withDetails(reason, [], check), remedy: `${reason.remedy} --dry-run` }];
@@ -215,12 +207,11 @@ function workflowAdvice(id: string): WhyReason {
   const text =
     `Check what the interrupted step of task ${id} did. A retry repeats that step and continues. ` +
     "If you resolve the task instead, its remaining steps never run";
-  const resolve = `etask tasks resolve ${id} --result JSON --dry-run`;
+  const resolve = `etask tasks resolve ${id} --result JSON --dry-run` as const;
   return because("outcome-unknown", text, template(resolve, `etask tasks tree ${id}`));
 }
 
-function advice(id: string, target: string): WhyReason {
+function advice(id: string, resolve: CheckedRemedy): WhyReason {
   const text = `Check what task ${id} did. Retry only if it had no effect; otherwise resolve it`;
-  const resolve = `etask tasks resolve ${target} --result JSON`;
-  return because("outcome-unknown", text, template(resolve, `etask tasks get ${id}`));
+  return because("outcome-unknown", text, resolve);
 }

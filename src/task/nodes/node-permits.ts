@@ -77,6 +77,6 @@ export function nodePermitText({ node, task, overdue }: NodePermit): string {
 function forgetAdvice(node: string): string {
   return (
     "Forgetting the node cancels all its tasks, which can fail their workflows and run their " +
-    `undos. If it is gone for good, run: etask agents forget ${node}`
+    `undos. Forget it only if it is gone for good. To see its tasks, run: etask agents get ${node}`
   );
 }

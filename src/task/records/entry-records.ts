@@ -244,6 +244,8 @@ const FAILED = {
   attempt: "number",
   /** With name, code and the beginning of the message. */
   error: "failure",
+  /** The task had begun under `atMostOnce`. compat(data): absent before 0.9.0. */
+  began: "number?",
 } as const;
 
 /** `failed/…`: a dead letter, for listings. */

@@ -184,7 +184,8 @@ const NO_LIMITS: readonly LimitRecord[] = [];
 /** The dead letter of a task that failed. */
 export function failedEntry(task: IndexedTask, state: StateRecord): IndexEntry {
   const { at, attempt, reason = "error", error = NO_ERROR } = state;
-  const letter: FailedRecord = { name: task.name, reason, attempt, error: briefFailure(error) };
+  const facts = { name: task.name, reason, attempt, error: briefFailure(error) };
+  const letter: FailedRecord = state.began ? { ...facts, began: 1 } : facts;
   const { queue } = positionOf(task, state);
   return { key: failedKey(queue, at, task.id), value: () => encodeRecord(letter) };
 }

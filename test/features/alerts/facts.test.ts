@@ -39,7 +39,7 @@ test("facts: a failed task states its cause, and whether a retry is dangerous", 
     ),
   });
   expect(about("mail")?.fix).toEqual({ action: "retryMany", filter: expect.any(Object) });
-  expect(about("flow")?.fix).toMatchObject({ action: "retryMany", dangerous: true });
+  expect(about("flow")?.command).toMatch(/^etask tasks failed --name flow /);
 
   const hidden = { name: "Error", message: "hidden" };
   const see = (task: TaskView) => ({ ...task, error: task.error && hidden, attempts: [] });

@@ -156,14 +156,14 @@ test("why: what a task waits for that is not due", async () => {
   const moved = await app.enqueue("t", 1, { debounce: { key: "k", wait: "2h", maxWait: "5h" } });
   expect(await whyUntil(world, "snoozing", "put-off")).toEqual([
     expect.stringMatching(
-      /^Its handler postponed it; it continues in \d+m: the report is not ready → .* snoozing --in 0$/,
+      /^Its handler postponed it; it continues in \d+m: the report is not ready → etask tasks get snoozing$/,
     ),
   ]);
   expect(await whyUntil(world, "failing", "retry-later")).toEqual([
     expect.stringMatching(/^Attempt 2 starts in \d+m: TypeError: no such disk → /),
   ]);
   expect(await whyUntil(world, "later", "due-later")).toEqual([
-    expect.stringMatching(/^It is due in \d+[hm] → etask tasks edit later --in 0$/),
+    expect.stringMatching(/^It is due in \d+[hm]$/),
   ]);
   expect(await whyUntil(world, moved.id, "debounced")).toEqual([
     expect.stringMatching(

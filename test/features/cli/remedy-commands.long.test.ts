@@ -132,7 +132,9 @@ test("commands: that of 15 failures retries those, later ones, and no others", a
     await (await send.delay(false, { id: "later" })).settle();
     return command;
   });
-  expect(command).toMatch(/--name send --reason error --error \S+ --since \S+ --skip-warnings$/);
+  expect(command).toMatch(
+    /--name send --reason error --error \S+ --since \S+ --skip-warnings --skip-cautions$/,
+  );
   ids.push("later");
   const { code, stdout } = await withinAt(place.store, ...split(command));
   expect([code, stdout.split("\n").sort()]).toEqual([0, ids.toSorted()]);

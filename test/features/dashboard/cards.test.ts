@@ -1,6 +1,8 @@
 /** What the cards of the overview say and offer, and how the log pane follows a restored store. */
+
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
+import { CHANGES } from "../../../src/broker/why/changes.ts";
 import type { LogAnswer, Overview } from "../../../src/client/index.ts";
 import { Viewer } from "../../../src/dashboard/viewer.ts";
 import type { View } from "../../../src/dashboard/views/view.ts";
@@ -60,8 +62,9 @@ test("cards: the remedy of failed tasks selects them as the command does", async
 
 test("cards: there is no remedy that the command does not advise", () => {
   const drain = { action: "drainAgent", agent: "n1" } as const;
-  expect(advise("Run:", drain)).toMatchObject({ command: "etask agents drain n1", fix: drain });
-  for (const command of ["etask tasks get a", "etask agents drain n1"]) {
+  const advice = advise("Run:", CHANGES.drainAgent("n1"));
+  expect(advice).toMatchObject({ command: "etask agents drain n1", fix: drain });
+  for (const command of ["etask tasks get a", "etask agents get n1"] as const) {
     expect(advise("Run:", command)).toEqual({ advice: `Run: ${command}`, command });
   }
 });

@@ -54,7 +54,7 @@ test("advice: an invalid input needs a new one, and a step's backoff can be cut 
   const handle = await flow.delay(1, { id: "f" });
   await world.drive(world.clock.sleep(1_000));
   expect((await app.tasks.why("c")).reasons[0].remedy).toBe("etask tasks retry c --input JSON");
-  expect((await app.tasks.why("f")).reasons[0].remedy).toBe("etask tasks edit f/check --in 0");
+  expect((await app.tasks.why("f")).reasons[0].remedy).toBe("etask tasks get f/check");
   await app.tasks.edit("f/check", { in: 0 });
   expect(await world.drive(handle.result())).toBe(true);
 });

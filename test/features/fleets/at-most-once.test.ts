@@ -30,7 +30,7 @@ test.each([
     expect(await diagnose(app.store, world.clock)).toContainEqual(
       expect.objectContaining({
         message: expect.stringContaining("after 1 attempt, because it was interrupted"),
-        advice: expect.stringMatching(/^Retry only those that had no effect.*: etask tasks failed/),
+        advice: expect.stringMatching(/^They may have done their work.*: etask tasks failed/),
       }),
     );
 

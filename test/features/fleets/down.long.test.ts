@@ -83,7 +83,7 @@ test.concurrent(
     await fleet.start("moving", "b");
     await fleet.reaches("a", "succeeded");
     expect(await fleet.app.tasks.get("a")).toMatchObject({ input: { node: "c" } });
-    expect((await fleet.reason("b", "limit")).text).toContain("etask agents forget a");
+    expect((await fleet.reason("b", "limit")).text).toContain("etask agents get a");
     expect(fleet.nodesCalled()).toEqual(["a"]);
   },
 );
@@ -101,7 +101,7 @@ for (const name of ["reboot", "rack"] as const) {
     const permit = { node: "a", limit: name, task: "a", overdue: true };
     expect((await app.limits.get(name)).nodes).toMatchObject([permit]);
     expect((await app.agents.get("a")).permits).toMatchObject([{ limit: name, heldBy: "node" }]);
-    const ways = /Start its agent again.*etask agents forget a/;
+    const ways = /Start its agent again.*etask agents get a/;
     expect((await fleet.reason("b", "limit")).text).toMatch(ways);
     const finding = { level: "error", advice: expect.stringMatching(ways) };
     expect(await diagnose(app.store, systemClock)).toContainEqual(expect.objectContaining(finding));
@@ -196,7 +196,7 @@ test.concurrent("a retry for another node inherits nothing", SLOW, async () => {
   await fleet.goDown("1s");
   await fleet.reaches("a", "failed");
   await fleet.app.tasks.retry("a", { input: { node: "b" } });
-  expect((await fleet.reason("a", "limit")).text).toContain("etask agents forget a");
+  expect((await fleet.reason("a", "limit")).text).toContain("etask agents get a");
   expect(fleet.nodesCalled()).toEqual(["a"]);
 });
 

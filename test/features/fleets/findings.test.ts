@@ -97,8 +97,8 @@ test("findings: an atMostOnce program that was killed gets no plain retry", asyn
 
   expect(await scene.alerts()).toMatchObject([
     {
-      message: expect.stringMatching(/killed by SIGKILL.*--result JSON$/),
-      advice: expect.stringMatching(/^Retry only those that had no effect/),
+      message: expect.stringMatching(/killed by SIGKILL.*resolve it$/),
+      advice: expect.stringMatching(/^They may have done their work/),
       command: expect.stringMatching(/^etask tasks failed --name work /),
     },
   ]);

@@ -97,6 +97,10 @@ export function createFleet(world: World) {
     return { app, worker };
   };
 
+  const stopAgents = async () => {
+    await world.drive(Promise.all(agents.map((agent) => agent.stop())));
+  };
+
   return {
     works,
     servers,
@@ -113,8 +117,7 @@ export function createFleet(world: World) {
       await world.until(() => works.length >= count);
       return works[count - 1] as Work;
     },
-    [Symbol.asyncDispose]: async () => {
-      await world.drive(Promise.all(agents.map((agent) => agent.stop())));
-    },
+    stopAgents,
+    [Symbol.asyncDispose]: stopAgents,
   };
 }

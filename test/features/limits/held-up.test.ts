@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { because } from "../../../src/broker/why/reason.ts";
 import { RULES } from "../../../src/broker/why/rules.ts";
-import { adviseAs } from "../../../src/diagnosis/finding.ts";
+import { advise } from "../../../src/diagnosis/finding.ts";
 import { forAlerts } from "../../../src/diagnosis/gist.ts";
 import { defineTask, snooze } from "../../../src/index.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
@@ -106,7 +106,7 @@ const TROUBLES: readonly Trouble[] = [
     name: "a failing check",
     step: () => defineTask({ name: "work", retry: RETRY, run: fail }),
     says: /s3cret/,
-    remedy: /tasks edit r\/.*work/,
+    remedy: /tasks get r\/.*work/,
     cause: "retry-later",
   },
   {
@@ -201,8 +201,8 @@ test("a queue at its concurrency limit is no finding while it moves", async () =
 });
 
 test.for([
-  ["its own handler", { replace: "always" }, false, /--no-undo/],
-  ["the handler of its step", { replace: "always" }, true, /--no-undo/],
+  ["its own handler", { replace: "always" }, false, /workers list/],
+  ["the handler of its step", { replace: "always" }, true, /workers list/],
   ["a run that it repeats", { again: true }, false, /workers list/],
 ] as const)("stalled: a key that is blocked by %s is reported", async (row) => {
   const [, unique, isInStep, command] = row;
@@ -235,7 +235,9 @@ test("stalled: a blocked key is reported although its next task is always new", 
     await world.drive(index.delay(version));
     await scene.pass(5_000);
   }
-  expect((await scene.found()).map(({ command }) => command).join()).toContain("--no-undo");
+  expect((await scene.found()).map(({ message }) => message).join()).toContain(
+    "ignored its signal",
+  );
 });
 
 test("one command cancels all handlers that hang with the permits of a limit", async () => {
@@ -250,8 +252,8 @@ test("one command cancels all handlers that hang with the permits of a limit", a
 });
 
 test("advice without a command ends with its hint", () => {
-  expect(adviseAs(RULES.failed?.advice, because("failed", "It failed"))).toMatchObject({
-    advice: "Fix the cause, then retry them.",
+  expect(advise(RULES["retry-later"]?.advice, because("retry-later", "It waits"))).toMatchObject({
+    advice: "Fix the cause, and the retries succeed.",
   });
 });
 

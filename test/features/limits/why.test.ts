@@ -97,7 +97,7 @@ test("why: a paused limit goes before one that is full, with who paused it", asy
   await task.delay(undefined, { id: "next" });
   const full =
     "limit: Limit region allows 1 task for eu to be in progress at once, and one is in progress: first. " +
-    "It is held up by task first: attempt 2 starts in 60m: Error: Not yet → etask tasks edit first --in 0";
+    "It is held up by task first: attempt 2 starts in 60m: Error: Not yet → etask tasks get first";
   expect(await whyOf(world, app, "next")).toEqual([full]);
   await world.drive(app.limits.pause("stripe", { for: "30s", by: "anna", reason: "429" }));
   expect(await whyOf(world, app, "next")).toEqual([

@@ -72,7 +72,7 @@ test("orphans: doctor and why name them, until they are repaired", async () => {
     { level: "error", code: "stranded", message: expect.stringMatching(/^2 tasks .*: a, b$/) },
   ]);
   const { reasons } = await world.drive(app.tasks.why("a"));
-  expect(reasons).toMatchObject([{ code: "worker-gone", command: "etask store repair" }]);
+  expect(reasons).toMatchObject([{ code: "worker-gone", command: "etask store repair --dry-run" }]);
   await repair();
   expect(await stateOf("a")).toMatchObject({ state: "pending" });
   expect(await world.drive(doctor())).toMatchObject([{ level: "ok" }]);

@@ -54,7 +54,7 @@ async function open() {
   };
   /** The task for which `why` offers the cancel. */
   const offered = async (id: string) =>
-    /etask tasks cancel (\S+) --no-undo/.exec(JSON.stringify(await app.tasks.why(id)))?.[1];
+    /A cancel of (\S+) with --no-undo/.exec(JSON.stringify(await app.tasks.why(id)))?.[1];
   const close = { [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() };
   return { world, drive, app, ran, broken, work, start, unfinished, offered, ...close };
 }

@@ -66,7 +66,8 @@ describe.each(Object.keys(ZOMBIES) as Way[])("a %s ignores its signal", (way) =>
     expect(await t.app.tasks.get("old")).toBeUndefined();
     const [reason] = (await world.drive(t.app.tasks.why("new"))).reasons;
     expect(reason?.text).toContain(`the handler of task ${ZOMBIES[way]} has ignored`);
-    expect(reason?.command).toBe("etask tasks cancel old --no-undo");
+    expect(reason?.text).toContain("a cancel of old with --no-undo");
+    expect(reason?.command).toBe("etask workers list");
     t.finish();
     await t.started();
     expect(t.log).toEqual(["old", "new"]);

@@ -9,8 +9,9 @@ const READS_TEXT =
   /\b(message|text|headline|advice|hint|remedy|command|waitsFor)\??\.(startsWith|endsWith|includes|match|split|indexOf)\(|\.(test|exec)\(([\w.?]*\.)?(message|text|waitsFor)\b|\.(message|text|remedy|command) [!=]== (?!undefined)/;
 /** A reason of a snooze may be any text, so no constant and no phrase may be compared with it. */
 const READS_SNOOZE = /\bwaitsFor [!=]== ([A-Z]|"[^"]* )/;
-const WRITES_FIX =
-  /["`]etask (tasks (retry|cancel)|agents (drain|resume)|schedules (resume|remove)) \$\{[^}]*\}( --dry-run)?`/;
+/** Also in a sentence, where the compiler does not see it. */
+const WRITES_CHANGE =
+  /^(?!\s*(\/?\*|\/\/)).*(etask (tasks (retry|cancel|edit|remove|resolve|signal)|agents (drain|resume|forget)|queues (resume|purge|set)|limits (set|resume|pause)|schedules (pause|resume|remove)|store (repair|upgrade|resume)|findings dismiss)\b(?!.*--dry-run)|\bfixCommand\()/;
 
 /** The lines that may read a text, because they only choose words. */
 const WORDING: Readonly<Record<string, RegExp>> = {
@@ -40,9 +41,9 @@ test("tidy: findings and reasons are judged by their fields, not by their texts"
   expect(linesWith(READS_SNOOZE, SOURCES)).toEqual([]);
 });
 
-test("tidy: the command of a fix is made from the fix", () => {
-  const others = explainers.filter((path) => path !== "src/broker/why/fix.ts");
-  expect(linesWith(WRITES_FIX, others), "Pass a Fix, or call fixCommand.").toEqual([]);
+test("tidy: all advice that changes something is in changes.ts, where it needs a case", () => {
+  const others = explainers.filter((path) => !/why\/(fix|changes)\.ts$/.test(path));
+  expect(linesWith(WRITES_CHANGE, others)).toEqual([]);
 });
 
 test.each([
@@ -50,7 +51,7 @@ test.each([
   [READS_TEXT, 'finding.command?.startsWith("etask tasks retry ")'],
   [READS_TEXT, "reason.remedy === retry"],
   [READS_SNOOZE, "waitsFor === MISSING_KEY"],
-  [WRITES_FIX, ["`etask agents drain $", "{name}`"].join("")],
+  [WRITES_CHANGE, ["`etask agents drain $", "{name}`"].join("")],
 ])("tidy: the rules about texts find case %#", (pattern, line) => {
   expect(line).toMatch(pattern);
 });

@@ -1,0 +1,121 @@
+/**
+ * All advice whose command changes something. Any other command must be a {@link Look}, which the
+ * compiler checks.
+ *
+ * Each entry has a case in `test/features/advice/`, or the tests do not compile. That case stages
+ * the problem, and runs the command as it is printed. The command must do what it promises, repeat
+ * no effect that the user has guarded, and end no healthy task. Advice that cannot be shown to be
+ * safe only looks.
+ */
+import { shellOption, shellWord } from "../../base/text/shell-word.ts";
+import { durationText } from "../../base/time/duration.ts";
+import { type EndedSelection, type Fix, fixCommand } from "./fix.ts";
+
+/** A command that changes nothing, or only starts a process. */
+export type Look =
+  | `etask tasks ${"get" | "why" | "tree" | "log" | "list" | "failed"} ${string}`
+  | `etask ${"agents" | "limits" | "schedules"} get ${string}`
+  | `etask ${"agents" | "workers" | "findings"} list${string}`
+  | `etask ${string} --dry-run`
+  | `etask worker --app FILE${string}`
+  | "etask workers lost"
+  | "etask store review"
+  | "etask doctor"
+  | "etask beat";
+
+const CHECKED: unique symbol = Symbol("checked");
+
+/** A remedy that was made in this file. */
+export interface CheckedRemedy {
+  readonly [CHECKED]: true;
+  /** What people read, which may have a placeholder. */
+  readonly remedy: string;
+  /** What runs as it is. */
+  readonly command?: string;
+  readonly fix?: Fix;
+}
+
+/** A remedy with a placeholder, such as `FILE`. `command` is a useful step that needs none. */
+export function template(remedy: Look, command?: Look): CheckedRemedy {
+  return withPlaceholder(remedy, command);
+}
+
+/** Shows the plan of a retry. `dangerous`: that retry would repeat work. */
+export function retryPlan(
+  task: string,
+  more: { from?: string; dangerous?: true } = {},
+): CheckedRemedy {
+  return operation({ action: "retry", task, ...more, dryRun: true });
+}
+
+/** The advice that changes something. */
+export const CHANGES = {
+  /** `why-retry.ts` replaces it unless the plan of that retry is without doubt. */
+  retryTask: (task: string): CheckedRemedy => operation({ action: "retry", task }),
+  retryWithInput: (task: string): CheckedRemedy =>
+    withPlaceholder(`etask tasks retry ${task} --input JSON`, `etask tasks get ${task}`),
+  retryIncident: (filter: EndedSelection): CheckedRemedy =>
+    operation({ action: "retryMany", filter }),
+  retryStepsNow: (task: string): CheckedRemedy => operation({ action: "retry", task }),
+  retryUndos: (task: string): CheckedRemedy => operation({ action: "retry", task }),
+  retryHook: (task: string): CheckedRemedy => operation({ action: "retry", task }),
+  resolveTask: (task: string): CheckedRemedy =>
+    withPlaceholder(`etask tasks resolve ${task} --result JSON`, `etask tasks get ${task}`),
+  resolveStep: (task: string, step: string, child: string): CheckedRemedy =>
+    withPlaceholder(
+      `etask tasks resolve ${task} ${shellOption("--step", step)} --result JSON`,
+      `etask tasks get ${child}`,
+    ),
+  sendSignal: (task: string, signal: string): CheckedRemedy =>
+    withPlaceholder(
+      `etask tasks signal ${task} ${shellWord(signal)} --value JSON`,
+      `etask tasks tree ${task}`,
+    ),
+  cancelOverdue: (task: string): CheckedRemedy => operation({ action: "cancel", task }),
+  /** A button cancels only one. */
+  cancelAllOverdue: (tasks: readonly string[]): CheckedRemedy =>
+    command(`etask tasks cancel ${tasks.join(" ")}`),
+  cancelMissingHook: (task: string): CheckedRemedy => operation({ action: "cancel", task }),
+  dismissFinding: (task: string): CheckedRemedy => command(`etask findings dismiss ${task}`),
+  resumeQueue: (queue: string): CheckedRemedy => command(`etask queues resume ${queue}`),
+  resumeLimit: (limit: LimitTarget): CheckedRemedy =>
+    command(`etask limits resume ${limitWords(limit)}`),
+  raiseDeadlockedLimit: (limit: LimitTarget, kind: string, number: string): CheckedRemedy =>
+    command(`etask limits set ${limitWords(limit)} --${kind} ${number}`),
+  raiseBudget: (limit: LimitTarget, starts: string): CheckedRemedy =>
+    command(`etask limits set ${limitWords(limit)} --starts ${starts}`),
+  drainAgent: (agent: string): CheckedRemedy => operation({ action: "drainAgent", agent }),
+  resumeAgent: (agent: string): CheckedRemedy => operation({ action: "resumeAgent", agent }),
+  resumeSchedule: (schedule: string): CheckedRemedy =>
+    operation({ action: "resumeSchedule", schedule }),
+  removeDroppedSchedule: (schedule: string): CheckedRemedy =>
+    operation({ action: "removeSchedule", schedule }),
+  correctDelay: (task: string, delayMs: number): CheckedRemedy =>
+    command(`etask tasks edit ${task} --in ${durationText(delayMs)}`),
+  correctSchedule: (schedule: string): CheckedRemedy =>
+    command(
+      `etask schedules pause ${shellWord(schedule)} && etask schedules resume ${shellWord(schedule)}`,
+    ),
+} as const;
+
+/** A limit, or one of its keys as users write it. */
+interface LimitTarget {
+  readonly name: string;
+  readonly key?: string | undefined;
+}
+
+function limitWords({ name, key }: LimitTarget): string {
+  return key === undefined ? name : `${name} ${shellOption("--key", key)}`;
+}
+
+function operation(fix: Fix): CheckedRemedy {
+  return { ...command(fixCommand(fix)), fix };
+}
+
+function command(text: string): CheckedRemedy {
+  return { [CHECKED]: true, remedy: text, command: text };
+}
+
+function withPlaceholder(remedy: string, command: Look | undefined): CheckedRemedy {
+  return { [CHECKED]: true, remedy, ...(command && { command }) };
+}

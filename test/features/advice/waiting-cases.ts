@@ -1,0 +1,197 @@
+/** Advice about tasks that wait or hang. */
+import { expect } from "vitest";
+import type { TaskContext } from "../../../src/task/define/context.ts";
+import { snooze } from "../../../src/task/define/outcome.ts";
+import { defineSignal } from "../../../src/task/define/signal.ts";
+import { type BaseTask, defineTask } from "../../../src/task/define/task.ts";
+import { type Cases, coded } from "./cases.ts";
+import type { Stage } from "./stage.ts";
+
+/** Hangs for the input `"hang"`, reports progress for `"slow"`, and otherwise returns at once. */
+function jobOf(stage: Stage, options: { limit?: { running: number } } = {}) {
+  return defineTask({
+    name: "job",
+    atMostOnce: true,
+    ...options,
+    async run(how: string, { signal, progress }) {
+      stage.effect(how);
+      if (how === "hang") await stage.world.clock.sleep(86_400_000, signal);
+      for (let round = 0; how === "slow"; round += 1) {
+        progress(0, round);
+        await stage.world.clock.sleep(20_000, signal);
+      }
+    },
+  });
+}
+
+export const WAITING: Cases<
+  | "retryStepsNow"
+  | "sendSignal"
+  | "cancelOverdue"
+  | "cancelAllOverdue"
+  | "resumeQueue"
+  | "resumeLimit"
+  | "raiseDeadlockedLimit"
+  | "raiseBudget"
+> = {
+  retryStepsNow: {
+    async "a step in a long backoff"(stage, change) {
+      const retry = { attempts: 2, delay: "1h" } as const;
+      const order = defineTask({
+        name: "order",
+        async run(_: undefined, ctx: TaskContext) {
+          await ctx.step("charge", () => stage.effect("charge"));
+          await ctx.step("ship", () => stage.effect("ship", coded("EDOWN")), { retry });
+        },
+      });
+      await stage.start([order]);
+      await order.delay(undefined, { id: "a" });
+      await stage.skip("1m");
+      stage.isBroken = false;
+      await stage.follow(await stage.why("a"), change("a"));
+      expect(await stage.stateOf("a")).toBe("succeeded");
+      expect(stage.effects).toEqual(["charge", "ship", "ship"]);
+    },
+  },
+
+  sendSignal: {
+    async "an approval that is overdue"(stage, change) {
+      const approval = defineSignal<string>("it is approved");
+      const order = defineTask({
+        name: "order",
+        async run(_: undefined, ctx: TaskContext) {
+          await ctx.step("charge", () => stage.effect("charge"));
+          return ctx.waitFor(approval, { warnAfter: "1m" });
+        },
+      });
+      await stage.start([order]);
+      const handle = await order.delay(undefined, { id: "a" });
+      await stage.skip("2m");
+      const remedy = change("a", "it is approved");
+      expect((await stage.finding("signal-overdue")).advice).toContain(remedy.remedy);
+      await stage.follow(await stage.why("a"), remedy, '"yes"');
+      expect([await handle.result(), stage.effects]).toEqual(["yes", ["charge"]]);
+    },
+  },
+
+  cancelOverdue: {
+    async "a handler that hangs beside one that reports progress"(stage, change) {
+      const job = jobOf(stage);
+      await stage.start([job]);
+      await job.delay("slow", { id: "slow" });
+      await job.delay("hang", { id: "hang" });
+      await stage.skip("11m");
+      await stage.follow(await stage.finding("running-too-long"), change("hang"));
+      expect([await stage.stateOf("hang"), await stage.stateOf("slow")]).toEqual([
+        "cancelled",
+        "running",
+      ]);
+      expect(stage.effects.toSorted()).toEqual(["hang", "slow"]);
+    },
+    async "a handler that hangs with the only permit"(stage, change) {
+      const job = jobOf(stage, { limit: { running: 1 } });
+      await stage.start([job]);
+      await job.delay("hang", { id: "hang" });
+      await job.delay("next", { id: "next" });
+      await stage.skip("9m");
+      expect([(await stage.why("next")).fix, stage.posts]).toEqual([undefined, []]);
+      await stage.skip("2m");
+      await stage.follow(await stage.why("next"), change("hang"));
+      expect([await stage.stateOf("next"), stage.effects]).toEqual(["succeeded", ["hang", "next"]]);
+    },
+    async "a task that snoozes without an end"(stage, change) {
+      const poll = defineTask({ name: "poll", run: () => snooze("1m") });
+      await stage.start([poll]);
+      await poll.delay(undefined, { id: "a" });
+      await stage.skip("990s");
+      await poll.delay(undefined, { id: "young" });
+      await stage.follow(await stage.finding("snoozing-too-long"), change("a"));
+      expect(await stage.stateOf("a")).toBe("cancelled");
+      expect(await stage.stateOf("young")).not.toBe("cancelled");
+    },
+  },
+
+  cancelAllOverdue: {
+    async "two handlers that hang, and one that has just begun"(stage, change) {
+      const job = jobOf(stage);
+      await stage.start([job]);
+      await job.delay("hang", { id: "a" });
+      await stage.skip("1s");
+      await job.delay("hang", { id: "b" });
+      await stage.skip("11m");
+      await job.delay("hang", { id: "young" });
+      await stage.skip("5s");
+      await stage.follow(await stage.finding("running-too-long"), change(["a", "b"]));
+      const states = await Promise.all(["a", "b", "young"].map((id) => stage.stateOf(id)));
+      expect(states).toEqual(["cancelled", "cancelled", "running"]);
+    },
+  },
+
+  resumeQueue: {
+    async "a pause that holds tasks"(stage, change) {
+      const job = jobOf(stage);
+      const app = await stage.start([job]);
+      await app.queues.pause("default");
+      await job.delay("quick");
+      await stage.skip("1m");
+      await stage.follow(await stage.finding("paused"), change("default"));
+      expect(stage.effects).toEqual(["quick"]);
+    },
+  },
+
+  resumeLimit: {
+    async "the pause of one key beside that of another"(stage, change) {
+      const limit = { key: (customer: string) => customer, running: 1 };
+      const job = defineTask({ name: "job", limit, run: (key: string) => stage.effect(key) });
+      const app = await stage.start([job]);
+      for (const key of ["o'neil & co", "other"]) {
+        await app.limits.pause("job", { key });
+        await job.delay(key, { id: key.slice(0, 1) + key.length });
+      }
+      await stage.skip("1m");
+      await stage.follow(await stage.why("o11"), change({ name: "job", key: "o'neil & co" }));
+      expect(stage.effects).toEqual(["o'neil & co"]);
+    },
+  },
+
+  raiseDeadlockedLimit: {
+    async "two workflows that need each other's permits"(stage, change) {
+      const limit = (across: string) => ({ across, unfinished: 1 });
+      const step = (name: string) =>
+        defineTask({ name: `${name}-step`, limit: limit(name), run: () => stage.effect(name) });
+      const [left, right] = [step("left"), step("right")];
+      const whole = (name: string, other: BaseTask<void, void>) =>
+        defineTask({
+          name,
+          limit: limit(name),
+          async run(_: undefined, ctx: TaskContext) {
+            await ctx.sleep("until both have begun", "1s");
+            await ctx.run(other);
+          },
+        });
+      const wholes = [whole("left", right), whole("right", left)];
+      await stage.start([left, right, ...wholes]);
+      for (const task of wholes) await task.delay(undefined, { id: task.name });
+      await stage.skip("1m");
+      const finding = await stage.finding("limit");
+      const name = finding.reason?.limit?.name as string;
+      await stage.follow(finding, change({ name }, "unfinished", "2"));
+      expect(stage.effects.toSorted()).toEqual(["left", "right"]);
+    },
+  },
+
+  raiseBudget: {
+    async "a task that costs more than the lowered budget"(stage, change) {
+      const limit = { starts: "100/1m", cost: (tokens: number) => tokens } as const;
+      const ask = defineTask({ name: "ask", limit, run: (n: number) => stage.effect(`${n}`) });
+      const app = await stage.start([ask]);
+      await app.queues.pause("default");
+      await ask.delay(80);
+      await app.limits.set("ask", { starts: "50/1m" });
+      await app.queues.resume("default");
+      await stage.skip("1m");
+      await stage.follow(await stage.finding("over-budget"), change({ name: "ask" }, "80/1m"));
+      expect(stage.effects).toEqual(["80"]);
+    },
+  },
+};
