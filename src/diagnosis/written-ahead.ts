@@ -36,7 +36,7 @@ async function taskFindings(store: Store, now: number): Promise<Finding[]> {
             [
               "A workflow's sleep cannot be rescheduled, so let it wake late. Cancelling it and " +
                 "enqueuing it again runs its undos and repeats its steps",
-              ":",
+              ". For its steps, run:",
             ],
             `etask tasks tree ${id}`,
           )

@@ -162,7 +162,7 @@ test.each(["a step", "a task"])("%s whose tenant's key is missing", async (what)
     await enqueue("tenant:a");
     isGone = true;
     await enqueue("tenant:b");
-    await t.pass(60);
+    await t.pass(310);
     const [cause, waiting] = await t.found();
     expect(waiting).toMatchObject({ code: "places-taken", causedBy: cause?.key });
     expect(waiting?.advice).toBeUndefined();

@@ -96,7 +96,8 @@ test("doctor: it names a workflow that fell asleep on a clock that was ahead", a
     // A worker that stops wakes what it has put to sleep in the last minute.
     laterMs = 2 * MINUTE;
   });
-  expect(await followAdvice(place)).toEqual([expect.stringContaining("task sleeper")]);
+  const advice = expect.stringMatching(/let it wake late.*: etask tasks tree sleeper$/);
+  expect(await clockWarnings(place)).toMatchObject([{ advice }]);
 });
 
 test("doctor: it finds tasks from a clock that was ahead behind many others, and names 20", async () => {

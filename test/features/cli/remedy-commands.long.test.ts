@@ -57,12 +57,15 @@ function sampleOf(part: string): string {
 
 /** Every text in a file that begins as a command, with samples for its variables. */
 function commandsIn(path: string): string[] {
-  const code = readFileSync(path, "utf8").replace(/^\s*(\/?\*|\/\/).*$|startsWith\(.*?\)/gm, "");
+  const code = readFileSync(path, "utf8").replace(
+    /^\s*(\/?\*|\/\/|\| ).*$|startsWith\(.*?\)/gm,
+    "",
+  );
   const texts = code.match(/"etask [^"]*"|`(etask |\$\{retry\})(\$\{[^}]*\}|[^`])*`/g) ?? [];
   const found = texts.map((text) =>
     text.slice(1, -1).replace(/\$\{([^}]*)\}/g, (_, part) => sampleOf(part)),
   );
-  return found.filter((text) => !text.startsWith("etask ignores "));
+  return found.flatMap((text) => (text.startsWith("etask ignores ") ? [] : text.split(" && ")));
 }
 
 // The source is read, so that the command of a new code is covered without being listed here.
