@@ -24,10 +24,17 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
   const refused = pages.flatMap((page) => page.refused ?? []);
   const warned = pages.flatMap((page) => page.warned ?? []);
   const warnings = [...new Set(pages.flatMap((page) => page.warnings ?? []))];
+  const cautions = [...new Set(pages.flatMap((page) => page.cautions ?? []))];
   if (!output.json) {
     for (const { id, message } of refused) output.note(`${id} skipped: ${message}`);
-    for (const { id, warnings } of warned) output.note(`${id} skipped: ${warnings.join(" ")}`);
-    const lines = [...groupLines(divergences), ...warnings.map((text) => `Warning: ${text}`)];
+    for (const { id, warnings, cautions = [] } of warned) {
+      output.note(`${id} skipped: ${[...warnings, ...cautions].join(" ")}`);
+    }
+    const lines = [
+      ...groupLines(divergences),
+      ...warnings.map((text) => `Warning: ${text}`),
+      ...cautions.map((text) => `Caution: ${text}`),
+    ];
     for (const line of lines) output[dryRun ? "line" : "note"](line);
   }
   if (!dryRun && divergences.length > 0 && asksFirst(run) && !(await agrees(cli))) {
@@ -51,6 +58,7 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
       dryRun,
       divergences,
       warnings,
+      ...(cautions.length > 0 && { cautions }),
       refused,
       warned,
     });

@@ -36,7 +36,7 @@ export interface Retrying {
 export interface RetryingPage {
   readonly tasks: readonly Retrying[];
   /** Tasks that wait for a fix of their code, or for a key. */
-  readonly paused: readonly Pick<Retrying, "view" | "since">[];
+  readonly paused: readonly (Pick<Retrying, "view" | "since"> & { readonly task: StoredTask })[];
   readonly more: boolean;
 }
 
@@ -51,7 +51,9 @@ export async function readRetrying(
   const ids = new Set([...indexed, ...others.slice(0, limit)]);
   const tasks = await readOutlines(store, [...ids]);
   const paused = tasks.flatMap((task) =>
-    task && isPaused(task.state) ? { view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
+    task && isPaused(task.state)
+      ? { task, view: viewOf(task), since: task.state?.pausedAt ?? 0 }
+      : [],
   );
   return {
     tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []),

@@ -262,17 +262,21 @@ async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt))
     .map(({ id }) => id);
   const tasks = [...page.tasks, ...(await readBlocked(store, now, busy))];
-  return [...pausedGroups(scene, page), ...(await failingGroups(scene, { ...page, tasks }))];
+  const paused = await pausedGroups(scene, page);
+  return [...paused, ...(await failingGroups(scene, { ...page, tasks }))];
 }
 
 /** Tasks that wait for a fix of their code or for a key, by type. */
-function pausedGroups({ now, see }: Scene, { paused, more }: RetryingPage): Group[] {
+function pausedGroups(
+  { store, now, see }: Scene,
+  { paused, more }: RetryingPage,
+): Promise<Group[]> {
   const lasting = paused.filter(({ view, since }) => !isRoutinePause(view.error, now - since));
   const alike = groupBy(lasting, ({ view }) => `${pausedForKey(view)} ${view.name}`);
-  return [...alike.values()].map((own) => {
-    const { view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
+  return inLanes([...alike.values()], async (own) => {
+    const { task, view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
     const { name } = view;
-    const reason = whyPaused(view, see(view), now);
+    const reason = await whyPaused(store, now, task, see(view));
     const group = { count: own.length, atLeast: more, names: [name], subject: name };
     return { ...group, first: view.id, since: new Date(since), reason };
   });

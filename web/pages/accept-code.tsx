@@ -130,8 +130,9 @@ async function review(preview: Promise<Preview>): Promise<void> {
     const answer = await confirm({
       title: `Accept the present code for ${counted(workflows.length, "workflow")}?`,
       text:
-        "Recorded results stay, and nothing is undone. A requested step runs even if it " +
-        "repeats the work of the recorded one.",
+        "Recorded results stay, and nothing is undone. If the requested step is the recorded " +
+        "one under a new name, its work would be done again: deploy it with the option " +
+        "formerly instead.",
       details: (
         <div class="plan">
           {byDivergence(workflows).map((group) => (

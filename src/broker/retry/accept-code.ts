@@ -19,12 +19,14 @@ import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { WITH_STEPS } from "../../task/records/form.ts";
 import { isTexts } from "../../task/records/record-members.ts";
+import { leavesOutWork } from "../../task/steps/divergence-text.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import {
   type DivergenceFacts,
   decodeStep,
   PASSED_STEPS,
   type PassedSteps,
+  type PathDivergence,
   passedIn,
 } from "../../task/steps/step-record.ts";
 import { quotedNames } from "./warnings.ts";
@@ -89,7 +91,9 @@ export async function planAcceptance(
   }
   const result = { ...passed, steps: withAccepted(passed.steps, facts) };
   const write = put(key, WITH_STEPS.encode({ ...record, result }));
-  return { divergence, warnings: warningsOf(task, divergence), write };
+  const cautions = await cautionsOf(store, task, facts);
+  const warnings = warningsOf(task, divergence);
+  return { divergence, warnings, ...(cautions.length > 0 && { cautions }), write };
 }
 
 function divergenceIn({ requested, recorded, undosAtRisk }: RetryDivergence): RetryDivergence {
@@ -113,7 +117,7 @@ function beingReplayed(id: string): TaskRunningError {
   );
 }
 
-function refusalOf(id: string, facts: Exclude<DivergenceFacts, { is: "path" }> | undefined) {
+function refusalOf(id: string, facts: Exclude<DivergenceFacts, PathDivergence> | undefined) {
   if (!facts) {
     return (
       `Task ${id} needs another replay first: its code was just accepted, or an older etask has ` +
@@ -129,7 +133,7 @@ function refusalOf(id: string, facts: Exclude<DivergenceFacts, { is: "path" }> |
 
 function withAccepted(
   steps: PassedSteps["steps"],
-  { key, skipped }: Extract<DivergenceFacts, { is: "path" }>,
+  { key, skipped }: PathDivergence,
 ): PassedSteps["steps"] {
   const marked = new Map(Object.entries(steps));
   for (const [index, step] of skipped.entries()) {
@@ -140,6 +144,23 @@ function withAccepted(
     marked.set(step, { ...before, left: "skipped", ...replaced, ...added });
   }
   return Object.fromEntries(marked);
+}
+
+/** A replay cannot tell a renamed step from a new one, so only a person knows which this is. */
+async function cautionsOf(
+  store: Store,
+  task: StoredTask,
+  facts: PathDivergence,
+): Promise<string[]> {
+  const { requested, recorded } = facts;
+  if (requested === undefined || !(await leavesOutWork(store, task.id, facts))) return [];
+  const [is, was] = [shown(requested), shown(recorded)];
+  // No step starts in the replay for the undos.
+  const harm = isUndoing(task.state) ? "is not undone" : "would be done again";
+  return [
+    `If ${is} is the step ${was} under a new name, its work ${harm}. Deploy it with ` +
+      `formerly: [${was}] instead.`,
+  ];
 }
 
 function warningsOf({ state }: StoredTask, { undosAtRisk }: RetryDivergence): string[] {

@@ -197,13 +197,13 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     isError: true,
     afterMs: 0,
     waitFor: () => "a fix of the workflow's code",
-    advice: ["They resume when a worker with the fix starts", ". To replay one now, run:"],
+    advice: ["They resume when a worker with the fix starts", ". To see the error, run:"],
   },
   "key-missing": {
     ...MISSING,
     check: "retries",
     waitFor: () => "a process that has the key",
-    advice: ["Give that worker the key. They then resume within 30 seconds", ", or at once with:"],
+    advice: ["Give that worker the key. They then resume within 30 seconds", ". To see one, run:"],
   },
   due: {
     ...OVERDUE,

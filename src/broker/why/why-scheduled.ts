@@ -63,7 +63,7 @@ export async function whyScheduled(
   const called = { ...view, waitsFor: seen.waitsFor };
   if (calls !== undefined) return [await whyCalled(store, now, calls, called), ...untimed];
   const leftMs = (summary.until ?? 0) - now;
-  if (isPaused(task.state)) return [whyPaused(view, seen, now), ...untimed];
+  if (isPaused(task.state)) return [await whyPaused(store, now, task, seen), ...untimed];
   if (isHeldCall(task) && leftMs > -GRACE_MS) {
     return [await whyHeldCall(store, now, seen, leftText(Math.max(0, leftMs))), ...untimed];
   }

@@ -56,6 +56,11 @@ export interface StepOptions<Out = unknown> extends UndoOptions<Out> {
   readonly cost?: number;
   /** Allows a result of 1 MiB, even if the app's `payloadBytesMax` is less. */
   readonly largeResult?: boolean;
+  /**
+   * Up to 10 other names under which a release has recorded this step. A workflow that has one of
+   * them keeps it, with its result, its `id` and its undo.
+   */
+  readonly formerly?: readonly string[];
 }
 
 /** What the function of a step gets. */
@@ -87,6 +92,11 @@ export type RaceWinner<Branches extends Readonly<Record<string, () => unknown>>>
 export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
   /** The name of the step. Default: that of the task. */
   readonly as?: string;
+  /**
+   * Up to 10 other names under which a release has recorded this step, with the same task. A
+   * workflow that has one of them keeps it, with its child tasks and its undo.
+   */
+  readonly formerly?: readonly string[];
   /** `true`: the readers of a stream of this workflow also get the child's stream of that name. */
   readonly streams?: boolean;
   /** Allows the child an input and a result of 1 MiB, even if `payloadBytesMax` is less. */
@@ -172,7 +182,10 @@ export interface TaskSteps {
     name: string,
     db: TransactionSource<Tx>,
     work: (tx: Tx, step: StepContext) => Out | Directive | PromiseLike<Out | Directive>,
-    options?: Omit<StepOptions<NoInfer<Arrived<Out>>>, "undoIfUnsure" | "cost" | "largeResult">,
+    options?: Omit<
+      StepOptions<NoInfer<Arrived<Out>>>,
+      "undoIfUnsure" | "cost" | "largeResult" | "formerly"
+    >,
   ): Promise<Arrived<Out>>;
   /**
    * Waits for several steps, in a list or by name. With many steps, the task wakes far less often

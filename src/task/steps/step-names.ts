@@ -6,7 +6,7 @@ import { shown } from "../../base/values/options.ts";
 import type { StepKind } from "./step-record.ts";
 
 /** Longest name of a step. */
-const NAME_LENGTH_MAX = 1_000;
+export const NAME_LENGTH_MAX = 1_000;
 /** Names that are used in keys as they are. The name of a signal must be one. */
 const PLAIN = /^[A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99}$/;
 /** How much of any other name stays readable in its key. */
@@ -22,13 +22,18 @@ export function requireSignalName(name: unknown): string {
   );
 }
 
+/** Whether a value may name a step. */
+export function isStepName(name: unknown): name is string {
+  return typeof name === "string" && name.length > 0 && name.length <= NAME_LENGTH_MAX;
+}
+
 /**
  * The name of a step as it is used in keys, and in the ids of its tasks.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `name` may name a step.
  */
 export function keyOfStep(name: unknown, kind: StepKind): string {
-  if (typeof name !== "string" || name.length === 0 || name.length > NAME_LENGTH_MAX) {
+  if (!isStepName(name)) {
     throw new InvalidOptionsError(
       `A step name must be a string of 1 to ${NAME_LENGTH_MAX} characters; got ${shown(name)}.`,
     );

@@ -21,6 +21,11 @@ import { currentKey } from "./forgotten-steps.ts";
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
 
+/** Whether a step is a sleep, or waits for a signal or callback. */
+export function isWait({ kind }: { readonly kind: StepKind }): boolean {
+  return kind === "time" || kind === "signal";
+}
+
 /**
  * In place of an item of a chunk that is stored separately. compat(data): older versions fail on a
  * number.
@@ -242,19 +247,21 @@ export interface PassedStep {
 /** In place of a step's key: the handler ends. */
 export const HANDLER_END = "";
 
-/** What an operator needs in order to accept a divergence (rule 17). */
+/** A divergence in which the code requests new work, or returns, and leaves recorded steps out. */
+export interface PathDivergence {
+  readonly is: "path";
+  /** The key of the new step or race, or {@link HANDLER_END}. */
+  readonly key: string;
+  readonly requested?: string;
+  readonly recorded: string;
+  /** The keys of the steps that the code has left out. The first is `recorded`. */
+  readonly skipped: readonly string[];
+  readonly undosAtRisk: readonly string[];
+}
+
+/** What an operator needs in order to understand a divergence, and to accept it (rule 17). */
 export type DivergenceFacts =
-  | { readonly is: "since" | "kind"; readonly name: string }
-  | {
-      readonly is: "path";
-      /** The key of the new step or race, or {@link HANDLER_END}. */
-      readonly key: string;
-      readonly requested?: string;
-      readonly recorded: string;
-      /** The keys of the steps that the code has left out. The first is `recorded`. */
-      readonly skipped: readonly string[];
-      readonly undosAtRisk: readonly string[];
-    };
+  { readonly is: "since" | "kind"; readonly name: string } | PathDivergence;
 
 /** The recorded steps that the handler of a task no longer reaches. */
 export interface PassedSteps {

@@ -29,7 +29,9 @@ test("retry --accept-code: shows the divergence and asks first, by id and by fil
   ] as const) {
     const before = await revisions();
     const plan = `Plan for ${shown}:\n${PLAN}`;
-    expect((await place.etask(...ACCEPT, selector, "--dry-run")).stdout).toContain(plan);
+    const { stdout } = await place.etask(...ACCEPT, selector, "--dry-run");
+    expect(stdout).toContain(plan);
+    expect(stdout).toMatch(/caution: +If "pay" is the step "charge" .* would be done again/i);
     const asked = expect.stringMatching(new RegExp(`${plan}.*\\[y/N]`, "s"));
     expect(await answering("n\n", selector)).toMatchObject({ code: 1, stdout: "", stderr: asked });
     expect(await revisions()).toEqual(before);

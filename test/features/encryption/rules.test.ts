@@ -51,7 +51,8 @@ test.each([
   await world.clock.advance(120_000);
   expect(await pausedFor(world, keyless, handle.id)).toMatch(cause);
   const findings = await world.drive(diagnose(world.store, world.clock));
-  expect(findings.map(({ reason }) => reason?.code)).toContain("key-missing");
+  const finding = findings.find(({ reason }) => reason?.code === "key-missing");
+  expect(finding?.command).toBe(`etask tasks get ${handle.id}`);
   expect(run).not.toHaveBeenCalled();
 
   await work(world, app);

@@ -291,7 +291,7 @@ test("undo: a step that a deploy has put in front of it is named, and ctx.since 
   version = 2;
   await t.task.cancel();
   await t.world.clock.advance("10s");
-  const message = expect.stringMatching(/waits for the step check,.* ctx\.since/);
+  const message = expect.stringMatching(/waits for the step "check",.* ctx\.since/);
   expect(await t.task.state()).toMatchObject({ error: { code: "REPLAY_DIVERGED", message } });
   version = 3;
   await t.task.retry();

@@ -46,9 +46,10 @@ test.each<[string, Code, string[]]>([
   expect(order.done).toEqual(work);
 });
 
-test("accept code: why advises it, and neither its plan nor a plain retry accepts", async () => {
+test("accept code: why advises its plan, and neither that nor a plain retry accepts", async () => {
   await using order = await paused(RENAMED);
-  expect((await order.why())?.text).toMatch(/Date\.now.*ctx\.now.*retry \w+ --accept-code/);
+  expect((await order.why())?.text).toMatch(/retry \w+ --accept-code --dry-run/);
+  expect((await order.handle.state())?.error?.message).toMatch(/Date\.now.*ctx\.now/);
   expect(await order.plan()).toMatchObject({ reruns: [], divergence: SHOWN });
   await order.world.drive(order.handle.retry());
   await order.world.clock.advance("10s");

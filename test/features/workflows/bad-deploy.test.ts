@@ -68,7 +68,12 @@ test("bad deploy: the pause is a finding, backs off, and ends at once with a ret
   expect(delays.at(-1)).toBeGreaterThan(200_000);
   expect(Math.max(...delays)).toBeLessThan(301_000);
   expect(await world.drive(diagnose(world.store, world.clock))).toMatchObject([
-    { level: "error", task: handle.id, message: expect.stringContaining(BUG.message) },
+    {
+      level: "error",
+      task: handle.id,
+      message: expect.stringContaining(BUG.message),
+      command: `etask tasks get ${handle.id}`,
+    },
   ]);
   const keeps = expect.arrayContaining(["charge"]);
   expect(await handle.retry({ dryRun: true })).toEqual({ reruns: [], keeps, warnings: [] });

@@ -1,5 +1,14 @@
 /** An order whose code a test replaces while it sleeps. */
-import { type AppOptions, defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
+import {
+  type AppOptions,
+  type BaseTask,
+  defineSignal,
+  defineTask,
+  type StepOptions,
+  type TaskContext,
+  type UndoContext,
+} from "../../../src/index.ts";
+import { readRaces } from "../../../src/task/steps/step-record.ts";
 import { createWorld } from "../../support/world.ts";
 
 export const packed = defineSignal("packed");
@@ -11,10 +20,16 @@ export interface Kit {
   /** The same with an undo. */
   undoable(name: string): Promise<unknown>;
   child(name: string): Promise<unknown>;
+  undoableChild(name: string): Promise<unknown>;
   map(name: string, inputs?: AsyncIterable<string>): Promise<unknown>;
   /** I/O outside of steps. */
   io(ms: number): Promise<unknown>;
   wait(): Promise<unknown>;
+  /** The task of `child`, and one that takes ten minutes. */
+  readonly work: BaseTask<string, number>;
+  readonly slow: BaseTask<undefined, string>;
+  /** The same kit, whose steps get these options. */
+  with(options: Pick<StepOptions, "formerly">): Kit;
 }
 
 export type Code = (kit: Kit) => Promise<unknown>;
@@ -27,25 +42,39 @@ export async function deployed(
   const world = createWorld();
   const done: string[] = [];
   const work = defineTask({ name: "work", run: (name: string) => done.push(name) });
-  const kitOf = (ctx: TaskContext): Kit => ({
+  const slow = defineTask({
+    name: "slow",
+    run: (_: undefined, ctx) => ctx.sleep("long", "10m").then(() => "slow"),
+  });
+  const undone: { result: unknown; stepId: string }[] = [];
+  const undoOf =
+    (name: string) =>
+    (result: unknown, { stepId }: UndoContext) => {
+      done.push(`undo ${name}`);
+      undone.push({ result, stepId });
+    };
+  const kitOf = (ctx: TaskContext, own: Pick<StepOptions, "formerly"> = {}): Kit => ({
     ctx,
-    step: (name) => ctx.step(name, () => done.push(name)),
-    undoable: (name) =>
-      ctx.step(name, () => done.push(name), { undo: () => done.push(`undo ${name}`) }),
-    child: (name) => ctx.run(work, name, { as: name }),
-    map: (name, inputs) => ctx.map(work, inputs ?? [name], { as: name }),
+    work,
+    slow,
+    with: (given) => kitOf(ctx, given),
+    step: (name) => ctx.step(name, () => done.push(name), own),
+    undoable: (name) => ctx.step(name, () => done.push(name), { ...own, undo: undoOf(name) }),
+    child: (name) => ctx.run(work, name, { ...own, as: name }),
+    undoableChild: (name) => ctx.run(work, name, { ...own, as: name, undo: undoOf(name) }),
+    map: (name, inputs) => ctx.map(work, inputs ?? [name], { ...own, as: name }),
     io: (ms) => world.clock.sleep(ms),
     wait: () => ctx.waitFor(packed),
   });
   let code = first;
   const order = defineTask({ name: "order", run: (_: undefined, ctx) => code(kitOf(ctx)) });
-  const app = await world.app([order, work], options);
-  const worker = app.createWorker({ awake: "1s" });
+  const app = await world.app([order, work, slow], options);
+  const worker = app.createWorker({ awake: "1s", drain: 0 });
   await world.drive(worker.start());
   const handle = await world.drive(order.delay(undefined));
   await world.clock.advance("10s");
   return {
-    ...{ world, app, worker, handle, done },
+    ...{ world, app, worker, handle, done, undone },
     deploy(next: Code) {
       code = next;
     },
@@ -54,6 +83,7 @@ export async function deployed(
       await world.clock.advance("10s");
     },
     why: async () => (await world.drive(app.tasks.why(handle.id))).reasons[0],
+    races: async () => [...(await readRaces(world.store, handle.id)).steps.keys()],
     end: () => world.drive(handle.settle()),
     [Symbol.asyncDispose]: world[Symbol.asyncDispose],
   };

@@ -105,10 +105,10 @@ test("divergence: a step that is renamed and moved keeps both undos for code wit
   await order.wake();
   await order.world.drive(order.handle.cancel());
   await order.world.clock.advance("10m");
-  expect((await order.why())?.text).toContain("the undo of the step charge");
+  expect((await order.why())?.text).toContain('the undo of the step "charge"');
   order.deploy(old);
   await order.world.clock.advance("10m");
-  expect((await order.why())?.text).toContain("the undo of the step pay");
+  expect((await order.why())?.text).toContain('the undo of the step "pay"');
   order.deploy(inOrder(charge, "wait", pay, "ship"));
   expect(await order.end()).toMatchObject({ state: "cancelled" });
   expect(order.done).toEqual(["charge", "undo pay", "undo charge"]);

@@ -21,32 +21,36 @@ const LENIENT = {};
 const nap: Code = ({ ctx }) => ctx.sleep("nap", "1s");
 
 test.each<[string, Code, RegExp]>([
-  ["a renamed step", inOrder("pay", "ship", "wait"), /step pay where .* step charge\./],
-  ["an added step", inOrder("charge", "audit", "ship", "wait"), /step audit where .* step ship\./],
-  ["an added child", inOrder("charge", (kit) => kit.child("audit")), /step audit where/],
-  ["an added map", inOrder("charge", (kit) => kit.map("audit")), /step audit where/],
-  ["a step that is moved forward", inOrder("mail", ORDER), /step mail where .* step charge/],
+  ["a renamed step", inOrder("pay", "ship", "wait"), /step "pay" where .* step "charge"\./],
+  [
+    "an added step",
+    inOrder("charge", "audit", "ship", "wait"),
+    /step "audit" where .* step "ship"\./,
+  ],
+  ["an added child", inOrder("charge", (kit) => kit.child("audit")), /step "audit" where/],
+  ["an added map", inOrder("charge", (kit) => kit.map("audit")), /step "audit" where/],
+  ["a step that is moved forward", inOrder("mail", ORDER), /step "mail" where .* step "charge"/],
   [
     "a renamed step behind a new sleep",
     inOrder("charge", ({ ctx }) => ctx.sleep("over", 0), "send"),
-    /send where .* ship/,
+    /"send" where .* "ship"/,
   ],
-  ["an added sleep", inOrder(nap, ORDER), /nap where .* charge/],
-  ["a step before an open wait", inOrder("charge", "ship", "refund"), /refund where .* packed/],
-  ["a return before an open wait", inOrder("charge", "ship"), /returns where .* packed/],
+  ["an added sleep", inOrder(nap, ORDER), /"nap" where .* "charge"/],
+  ["a step before an open wait", inOrder("charge", "ship", "refund"), /"refund" where .* "packed"/],
+  ["a return before an open wait", inOrder("charge", "ship"), /returns where .* "packed"/],
   [
     "a renamed step behind a new callback",
     inOrder(({ ctx }) => ctx.callback("ok"), "pay"),
-    /ok where .* charge/,
+    /"ok" where .* "charge"/,
   ],
-  ["an early return", inOrder("charge"), /returns where .* step ship\./],
-  ["a return after I/O", inOrder("charge", (kit) => kit.io(50)), /returns where .* step ship\./],
-  ["a return before the first step", inOrder(), /returns where .* step charge\./],
-  ["an early again", async () => again(undefined), /returns where .* step charge\./],
+  ["an early return", inOrder("charge"), /returns where .* step "ship"\./],
+  ["a return after I/O", inOrder("charge", (kit) => kit.io(50)), /returns where .* step "ship"\./],
+  ["a return before the first step", inOrder(), /returns where .* step "charge"\./],
+  ["an early again", async () => again(undefined), /returns where .* step "charge"\./],
   [
     "a step of another kind",
     (kit) => kit.child("charge"),
-    /as a function but is now a run of work/,
+    /another type or task for the step "charge"/,
   ],
 ])("divergence: %s pauses a strict workflow until the rollback", async (_, changed, text) => {
   await using order = await deployed(ORDER);
@@ -54,7 +58,7 @@ test.each<[string, Code, RegExp]>([
   await order.wake();
   const why = await order.why();
   expect(why).toMatchObject({ code: "replay-failed", text: expect.stringMatching(text) });
-  expect(why?.text).toContain("Roll back the deploy, or guard the change with ctx.since");
+  expect(why?.text).toContain("with ctx.since; a rollback would pause the workflows that");
   order.deploy(ORDER);
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(order.done).toEqual(["charge", "ship", "mail"]);
@@ -73,7 +77,7 @@ test.each([0, 50])("divergence: a branch that returns after %i ms undoes no othe
   await using order = await deployed(racing(ORDER));
   order.deploy(racing(inOrder("charge", async (kit) => ms && kit.io(ms))));
   await order.wake();
-  expect((await order.why())?.text).toMatch(/ends a branch of a race where .* step ship/);
+  expect((await order.why())?.text).toMatch(/ends a branch of a race where .* step "ship"/);
   expect(order.done).toEqual(["charge", "hold", "ship"]);
 });
 
@@ -135,7 +139,7 @@ test("divergence: the steps of a map's source are not missed, and hide no later 
   await using order = await deployed(inOrder(paged, ORDER));
   order.deploy(inOrder(paged, "pay"));
   await order.wake();
-  expect((await order.why())?.text).toMatch(/step pay where .* step charge/);
+  expect((await order.why())?.text).toMatch(/step "pay" where .* step "charge"/);
   order.deploy(inOrder(paged, ORDER));
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(events.seen).toEqual([]);
@@ -146,7 +150,7 @@ test("divergence: an await without I/O hides no change", async () => {
   await using order = await deployed(inOrder(settled, ORDER));
   order.deploy(inOrder(settled, "pay"));
   await order.wake();
-  expect((await order.why())?.text).toMatch(/step pay where .* step charge/);
+  expect((await order.why())?.text).toMatch(/step "pay" where .* step "charge"/);
 });
 
 test("divergence: an added child whose input is refused undoes nothing", async () => {
@@ -227,7 +231,7 @@ test("divergence: old code on the path of a ctx.since pauses without the option"
   await using order = await deployed(next, LENIENT);
   order.deploy(ORDER);
   await order.wake();
-  expect((await order.why())?.text).toMatch(/step charge where .* step pay\..*since\("新银行"\)/);
+  expect((await order.why())?.text).toMatch(/does not call ctx\.since\("新银行"\)/);
   order.deploy(next);
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(order.done).toEqual(["pay", "ship"]);
@@ -253,7 +257,10 @@ test("divergence: a step that hides an undo pauses without the option", async ()
   await order.world.drive(order.handle.cancel());
   await order.world.clock.advance("10s");
   expect(await order.app.tasks.get(order.handle.id)).toMatchObject({
-    error: { code: "REPLAY_DIVERGED", message: expect.stringMatching(/step audit.* step charge/) },
+    error: {
+      code: "REPLAY_DIVERGED",
+      message: expect.stringMatching(/step "audit".* step "charge"/),
+    },
   });
   order.deploy(saga);
   expect(await order.end()).toMatchObject({ state: "cancelled" });
@@ -295,7 +302,7 @@ test("divergence: a manual retry may take another path, but not rename a kept st
   order.deploy(inOrder("pay", "ship"));
   await order.world.drive(order.handle.retry());
   await order.world.clock.advance("10s");
-  expect((await order.why())?.text).toMatch(/step pay where .* step charge/);
+  expect((await order.why())?.text).toMatch(/step "pay" where .* step "charge"/);
   order.deploy(inOrder("charge", beside(inOrder("ship"), inOrder("log")), "mail"));
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(order.done).toEqual(["charge", "apologize", "ship", "log", "mail"]);

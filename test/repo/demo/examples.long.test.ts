@@ -7,6 +7,7 @@ import { filesIn, textOf } from "../tidy/files.ts";
 /** What each small example says at its end. */
 const SAYS: Readonly<Record<string, RegExp>> = {
   "recovery.ts": /^shipped with ch_81; charges: 1$/,
+  "renamed-step.ts": /^shipped to Ben$/,
   "run-again.ts": /^100 payouts to 100 people$/,
   "social.ts": /^published: Hello, world; slots in use: 1$/,
   "failure.ts": /^cancel: requested, then cancelled$/,

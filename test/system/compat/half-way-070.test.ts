@@ -51,11 +51,13 @@ test("stored by 0.7.0: an interrupted undo is in doubt, and a retry keeps its st
 
 test("stored by 0.7.0: a paused workflow stays paused while its step is renamed", async () => {
   await using left = await openLeft({ isRenamed: true });
-  const why = async () => JSON.stringify(await left.world.drive(left.app.tasks.why("invoice")));
-  const cause = /requests the step pay where the history has the step charge/;
-  expect(await why()).toMatch(cause);
+  const why = async () => (await left.world.drive(left.app.tasks.why("invoice"))).reasons[0].text;
+  expect(await why()).toContain("does not fit its history. Deploy a fix, with formerly");
+  expect((await left.app.tasks.get("invoice"))?.error?.message).toContain(
+    "requests the step pay where the history has the step charge",
+  );
   await left.workFor("1m");
-  expect(await why()).toMatch(cause);
+  expect(await why()).toContain('the step "pay" where the history has the step "charge"');
   expect(await left.app.tasks.get("invoice")).toMatchObject({ state: "scheduled" });
   expect(left.effectsOf("invoice")).toEqual(["invoice charges", "upgrade"]);
 });

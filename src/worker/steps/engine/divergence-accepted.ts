@@ -3,8 +3,7 @@
  * the code had left out, and notes at the first of them what was accepted in its place.
  */
 
-import { HANDLER_END } from "../../../task/steps/step-record.ts";
-import { isWait } from "./divergence-records.ts";
+import { HANDLER_END, isWait } from "../../../task/steps/step-record.ts";
 import type { Engine } from "./step.ts";
 
 /**
@@ -24,7 +23,7 @@ export function noteResumed(flow: Engine): void {
   const { journal } = flow;
   const { steps } = journal.passed;
   const resumed = Object.entries(steps)
-    .filter(([key, { left }]) => left === "skipped" && flow.isRequested(key))
+    .filter(([key, { left }]) => left === "skipped" && flow.steps.has(key))
     .map(([key, step]) => [key, { ...step, left: "resumed" }] as const);
   if (resumed.length === 0 || !isAcceptedCode(flow)) return;
   journal.passed = { ...journal.passed, steps: { ...steps, ...Object.fromEntries(resumed) } };

@@ -10,7 +10,12 @@ import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
 import { isUndoKey, ownKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition, reachedBy } from "../../../task/steps/history-position.ts";
 import { hasSucceeded } from "../../../task/steps/manual-retry.ts";
-import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
+import {
+  isWait,
+  type Position,
+  type StepRecord,
+  type StoredStep,
+} from "../../../task/steps/step-record.ts";
 import { losersIn } from "../heuristics/late-branches.ts";
 import type { History } from "./history.ts";
 import type { Engine } from "./step.ts";
@@ -30,11 +35,6 @@ export interface RecordedStep extends StoredStep {
 /** Whether a step has effects. Timers, signals and the random number of a callback have none. */
 export function isWork({ kind, of }: Pick<StepRecord, "kind" | "of">): boolean {
   return kind === "task" || kind === "tasks" || (kind === "function" && of !== CALLBACK_SEED);
-}
-
-/** Whether a step is a sleep, or waits for a signal or callback. */
-export function isWait({ kind }: Pick<StepRecord, "kind">): boolean {
-  return kind === "time" || kind === "signal";
 }
 
 /** Whether sleeps and waits count like work. */

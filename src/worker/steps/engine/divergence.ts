@@ -10,11 +10,14 @@
 import { shown } from "../../../base/values/options.ts";
 import { ReplayDivergedError } from "../../../task/define/replay.ts";
 import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
+import { departureText, exitsText, rollbackText } from "../../../task/steps/divergence-text.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../../task/steps/history-position.ts";
 import {
   type DivergenceFacts,
   HANDLER_END,
+  isWait,
+  type PathDivergence,
   type Position,
   type StoredStep,
 } from "../../../task/steps/step-record.ts";
@@ -27,7 +30,6 @@ import { Approach } from "./divergence-approach.ts";
 import {
   countsWaits,
   isRepeated,
-  isWait,
   isWork,
   type MissingRecords,
   type RecordedStep,
@@ -35,10 +37,10 @@ import {
 import { changed, STEP_KIND_TEXTS } from "./misuse.ts";
 import type { Engine, Step } from "./step.ts";
 
-const FIX = "Roll back the deploy, or guard the change with ctx.since.";
-const CAUSES =
-  "Either the code has changed, or a condition depends on Date.now(), a flag or ctx.attempt. " +
-  `${FIX} In conditions, use ctx.now() or the result of a step.`;
+const KEEP_KIND = `Keep the old step for older workflows with ctx.since; ${rollbackText(true)}.`;
+const SAME_CODE =
+  "If the code is unchanged, a condition depends on Date.now(), a flag or ctx.attempt: use " +
+  "ctx.now() or the result of a step.";
 /** Tries are frequent for this long after a pause has begun, so they do not wait for I/O again. */
 const QUICK_TRIES_MS = 60_000;
 
@@ -68,7 +70,6 @@ interface Departure {
   readonly point: Position;
   /** The key of its step or race, or `HANDLER_END`. */
   readonly key: string;
-  readonly text: string;
   readonly step?: string;
 }
 
@@ -92,8 +93,7 @@ export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
     if (!work) continue;
     const marker = markerBefore(flow, point, work);
     if (marker === undefined && !host.isStrict) continue;
-    const text = `${departure.text} where the history has the step ${work.name}`;
-    return divergence(flow, work, { ...departure, text });
+    return divergence(flow, work, departure);
   }
   return undefined;
 }
@@ -115,7 +115,7 @@ export function kindDiverged(
   { record }: StoredStep,
 ): ReplayDivergedError {
   const [was, is] = [record, facts].map(({ kind, of = key }) => STEP_KIND_TEXTS[kind](of));
-  const message = `The step ${name} was recorded as ${was} but is now ${is}. ${FIX}`;
+  const message = `The step ${shown(name)} was recorded as ${was} but is now ${is}. ${KEEP_KIND}`;
   return new ReplayDivergedError(message, name, name);
 }
 
@@ -131,7 +131,7 @@ export function begunAsOtherKind({
   const undo = engine.history.records.get(attachedKey(key, "undo"));
   if (!undo || undo.record.done) return undefined;
   const is = STEP_KIND_TEXTS[kind](of);
-  const message = `The step ${name} has begun with an undo but is now ${is}. ${FIX}`;
+  const message = `The step ${shown(name)} has begun with an undo but is now ${is}. ${KEEP_KIND}`;
   return new ReplayDivergedError(message, name, name);
 }
 
@@ -149,18 +149,17 @@ function* departuresOf(flow: ReplayedWorkflow): Generator<Departure, void> {
     if (step.isLost) continue;
     // The record of a race cancels and undoes its losers.
     if (state.is === "decided" && step.work.decidedAt) {
-      yield { point: step.work.decidedAt, key, text: "The code ends a branch of a race" };
+      yield { point: step.work.decidedAt, key };
     }
     const isUnstarted = state.is === "new" || state.is === "ready" || state.is === "blocked";
     // A dry run draws no token, so it does not get to the wait of a new callback.
     const isCallback = flow.host.isDry && facts.of === CALLBACK_SEED;
     const waits = (isWait(facts) || isCallback) && countsWaits(flow) && !step.work.isDueAtOnce;
     if ((waits || (isUnstarted && isWork(facts))) && isUnrecorded(step)) {
-      const text = `The code requests the step ${name}`;
-      yield { point: facts.askedAfter ?? START, key, text, step: name };
+      yield { point: facts.askedAfter ?? START, key, step: name };
     }
   }
-  if (returnedAt) yield { point: returnedAt, key: HANDLER_END, text: "The code returns" };
+  if (returnedAt) yield { point: returnedAt, key: HANDLER_END };
 }
 
 /** No step starts in the replay for the undos, so a new one hides all that follow it. */
@@ -174,10 +173,7 @@ function blockedUndo(
   );
   if (!work || !step) return undefined;
   const { key, name, facts } = step;
-  const text =
-    `The code waits for the step ${name}, which the history does not have, so it does not ` +
-    `get to the undo of the step ${work.name}`;
-  return divergence(flow, work, { point: facts.askedAfter ?? START, key, text, step: name });
+  return divergence(flow, work, { point: facts.askedAfter ?? START, key, step: name });
 }
 
 /** A strict replay for the undos must not return before it has given them. */
@@ -193,8 +189,7 @@ function skippedUndo(
   );
   const work = owed.find((each) => approach.skips(each));
   if (!work) return undefined;
-  const text = `The code returns before it gets to the undo of the step ${work.name}`;
-  return divergence(flow, work, { point: returnedAt, key: HANDLER_END, text });
+  return divergence(flow, work, { point: returnedAt, key: HANDLER_END });
 }
 
 /** A step of another kind gives no undo, and the handler may have caught its error. */
@@ -214,28 +209,26 @@ function undoOfChangedKind({
 }
 
 function divergence(flow: ReplayedWorkflow, work: RecordedStep, departure: Departure): Divergence {
-  const { attempt, aborted, runtime } = flow.host;
+  const { attempt, aborted, runtime, isStrict } = flow.host;
   const marker = markerBefore(flow, departure.point, work);
+  const path = factsOf(flow, work, departure);
   const advice =
     marker === undefined
-      ? `${CAUSES} To let the paused workflow go on with this code, run: etask tasks retry ${attempt.id} --accept-code`
+      ? `${exitsText(attempt.id, path, { isWork: isWork(work.record), isStrict })}. ${SAME_CODE}`
       : `The workflow has taken the path of ctx.since(${shown(marker)}), which this code does ` +
         "not call. Start a worker whose code has that path.";
+  const message = `The code ${departureText(path, flow.undos.phase !== undefined)}. ${advice}`;
   const { pausedAt = Number.NEGATIVE_INFINITY } = attempt.state;
   const hasJustWaited = runtime.clock.now() - pausedAt < QUICK_TRIES_MS;
   return {
-    error: new ReplayDivergedError(`${departure.text}. ${advice}`, departure.step, work.name),
+    error: new ReplayDivergedError(message, departure.step, work.name),
     patienceMs: hasJustWaited || aborted ? 0 : patienceFor(flow, work),
-    facts: marker === undefined ? factsOf(flow, work, departure) : { is: "since", name: marker },
+    facts: marker === undefined ? path : { is: "since", name: marker },
     ...(flow.missing.isInDoubt(work) && { inDoubt: work }),
   };
 }
 
-function factsOf(
-  flow: ReplayedWorkflow,
-  work: RecordedStep,
-  departure: Departure,
-): DivergenceFacts {
+function factsOf(flow: ReplayedWorkflow, work: RecordedStep, departure: Departure): PathDivergence {
   const { journal, history, missing, undos } = flow;
   const approach = new Approach(flow, departure.point);
   const skipped = missing.all().filter((each) => approach.skips(each) || undos.awaits(each.key));

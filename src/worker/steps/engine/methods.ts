@@ -50,17 +50,25 @@ import { WaitWork } from "../kinds/wait.ts";
 import { MapWork } from "../map/map.ts";
 import { openerOf } from "../transaction/runner.ts";
 import { StepRow } from "../transaction/step-row.ts";
+import { requireFormerNames } from "./former-names.ts";
 import { callbackLost, notInChunk, type StepNature } from "./misuse.ts";
 import type { Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
 
-const RUN_OPTIONS = ["as", ...optionsFor("step")];
+const RUN_OPTIONS = ["as", "formerly", ...optionsFor("step")];
 const UNDO_OPTIONS = ["undo", "undoRetry", "undoIfUnsure"];
-const STEP_OPTIONS = ["retry", "timeout", "cost", "largeResult", ...UNDO_OPTIONS];
+const STEP_OPTIONS = ["retry", "timeout", "cost", "largeResult", "formerly", ...UNDO_OPTIONS];
 const MAP_OPTIONS = [...RUN_OPTIONS, "chunk", "open", "failures"];
 
 /** The options of a step, before they are checked. */
 type GivenOptions = Omit<StepOptions, "undoIfUnsure"> & { readonly undoIfUnsure?: boolean };
+
+/** What only some kinds of steps have. */
+interface RequestOptions {
+  readonly input?: unknown;
+  readonly undo?: Undo | undefined;
+  readonly formerly?: unknown;
+}
 
 /** Creates the work of a step in place of the usual one, or leaves that to `create`. */
 export type Substitute = (step: Step, input: unknown, create: () => StepWork) => StepWork;
@@ -87,10 +95,11 @@ class Requester {
     name: string,
     nature: StepNature,
     create: (step: Step) => StepWork,
-    { input, undo }: { readonly input?: unknown; readonly undo?: Undo | undefined } = {},
+    { input, undo, formerly }: RequestOptions = {},
   ) {
     if (undo && this.#flow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
-    return this.#flow.request(name, nature, (step) => {
+    const names = formerly === undefined ? undefined : requireFormerNames(name, formerly);
+    const accept = (step: Step) => {
       const own = () => namingStep(name, () => create(step));
       const work = this.#substitute?.(step, input, own) ?? own();
       this.#steps.set(step.promise, step);
@@ -98,7 +107,8 @@ class Requester {
       this.#flow.onRequest?.(step, input);
       if (undo) this.#flow.undos.add(step, undo);
       return work;
-    }) as Promise<never>;
+    };
+    return this.#flow.request(name, nature, accept, names) as Promise<never>;
   }
 
   /** Notes the promise of a `ctx.all`. */
@@ -137,7 +147,11 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
         throw misused(`Step ${name}: largeResult must be true or false`, options.largeResult);
       }
       const create = (step: Step) => new FunctionWork(step, work, options);
-      return steps.request(name, { kind: "function" }, create, { undo: undoIn(name, options) });
+      const undo = undoIn(name, options);
+      return steps.request(name, { kind: "function" }, create, {
+        undo,
+        formerly: options.formerly,
+      });
     },
     transaction: (name, db, work, options = {}) =>
       requestTransaction(steps, name, db, work, options),
@@ -146,13 +160,14 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, "streams", "largeResult", ...UNDO_OPTIONS]);
       if (all.streams !== undefined) requireBoolean("streams", all.streams);
       if (all.largeResult !== undefined) requireBoolean("largeResult", all.largeResult);
-      const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, ...options } = all;
+      const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, formerly, ...options } = all;
       const task = withOptions(given as RegisteredTask, options);
       const { as = task.name, ...rest } = options;
       // The task's time limit is not that of its undo.
       const { timeout: _ofTask, ...policy } = all;
       const create = (step: Step) => new TaskWork(step, task, input, rest, steps.sourceOf(input));
-      return steps.request(as, natureOf("task", task), create, { input, undo: undoIn(as, policy) });
+      const undo = undoIn(as, policy);
+      return steps.request(as, natureOf("task", task), create, { input, undo, formerly });
     },
     map: (given, inputs, options: MapOptions = {}) => {
       const task = withOptions(requireTask("ctx.map", given), options);
@@ -162,9 +177,10 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       for (const step of Array.isArray(inputs) ? inputs.map(steps.stepOf) : []) {
         if (step) step.isInput = true;
       }
-      const { as = task.name, ...rest } = options;
+      const { as = task.name, formerly, ...rest } = options;
       const create = (step: Step) => new MapWork(step, task, inputs, rest);
-      return steps.request(as, natureOf("tasks", task), create, { input: { inputs, ...rest } });
+      const input = { inputs, ...rest };
+      return steps.request(as, natureOf("tasks", task), create, { input, formerly });
     },
     all: (parts, ...extra) => {
       requireNoOptions("ctx.all", extra);

@@ -63,6 +63,16 @@ function sameName(name: string): StepMisusedError {
   );
 }
 
+/** The error for a name that two steps have, at least one of them with `formerly`. */
+export function nameTaken(name: string, first: string, second: string): StepMisusedError {
+  if (first === second) return sameName(first);
+  return new StepMisusedError(
+    `The steps ${shown(first)} and ${shown(second)} both have the name ${shown(name)}, counting ` +
+      "those in formerly. Keep it only for the step whose work was recorded under it; in a loop, " +
+      "give each iteration its own former name.",
+  );
+}
+
 /** The error for a step within the function of another one. */
 function withinAnother(outer: string, name: string): StepMisusedError {
   return new StepMisusedError(

@@ -84,7 +84,7 @@ export function hadPassed(flow: PausableWorkflow): boolean {
   const counts = (key: string) => !mayLeaveOut(flow, stepOfRecord(key), HANDLER_END);
   if (flow.host.isStrict && hiddenSteps(flow).some(({ key }) => counts(key))) return true;
   return comparableRecords(flow).some(([key, stored]) => {
-    if (!counts(key)) return false;
+    if (!counts(key) || isOtherName(flow, stepOfRecord(key))) return false;
     const order = compare(reachedBy(stored), flow.history.last);
     const { position, askedAfter } = stored.record;
     // compat(data): without these fields, as from older versions, the order is only an estimate.
@@ -96,6 +96,11 @@ export function hadPassed(flow: PausableWorkflow): boolean {
     const { kind, of = key } = step.facts;
     return key === stepKey && changed(step, stored, { kind, of }) !== undefined;
   });
+}
+
+/** Rule 18: the handler gets no event of a step's other record, so it cannot get past that. */
+function isOtherName(flow: Engine, key: string): boolean {
+  return !isRaceKey(key) && !flow.steps.has(key) && flow.isRequested(key);
 }
 
 /** After a manual retry the same code may take another path, once a step runs again. */

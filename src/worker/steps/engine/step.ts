@@ -56,7 +56,7 @@ export interface Engine {
   readonly open: ReadonlySet<Step>;
   /** The handler has ended or was abandoned. */
   readonly isClosed: boolean;
-  /** Whether the handler has requested this step, or has got to the end of this race. */
+  /** Whether the handler has requested this step by any name, or got to the end of this race. */
   isRequested(key: string): boolean;
   /** Where the handler is now, as fields of a record. `late` is 0 directly after an event. */
   whereNow(): Omit<StepFacts, "kind">;
@@ -64,6 +64,16 @@ export interface Engine {
   failuresIn(error: unknown): string[];
   /** Rejects an open step, because its scope is closed. */
   abandon(step: Step): void;
+}
+
+/** The other names of a step that has `formerly` (rule 18). */
+export interface Renaming {
+  /** The name that the handler has given it. */
+  readonly name: string;
+  /** The keys of its other names that have records too. These get no event, but their undos. */
+  readonly others: readonly string[];
+  /** The keys of all its names. */
+  readonly all: readonly string[];
 }
 
 /** What every step is created with. */
@@ -78,6 +88,7 @@ export interface StepSeed {
   readonly stored: StoredStep | undefined;
   /** The fields that all of its records have. */
   readonly facts: StepFacts;
+  readonly renaming?: Renaming | undefined;
 }
 
 /** Shared by the steps that are read in one pass. */
@@ -132,6 +143,7 @@ export class Step implements StepSeed {
   readonly key: string;
   readonly stored: StoredStep | undefined;
   readonly facts: StepFacts;
+  readonly renaming: Renaming | undefined;
   readonly listeners: Listeners;
   readonly promise: Promise<unknown>;
   readonly work: StepWork;
@@ -153,6 +165,7 @@ export class Step implements StepSeed {
     this.key = seed.key;
     this.stored = seed.stored;
     this.facts = seed.facts;
+    this.renaming = seed.renaming;
     this.listeners = new Listeners(() => this.engine.loop.onHandlerActivity());
     this.promise = observed(this.#result.promise, this.listeners);
     this.work = create(this);
@@ -166,6 +179,11 @@ export class Step implements StepSeed {
   /** A closed step stays closed, whatever its remaining work finds out. */
   set state(state: StepState) {
     if (this.#state.is !== "closed") this.#state = state;
+  }
+
+  /** The keys of all records that it stands for. */
+  get keys(): readonly string[] {
+    return [...(this.renaming?.others ?? []), this.key];
   }
 
   get timer(): Timer | undefined {

@@ -9,14 +9,14 @@
 import { nextTurn } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
 import type { ReplayDivergedError } from "../../../task/define/replay.ts";
-import { StepMisusedError } from "../../../task/define/steps.ts";
+import { StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { currentKey } from "../../../task/steps/forgotten-steps.ts";
 import { latest, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep } from "../../../task/steps/step-names.ts";
-import type { Position, StepRecord } from "../../../task/steps/step-record.ts";
+import type { Position, StepKind, StepRecord } from "../../../task/steps/step-record.ts";
 import { countLap } from "../heuristics/laps.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { SignalAnswers } from "../kinds/answers.ts";
@@ -27,6 +27,7 @@ import { begunAsOtherKind, findDivergence, kindDiverged } from "./divergence.ts"
 import { noteResumed } from "./divergence-accepted.ts";
 import { MissingRecords } from "./divergence-records.ts";
 import { reportPassedBy } from "./divergence-report.ts";
+import { FormerNames } from "./former-names.ts";
 import { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
@@ -35,6 +36,7 @@ import { LooseFailures } from "./loose-failures.ts";
 import {
   changed,
   misuseBy,
+  type StepName,
   type StepNature,
   scopeClosed,
   sinceWithin,
@@ -90,6 +92,8 @@ export class Workflow implements Engine {
   readonly #undoing = new Set<Step>();
   /** The handler has returned its result, so no later call runs what it still requests. */
   #isComplete = false;
+  /** Created for the first step that has `formerly`. */
+  #formerNames: FormerNames | undefined;
   #refused = 0;
   #releaseContexts: (() => void) | undefined;
 
@@ -107,7 +111,8 @@ export class Workflow implements Engine {
 
   isRequested(key: string): boolean {
     const race = this.#races.get(key);
-    return race ? race.state.is !== "blocked" : this.steps.has(key);
+    if (race) return race.state.is !== "blocked";
+    return this.steps.has(key) || this.#formerNames?.covers(key) === true;
   }
 
   /** The scope of the running code. */
@@ -133,22 +138,34 @@ export class Workflow implements Engine {
    *
    * @throws StepMisusedError (`STEP_MISUSED`), and what `create` throws.
    */
-  request(given: string, nature: StepNature, create: (step: Step) => StepWork): Promise<unknown> {
+  request(
+    given: string,
+    nature: StepNature,
+    create: (step: Step) => StepWork,
+    formerly?: readonly string[],
+  ): Promise<unknown> {
     const { kind, of } = nature;
-    const own = currentKey(this.host.spec, keyOfStep(given, kind));
-    const [name, key] = [this.prefix + given, this.prefix + own];
+    const present = this.#named(given, kind);
+    const names =
+      formerly && ([present, ...formerly.map((each) => this.#named(each, kind))] as const);
+    if (names) this.#formerNames ??= new FormerNames(this);
+    const choice = names && this.#formerNames?.choose(names, nature);
+    const { name, key } = choice?.chosen ?? present;
     const { call, history } = this;
     if (call?.isUndo) throw withinUndo(call.step, name);
     const refused = this.refusal(`The step ${name}`);
     if (refused) return refused;
     const around = call && !call.isSource ? call.step : undefined;
     const misuse =
-      misuseBy({ name, key }, around, this.steps) ?? checkStepLimit(this, { name, key });
+      this.#formerNames?.collision(names ?? [present]) ??
+      misuseBy(present, around, this.steps) ??
+      checkStepLimit(this, { name, key });
     if (misuse) {
       this.misuse ??= misuse;
       this.loop.onHandlerActivity();
       throw misuse;
     }
+    if (names) this.#formerNames?.claim(names);
     if (!this.isClosed) this.host.streams?.requests();
     const stored = history.records.get(key);
     const facts: StepFacts = {
@@ -156,10 +173,11 @@ export class Workflow implements Engine {
       ...this.whereNow(stored?.record),
       // Usually a step has the name of its task or signal.
       ...(of !== undefined && of !== key && { of }),
-      ...(own !== given && { name }),
+      ...(key !== name && { name }),
       ...retriedBefore(stored?.record, this.journal.generation),
     };
-    const seed = { engine: this, scope: this.scope, name, key, stored, facts };
+    const renaming = choice?.renaming;
+    const seed = { engine: this, scope: this.scope, name, key, stored, facts, renaming };
     const mismatch = stored && changed(seed, stored, nature);
     const step = new Step(seed, mismatch ? () => ({ kind }) : create);
     if (mismatch && this.#isStrict) this.changedKind ??= kindDiverged(step, stored);
@@ -170,11 +188,23 @@ export class Workflow implements Engine {
     return this.#add(step);
   }
 
-  /** Accepts a race. Races with the same `identity` are numbered. */
-  requestRace(identity: string, create: (step: Step) => StepWork): Promise<unknown> {
-    const count = this.#raceCounts.get(identity) ?? 0;
-    this.#raceCounts.set(identity, count + 1);
-    const key = this.prefix + currentKey(this.host.spec, `${RACE_MARK}${identity}-${count}`);
+  /**
+   * Accepts a race. Races with the same `identity` are numbered. `formerly`: the identities
+   * that it has under each name of a renamed step.
+   */
+  requestRace(
+    identity: string,
+    formerly: readonly string[],
+    create: (step: Step) => StepWork,
+  ): Promise<unknown> {
+    const countOf = (each: string) => this.#raceCounts.get(each) ?? 0;
+    const keyOf = (each: string) =>
+      this.prefix + currentKey(this.host.spec, `${RACE_MARK}${each}-${countOf(each)}`);
+    const isRecorded = (each: string) => this.history.records.has(keyOf(each));
+    const former = formerly.find(isRecorded);
+    const chosen = former === undefined || isRecorded(identity) ? identity : former;
+    const key = keyOf(chosen);
+    this.#raceCounts.set(chosen, countOf(chosen) + 1);
     const stored = this.history.records.get(key);
     const facts: StepFacts = { kind: "function" };
     const race = new Step(
@@ -339,6 +369,10 @@ export class Workflow implements Engine {
     const error = "error" in result ? result.error : undefined;
     const isNew = error instanceof Object && step.kind !== "race" && !this.#failed.has(error);
     if (isNew) this.#failed.set(error, step.key);
+    // A `catch` compares this with the name in its own code. The message keeps the recorded one.
+    if (isNew && step.renaming && error instanceof StepFailedError) {
+      Object.assign(error, { step: step.renaming.name });
+    }
     // The end of a race continues the turn in which its winner settled.
     const race = step.kind === "race" ? this.journal.get(step.key)?.record : undefined;
     const failures = [...new Set([...(race?.handles ?? []), ...this.failuresIn(error)])];
@@ -366,6 +400,11 @@ export class Workflow implements Engine {
 
   get #isStrict(): boolean {
     return this.host.isStrict && !this.host.spec.chunk && !this.undos.phase;
+  }
+
+  #named(given: string, kind: StepKind): StepName {
+    const own = currentKey(this.host.spec, keyOfStep(given, kind));
+    return { name: this.prefix + given, key: this.prefix + own };
   }
 
   #add(step: Step): Promise<unknown> {

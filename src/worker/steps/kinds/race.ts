@@ -40,8 +40,8 @@ interface Branch {
 export class Races {
   readonly #flow: Workflow;
   readonly #stepOf: (part: unknown) => Step | undefined;
-  /** The key of the last step that was requested, until the running code yields. */
-  #recent: string | undefined;
+  /** The last step that was requested, until the running code yields. */
+  #recent: Step | undefined;
 
   constructor(flow: Workflow, stepOf: (part: unknown) => Step | undefined) {
     this.#flow = flow;
@@ -49,12 +49,12 @@ export class Races {
   }
 
   /** Called for each step that the handler requests. */
-  saw({ key }: Step): void {
+  saw(step: Step): void {
     const forget = () => {
       this.#recent = undefined;
     };
     if (this.#recent === undefined) queueMicrotask(forget);
-    this.#recent = ownKey(key);
+    this.#recent = step;
   }
 
   race(parts: unknown): Promise<unknown> {
@@ -70,9 +70,17 @@ export class Races {
       : (parts as unknown[]).map((part, at) => ({ name: `${at}`, part, step: this.#stepOf(part) }));
     // A race has no name of its own. The names of its steps identify it, in whatever order
     // concurrent code gets to its races.
-    const keys = branches.flatMap((branch: Branch) => branch.step?.key ?? []).map(ownKey);
-    const identity = digestOf([branches.map(({ name }) => name), keys, this.#recent ?? ""]);
-    return flow.requestRace(identity, (step) => new RaceWork(step, branches));
+    const steps = branches.flatMap((branch: Branch) => branch.step ?? []);
+    const recent = this.#recent;
+    const names = branches.map(({ name }) => name);
+    const identityWith = (recentKey: string) => {
+      const keys = steps.map((step) => (step === recent ? recentKey : step.key));
+      return digestOf([names, keys.map(ownKey), ownKey(recentKey)]);
+    };
+    // Rule 18: the recent step may have had another name, and no record, when the race ended.
+    const formerly = recent?.renaming?.all.map(identityWith) ?? [];
+    const identity = identityWith(recent?.key ?? "");
+    return flow.requestRace(identity, formerly, (step) => new RaceWork(step, branches));
   }
 
   #call(name: string, run: () => unknown): Branch {
@@ -221,7 +229,7 @@ class RaceWork implements StepWork {
 }
 
 function keysIn({ scope, step }: Branch): string[] {
-  return (scope?.steps ?? (step ? [step] : [])).map(({ key }) => key);
+  return (scope?.steps ?? (step ? [step] : [])).flatMap(({ keys }) => keys);
 }
 
 /** List form: a bare task, map or callback is cancelled, unless other code waits for it. */

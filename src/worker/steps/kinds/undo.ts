@@ -107,8 +107,10 @@ export class Undos implements StepUndos {
   /** Called when the handler requests a step that has an undo. */
   add(step: Step, undo: Undo): void {
     step.hasUndo = true;
-    this.#given.set(step.key, { step, undo });
-    this.#missing.delete(step.key);
+    for (const key of step.keys) {
+      this.#given.set(key, { step, undo });
+      this.#missing.delete(key);
+    }
   }
 
   /** Called before a step starts. Returns the write that must come first, if there is one. */
@@ -130,7 +132,7 @@ export class Undos implements StepUndos {
    * `recorded` losers say whether an undo has failed.
    */
   ofLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined {
-    const lost = new Set(steps.map(({ key }) => key));
+    const lost = new Set(steps.flatMap(({ keys }) => keys));
     const given = [...this.#given.keys()].filter((key) => lost.has(key) && this.#recordOf(key));
     const failed = recorded.filter((key) => this.#recordOf(key)?.record.error && this.#stays(key));
     const keys = [...new Set([...given, ...failed])];

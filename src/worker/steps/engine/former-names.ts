@@ -1,0 +1,132 @@
+/**
+ * Rule 18: the option `formerly`. It only chooses the name under which a step is requested. Keys,
+ * ids and records then follow from that name as for any step, so nothing about it is stored.
+ */
+
+import { InvalidOptionsError } from "../../../base/errors.ts";
+import { shown } from "../../../base/values/options.ts";
+import type { StepMisusedError } from "../../../task/define/steps.ts";
+import { generationOf } from "../../../task/records/current.ts";
+import { attachedKey, ownKey } from "../../../task/steps/forgotten-steps.ts";
+import { isStepName, NAME_LENGTH_MAX } from "../../../task/steps/step-names.ts";
+import { racesIn, type StoredStep } from "../../../task/steps/step-record.ts";
+import { changed, nameTaken, type StepName, type StepNature } from "./misuse.ts";
+import type { Engine, Renaming } from "./step.ts";
+
+/** Most former names of one step. */
+const FORMER_NAMES_MAX = 10;
+
+/** The names of a step, its present one first. */
+type Names = readonly [StepName, ...StepName[]];
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `given` lists other names for a step. */
+export function requireFormerNames(name: string, given: unknown): readonly string[] {
+  const refused = (wanted: string, got: string) =>
+    new InvalidOptionsError(`Step ${name}: formerly ${wanted}; got ${got}.`);
+  if (!Array.isArray(given)) {
+    throw refused('must be a list of names, as in ["charge"]', shown(given));
+  }
+  if (given.length > FORMER_NAMES_MAX) {
+    throw refused(`can have at most ${FORMER_NAMES_MAX} names`, `${given.length}`);
+  }
+  for (const [index, former] of given.entries()) {
+    if (!isStepName(former)) {
+      throw refused(`must list strings of 1 to ${NAME_LENGTH_MAX} characters`, shown(former));
+    }
+    if (former === name) throw refused("must not list the step's own name", shown(former));
+    if (given.indexOf(former) < index) throw refused("must list a name only once", shown(former));
+  }
+  return given;
+}
+
+/** The steps with former names that one call of a handler has requested. */
+export class FormerNames {
+  readonly #flow: Engine;
+  /** The present names of these steps, by the keys of all their names. */
+  readonly #owners = new Map<string, string>();
+  /** The keys that a race has recorded. A loser may have no record of its own. */
+  readonly #raced: ReadonlySet<string>;
+  /** The keys of the failures to which a recorded step has responded. */
+  readonly #handled: ReadonlySet<string>;
+
+  constructor(flow: Engine) {
+    const { records } = flow.history;
+    this.#flow = flow;
+    this.#raced = new Set(
+      racesIn(records).flatMap(({ lost, spared = [] }) => [...lost, ...spared]),
+    );
+    this.#handled = new Set([...records.values()].flatMap(({ record }) => record.handles ?? []));
+  }
+
+  /** Chooses the name under which a step is requested. */
+  choose(names: Names, nature: StepNature): { chosen: StepName; renaming: Renaming } {
+    const used = names.filter(({ key }) => this.#wasUsed(key));
+    const chosen = this.#chooseAmong(used, nature) ?? names[0];
+    const keysOf = (list: readonly StepName[]) => list.map(({ key }) => key);
+    const others = used.filter((each) => each !== chosen && this.#recordOf(each.key));
+    const renaming = { name: names[0].name, others: keysOf(others), all: keysOf(names) };
+    return { chosen, renaming };
+  }
+
+  /** The error if another step has one of these names, whatever the history has recorded. */
+  collision(names: Names): StepMisusedError | undefined {
+    for (const { name, key } of names) {
+      const other = this.#owners.get(key) ?? this.#flow.steps.get(key)?.name;
+      if (other !== undefined) return nameTaken(name, other, names[0].name);
+    }
+    return undefined;
+  }
+
+  /** Reserves the names of a step that was accepted. */
+  claim(names: Names): void {
+    for (const { key } of names) this.#owners.set(key, names[0].name);
+  }
+
+  /** Whether a requested step stands for the record under this key. */
+  covers(key: string): boolean {
+    return this.#owners.has(key) && this.#recordOf(key) !== undefined;
+  }
+
+  /** Several names are in use only if a release without `formerly` has repeated the step. */
+  #chooseAmong(used: readonly StepName[], nature: StepNature): StepName | undefined {
+    const { records } = this.#flow.history;
+    // The caller refuses this one, so that no undo gets the result of another type of step.
+    const mismatch = used.find((each) => {
+      const stored = records.get(each.key);
+      return stored && changed(each, stored, nature);
+    });
+    // A step that a manual retry repeats must not take an older result from its other name.
+    const repeatedIn = Math.max(...used.map(({ key }) => this.#forgottenIn(key)));
+    const current = used.filter(({ key }) => {
+      const recordedIn = generationOf(this.#recordOf(key)?.record);
+      return Math.max(recordedIn, this.#forgottenIn(key)) >= repeatedIn;
+    });
+    const standing = current.find(({ key }) => this.#stands(key));
+    return mismatch ?? standing ?? current.find(({ key }) => this.#recordOf(key)) ?? current[0];
+  }
+
+  #wasUsed(key: string): boolean {
+    return this.#recordOf(key) !== undefined || this.#raced.has(key) || this.#forgottenIn(key) > 0;
+  }
+
+  /** A function that was cut off has only the record of its undo. */
+  #recordOf(key: string): StoredStep | undefined {
+    const { records } = this.#flow.history;
+    return records.get(key) ?? records.get(attachedKey(key, "undo"));
+  }
+
+  /** The generation in which a manual retry has last forgotten a step; 0 if none has. */
+  #forgottenIn(key: string): number {
+    const { forgot = {} } = this.#flow.host.spec;
+    return (Object.hasOwn(forgot, ownKey(key)) && forgot[ownKey(key)]) || 0;
+  }
+
+  /** Whether a step has succeeded, has tasks that go on, or has a failure that was handled. */
+  #stands(key: string): boolean {
+    const { history, journal } = this.#flow;
+    const record = history.records.get(key)?.record;
+    if (!record) return false;
+    if (record.error || journal.tasks.get(key)?.failed) return this.#handled.has(key);
+    return record.kind !== "function" || record.done === 1;
+  }
+}
