@@ -136,5 +136,9 @@ export class RecordMalformedError extends EtaskError {
 
 /** The message of whatever was thrown. */
 export function messageOf(error: unknown): string {
+  // Node reports a refusal by several addresses of a host without a message.
+  if (error instanceof AggregateError && error.message === "") {
+    return error.errors.map((each) => (each instanceof Error ? each.message : each)).join("; ");
+  }
   return error instanceof Error ? error.message : String(error);
 }

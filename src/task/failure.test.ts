@@ -136,6 +136,27 @@ test("failure: what stands for several errors keeps the first ones, and where th
   });
 });
 
+test("failure: the message of an AggregateError names its errors, once", () => {
+  const refused = (address: string) =>
+    Object.assign(new Error(`connect ECONNREFUSED ${address}`), { code: "ECONNREFUSED" });
+  const fetchFailed = new TypeError("fetch failed", { cause: refused("::1:80") });
+  for (const [thrown, message] of [
+    [
+      new AggregateError([refused("::1:80"), refused("127.0.0.1:80")]),
+      "connect ECONNREFUSED ::1:80; connect ECONNREFUSED 127.0.0.1:80",
+    ],
+    [
+      new AggregateError([fetchFailed, fetchFailed, new RangeError()], "All were rejected"),
+      "All were rejected: TypeError: fetch failed (ECONNREFUSED); RangeError",
+    ],
+    [new AggregateError([1, 2, 3, 4].map((n) => `no ${n}`)), "no 1; no 2; no 3; …"],
+    [new AggregateError([new Error("no disk")], "Failed: no disk"), "Failed: no disk"],
+  ] as const) {
+    const failure = failureOf(thrown);
+    expect([failure.message, failureOf(rebuildError(failure)).message]).toEqual([message, message]);
+  }
+});
+
 test("failure: an error that stands for itself has an end", () => {
   const error = new AggregateError([], "all");
   error.errors.push(error);

@@ -16,6 +16,7 @@ import { factsIn, statedFacts, withFacts } from "./failure-facts.ts";
  */
 export interface TaskFailure {
   readonly name: string;
+  /** That of an `AggregateError` ends with its first errors. */
   readonly message: string;
   /** The error's `code`, if it had one; a number becomes text. */
   readonly code?: string;
@@ -83,6 +84,8 @@ const CAUSE_DEPTH_MAX = 4;
 const CAUSES_READ_MAX = 100;
 const ERRORS_MAX = 8;
 const ERRORS_STACK_LENGTH_MAX = 1_000;
+/** How many different errors of an `AggregateError` its message names, and at what length. */
+const NAMED = { max: 3, lengthMax: 150 };
 
 /** An error as one line, unless its message has several. */
 export function failureText({ name, message, cause, code = cause?.code }: TaskFailure): string {
@@ -113,7 +116,7 @@ export function failureOf(
   const noAlert = hintsOf(thrown).noAlert && code !== "OUTCOME_UNKNOWN" && !isOutcomeUnknown(inner);
   return {
     name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
-    message: storedText(memberOf(thrown, "message") ?? "", MESSAGE_LENGTH_MAX),
+    message: withErrors(storedText(memberOf(thrown, "message") ?? "", MESSAGE_LENGTH_MAX), errors),
     ...(typeof code === "string" || typeof code === "number"
       ? { code: shortened(String(code), 200) }
       : undefined),
@@ -135,6 +138,25 @@ function storedText(value: unknown, lengthMax: number): string {
   const text = shortened(textOf(value), SEARCHED_LENGTH_MAX);
   // The JSON of an object is already masked, member by member.
   return shortened(typeof value === "object" ? text : withoutUrlPasswords(text), lengthMax);
+}
+
+/** Adds the errors of an `AggregateError` to its message, which often says nothing of them. */
+function withErrors(message: string, errors: readonly TaskFailure[]): string {
+  const [first] = errors;
+  const start = first?.message.slice(0, NAMED.lengthMax / 2).split("\n")[0];
+  // A library has listed them already, or the error was rebuilt from the store.
+  if (!first || message.includes(start || partOf(first))) return message;
+  const parts = [...new Set(errors.map(partOf))];
+  const named = [...parts.slice(0, NAMED.max), ...(parts.length > NAMED.max ? ["…"] : [])];
+  const lead = message && `${message.replace(/\.$/, "")}: `;
+  return shortened(`${lead}${named.join("; ")}`, MESSAGE_LENGTH_MAX);
+}
+
+/** One of those errors, with its class and code unless they add nothing. */
+function partOf({ name, message, cause, code = cause?.code }: TaskFailure): string {
+  const line = shortened(message.split("\n")[0] ?? "", NAMED.lengthMax);
+  const text = name === "Error" && line ? line : `${name}${line && `: ${line}`}`;
+  return code && !text.includes(code) ? `${text} (${code})` : text;
 }
 
 /** An error and its causes, down to the root cause. */
@@ -167,8 +189,11 @@ function errorsOf(thrown: Error): TaskFailure[] {
   );
   const kept = first.map((error): TaskFailure => {
     const { stack, ...failure } = failureOf(error, CAUSE_DEPTH_MAX);
+    // Only its cause tells one "fetch failed" from another.
+    const inner = isError(error) ? memberOf(error, "cause") : undefined;
+    const cause = inner !== undefined && { cause: failureOf(inner, CAUSE_DEPTH_MAX) };
     const places = stack && { stack: shortened(stack, ERRORS_STACK_LENGTH_MAX) };
-    return { ...briefFailure(failure), ...places };
+    return { ...briefFailure({ ...failure, ...cause }), ...places };
   });
   const left = errors.length - kept.length;
   if (left > 0) kept.push({ name: "Error", message: `and ${left} more (not stored)` });

@@ -19,6 +19,7 @@ const ERRORS = {
   revoked: () => Object.assign(new Error("secret"), { status: 401 }),
   gone: () => Object.assign(new Error("secret"), { status: "gone", statusCode: 410 }),
   loud: () => new Error(`@ada <!here> https://bob:pw@evil.example/x ${"y".repeat(500)}`),
+  any: () => new AggregateError([coded("ETIMEDOUT", "secret")], "All promises were rejected"),
   unnamed: () => Object.assign(new Error("no"), { name: "API_ERROR 7" }),
 };
 type Kind = keyof typeof ERRORS;
@@ -229,4 +230,17 @@ test.each(TYPES)("with a codec, a message is quoted but not stored: %s", async (
   const stored = entries.map(({ value }) => Buffer.from(value)).join();
   expect(stored).toContain("RangeError");
   expect(stored).not.toContain("secret");
+});
+
+test.each(TYPES)("an AggregateError is told by its errors: %s", async (name) => {
+  await using world = createWorld();
+  const { app, posts, fail, findings } = await setup(world);
+  await fail(name, "any", 1);
+  expect(posts.join()).toContain("AggregateError (ETIMEDOUT)");
+  expect(posts.join()).not.toContain("secret");
+  const [letter] = (await app.tasks.failed()).items;
+  const [why] = (await app.tasks.why(letter?.id ?? "")).reasons;
+  for (const line of [letter?.error.message, why.text, (await findings())[0]?.cause]) {
+    expect(line).toContain("All promises were rejected: secret (ETIMEDOUT)");
+  }
 });
