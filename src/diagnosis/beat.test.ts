@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { noteDoubt } from "../beat/clock-doubt.ts";
+import { whyNoBeat } from "../broker/why/why-no-beat.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { put } from "../store/part.ts";
 import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
@@ -62,8 +63,13 @@ test("space: reports how full the store is, and when new tasks are refused", () 
 test("doctor: a Beat that does not lead because of its clock is named", async () => {
   const store = createMemoryStorage({ clock: createVirtualClock(NOW) }).open();
   await noteDoubt(store, 8 * 86_400_000);
-  const [none, doubt] = await checkBeat(store, () => NOW);
-  expect(none?.message).toContain("no Beat is running");
-  expect(doubt).toMatchObject({ level: "warning", check: "beat" });
-  expect(doubt?.message).toMatch(/^the Beat on .* is not the leader: .* ahead by 8d$/);
+  const says = /the Beat on .* does not lead, because its clock seems to be ahead by 8d/;
+  const doubt = { code: "beat-clock", message: expect.stringMatching(says) };
+  expect(await checkBeat(store, () => NOW)).toMatchObject([doubt]);
+  expect(await whyNoBeat(store)).toMatchObject([
+    { code: "no-beat", text: doubt.message, remedy: undefined },
+  ]);
+  await store.commit([{ guards: [], writes: [put(LEADER_KEY, encodeRecord(leader))] }]);
+  expect(await checkBeat(store, () => NOW)).toMatchObject([{ level: "ok" }, doubt]);
+  expect(await whyNoBeat(store)).toEqual([]);
 });

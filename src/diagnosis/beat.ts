@@ -1,11 +1,12 @@
-import { ageText } from "../base/time/duration.ts";
 import { fieldsIn } from "../base/values/json.ts";
 import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
 import { BEAT_RESTART } from "../broker/why/rules.ts";
+import { beatName, DOUBT_ADVICE, doubtText } from "../broker/why/why-no-beat.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
+import { UNTIMED } from "./causes.ts";
 import { seconds } from "./clocks.ts";
 import { advise, FACTS, type Finding, ok, warning } from "./finding.ts";
 
@@ -31,13 +32,10 @@ export async function checkBeat(store: Store, now: () => number): Promise<readon
   const leads = leaderFinding(leader, isOwn ? now() - at : 0);
   const doubted = await store.get(DOUBT_KEY);
   if (!doubted) return [leads];
-  const doubt = warning(
-    "beat-clock",
-    `the Beat on ${nameOf(doubted)} is not the leader: its clock seems to be ahead by ` +
-      ageText(Number(fieldsIn(doubted.value).aheadMs)),
-    "Sync all hosts with NTP. If that clock is correct, the Beat can lead again within a minute.",
-  );
-  return [leads, { ...doubt, key: "doubted Beat" }];
+  const effect = leader ? "" : ". Delayed tasks, schedules and retries wait meanwhile";
+  const doubt = warning("beat-clock", `${doubtText(doubted)}${effect}`, `${DOUBT_ADVICE}.`);
+  const keyed = { ...doubt, key: "doubted Beat" };
+  return leader ? [leads, keyed] : [{ ...keyed, [FACTS]: { explains: UNTIMED } }];
 }
 
 /** An old heartbeat may be that of a clock that is behind, or of a leader that is stuck. */
@@ -49,7 +47,7 @@ function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
       advise(["Start a worker", ", or run:"], "etask beat"),
     );
   }
-  const who = nameOf(leader);
+  const who = beatName(leader);
   if (shownMs < -1_000) {
     return warning(
       "beat-clock",
@@ -69,9 +67,4 @@ function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
     };
   }
   return ok("beat", `${who} is the leader`);
-}
-
-function nameOf(entry: Entry): string {
-  const { host = "an unknown host", pid = "unknown" } = fieldsIn(entry.value);
-  return `${host} (process ${pid})`;
 }

@@ -19,8 +19,8 @@ type Codes = readonly (FindingCode | undefined)[];
 const ORDER: Codes = [
   ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
   ...(["etcd-alarm", "disk-full", "worker-silent", "worker-blocked", "no-worker"] as const),
-  ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "nodes-down"] as const),
-  ...(["node-not-back", "agent-restarting", "key-holds-slots"] as const),
+  ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "beat-clock"] as const),
+  ...(["nodes-down", "node-not-back", "agent-restarting", "key-holds-slots"] as const),
   ...(["certificate-expired", "agents-unreachable", "nodes-drained", "key-missing"] as const),
   ...(["failures-on-release", "failures-on-worker", "failures-on-node"] as const),
   "running-too-long",
@@ -46,7 +46,8 @@ const MISLEADING: Codes = [
   ...(["schedule-skips", "schedule-behind"] as const),
 ];
 
-const UNTIMED = [["code no-beat"], ["code due"], ["due"]];
+/** What follows when no Beat leads. */
+export const UNTIMED: readonly string[][] = [["code no-beat"], ["code due"], ["due"]];
 
 /** What a finding explains by its code alone. */
 const EXPLAINS: Partial<Record<FindingCode, FindingFacts["explains"]>> = {

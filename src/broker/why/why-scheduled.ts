@@ -1,6 +1,5 @@
 import { ageText } from "../../base/time/duration.ts";
-import type { Entry, Store } from "../../store/store.ts";
-import { LEADER_KEY } from "../../task/keys/keyspace.ts";
+import type { Store } from "../../store/store.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
@@ -22,6 +21,7 @@ import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
 import { type WhyStep, whyDeferred } from "./why-deferred.ts";
 import { isHeldCall, whyHeldCall } from "./why-held-call.ts";
+import { whyNoBeat } from "./why-no-beat.ts";
 import { whyPaused } from "./why-paused.ts";
 
 /** Precedes the refusal that a transactional step waits out. */
@@ -42,8 +42,7 @@ export async function whyScheduled(
 ): Promise<readonly WhyReason[]> {
   const { asleep, calls } = currentState(task.spec, task.state);
   const summary = summaryOf(task);
-  const leader = await store.get(LEADER_KEY);
-  const untimed = whyUntimed(leader);
+  const untimed = await whyNoBeat(store);
   if (asleep) {
     const itself = await whySteps(store, now, task.id, summary, whyStep);
     const what = asleep.failing?.blocked ? BLOCKED : "Its last try failed";
@@ -75,13 +74,6 @@ export async function whyScheduled(
 function withRetryNow(reason: WhyReason, id: string): WhyReason {
   const explained = withDetails(reason, ["Once the cause is fixed, a retry tries it now"]);
   return withRemedy(explained, CHANGES.retryStepsNow(id));
-}
-
-/** Why no Beat will make the task ready, if that is so. */
-function whyUntimed(leader: Entry | undefined): readonly WhyReason[] {
-  if (leader) return [];
-  const text = "No Beat is running, standalone or in a worker: scheduled tasks will not start";
-  return [because("no-beat", text, "etask beat")];
 }
 
 const IN_PROGRESS = "It is in progress and ";

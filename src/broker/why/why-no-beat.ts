@@ -1,0 +1,35 @@
+/** Why no Beat leads: none runs, or one waits because it doubts its clock. */
+import { ageText } from "../../base/time/duration.ts";
+import { fieldsIn } from "../../base/values/json.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { DOUBT_KEY } from "../../task/keys/diagnosis-keys.ts";
+import { LEADER_KEY } from "../../task/keys/keyspace.ts";
+import { because, type WhyReason, withDetails } from "./reason.ts";
+
+/** What to do about a Beat that doubts its clock. */
+export const DOUBT_ADVICE =
+  "If that clock is correct, the Beat can lead again within a minute. Otherwise sync it with NTP";
+
+/** Why no Beat will make a scheduled task ready, if that is so. */
+export async function whyNoBeat(store: Store): Promise<readonly WhyReason[]> {
+  if (await store.get(LEADER_KEY)) return [];
+  const doubt = await store.get(DOUBT_KEY);
+  if (doubt) {
+    const text = `Scheduled tasks do not start for now: ${doubtText(doubt)}`;
+    return [withDetails(because("no-beat", text), [DOUBT_ADVICE])];
+  }
+  const text = "No Beat is running, standalone or in a worker: scheduled tasks will not start";
+  return [because("no-beat", text, "etask beat")];
+}
+
+/** Says which Beat doubts its clock, from the record that it has written. */
+export function doubtText(doubt: Entry): string {
+  const ahead = ageText(Number(fieldsIn(doubt.value).aheadMs));
+  return `the Beat on ${beatName(doubt)} does not lead, because its clock seems to be ahead by ${ahead}`;
+}
+
+/** The host and process in a Beat's record. */
+export function beatName(entry: Entry): string {
+  const { host = "an unknown host", pid = "unknown" } = fieldsIn(entry.value);
+  return `${host} (process ${pid})`;
+}
