@@ -19,6 +19,7 @@ import { checkLasting } from "./lasting.ts";
 import { checkLostWrites } from "./lost-writes.ts";
 import { withNodeOutages } from "./node-outages.ts";
 import { checkDownNodes, checkNodes } from "./nodes.ts";
+import { refusalFindings } from "./postgres.ts";
 import { checkStuckRequests } from "./requests.ts";
 import { checkRestarts } from "./restarts.ts";
 import { checkSchedules } from "./schedules.ts";
@@ -59,7 +60,7 @@ export async function outageFindings(
   thrown: Error,
 ): Promise<Finding[]> {
   const isCause = ({ level, code }: Finding) => level === "error" && code !== "postgres-setup";
-  const cause = (await checkServers(store, clock)).find(isCause);
+  const cause = [...refusalFindings(thrown), ...(await checkServers(store, clock))].find(isCause);
   const advice = advise(["Check the store's servers and the network", ":"], "etask doctor");
   return [{ ...(cause ?? error("store-unavailable", thrown.message, advice)), key: "store" }];
 }

@@ -1,6 +1,12 @@
+import { messageOf } from "../base/errors.ts";
 import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
-import { READ_ONLY_ADVICE } from "../store/postgres/failure.ts";
+import { causesOf } from "../base/values/causes.ts";
+import {
+  CONNECTIONS_ADVICE,
+  lacksConnection,
+  READ_ONLY_ADVICE,
+} from "../store/postgres/failure.ts";
 import type { PostgresReport, PostgresState } from "../store/postgres/report.ts";
 import { outdatedText, schemaWarnings } from "../store/postgres/schema-warnings.ts";
 import type { PostgresLocation } from "../store/postgres/url.ts";
@@ -70,7 +76,6 @@ function connectionsText({ connections, connectionsMax }: PostgresState): string
 /** What is wrong with a server now, without advice on a set-up that may be intended. */
 export function postgresProblems(report: PostgresState): Finding[] {
   const { connections, connectionsMax, oldest } = report;
-  const used = connectionsText(report);
   const found: Finding[] = blockerFindings(report).map((each) => ({ ...each, [FACTS]: NO_WRITES }));
   if (!report.fsync && !report.isNeon) {
     const message = "fsync is off: a power failure can lose tasks and damage the database";
@@ -83,9 +88,12 @@ export function postgresProblems(report: PostgresState): Finding[] {
     found.push({ ...error("postgres-setup", message, advice), key: "autovacuum" });
   }
   if (connections >= CONNECTIONS_SHARE * connectionsMax) {
-    found.push(
-      warning("postgres-connections", used, "Raise max_connections, or connect through PgBouncer."),
+    const holders = report.holders.map(
+      ({ user, application, count }) =>
+        `${count} by role ${user}${application && ` (${application})`}`,
     );
+    const message = `${connectionsText(report)}: ${holders.join(", ")}`;
+    found.push(warning("postgres-connections", message, CONNECTIONS_ADVICE));
   }
   if (oldest && ((oldest.seconds ?? 0) >= LONG.seconds || oldest.behind >= LONG.behind)) {
     const { pid, user, application, seconds, behind } = oldest;
@@ -102,6 +110,14 @@ export function postgresProblems(report: PostgresState): Finding[] {
     );
   }
   return found.map((each) => ({ key: `${each.code}`, ...each }));
+}
+
+/** The finding in the error of a call, if the server has refused it a connection. */
+export function refusalFindings(thrown: unknown): Finding[] {
+  if (!lacksConnection(thrown)) return [];
+  const reason = messageOf([...causesOf(thrown)].at(-1));
+  const message = `PostgreSQL has no free connection: ${reason}`;
+  return [error("postgres-connections", message, CONNECTIONS_ADVICE)];
 }
 
 /** What keeps a running server from confirming writes. */

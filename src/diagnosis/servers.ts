@@ -11,7 +11,7 @@ import { NO_WRITES } from "./causes.ts";
 import type { FindingCode } from "./codes.ts";
 import { judgeServers } from "./etcd.ts";
 import { error, FACTS, type Finding, ok } from "./finding.ts";
-import { postgresProblems } from "./postgres.ts";
+import { postgresProblems, refusalFindings } from "./postgres.ts";
 
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
 /** With less, a commit may not fit. */
@@ -33,7 +33,8 @@ const readers = new WeakMap<object, SparingReader<Finding[]>>();
 export async function checkServers(store: Store, clock: Clock): Promise<Finding[]> {
   if (!store.url && !store.upkeep) return [];
   const owner = store.upkeep ?? store;
-  const reader = readers.get(owner) ?? new SparingReader(() => ask(store).catch(() => []), clock);
+  const reader =
+    readers.get(owner) ?? new SparingReader(() => ask(store).catch(refusalFindings), clock);
   readers.set(owner, reader);
   return (await reader.read(WAIT_MS)) ?? [];
 }
@@ -54,8 +55,8 @@ async function ask(store: Store): Promise<Finding[]> {
 }
 
 /** Whether the finding says why the store accepts no writes. */
-export function blocksWrites({ code }: Finding): boolean {
-  return BLOCKERS.includes(code);
+export function blocksWrites({ code, level }: Finding): boolean {
+  return BLOCKERS.includes(code) || (code === "postgres-connections" && level === "error");
 }
 
 /** Leaves out what merely follows from a store that accepts no writes. */

@@ -37,5 +37,6 @@ export function findingSeverity(
   subject?: ProblemSubject,
 ): ProblemSeverity {
   if (code === "nodes-down" && (subject?.count ?? 1) > 1) return "critical";
+  if (code === "postgres-connections" && level === "error") return "critical";
   return SEVERITIES[code] ?? (level === "error" ? "high" : "medium");
 }

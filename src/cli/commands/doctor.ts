@@ -6,7 +6,7 @@ import { printable } from "../../base/text/printable.ts";
 import { checkEtcd } from "../../diagnosis/etcd.ts";
 import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.ts";
 import { adviceOf, error, type Finding, warning } from "../../diagnosis/finding.ts";
-import { checkPostgres } from "../../diagnosis/postgres.ts";
+import { checkPostgres, refusalFindings } from "../../diagnosis/postgres.ts";
 import { blocksWrites } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
 import { probeStore } from "../../diagnosis/store-latency.ts";
@@ -104,10 +104,11 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
   } catch (thrown) {
     const remedy = remedyOf(thrown);
     if (remedy?.exit !== EXIT.away) throw thrown;
-    if (!opened && early.length === 0)
-      for (const finding of await checkServers(options.storeConfig ?? url))
-        printFinding(cli, finding);
-    printFinding(cli, error("store-unavailable", messageOf(thrown), remedy.hint));
+    const isExplained = opened || early.length > 0;
+    const late = isExplained ? [] : await checkServers(options.storeConfig ?? url);
+    for (const finding of late) printFinding(cli, finding);
+    const isAdvised = [...early, ...late].some(({ advice }) => advice === remedy.hint);
+    printFinding(cli, error("store-unavailable", messageOf(thrown), isAdvised ? "" : remedy.hint));
     cli.exitCode = remedy.exit;
   }
 }
@@ -128,7 +129,7 @@ async function* examine(store: Store, url: string, cli: Cli): AsyncGenerator<Fin
 async function checkServers(store: string | StoreConfig): Promise<Finding[]> {
   const location = storeLocationOf(store);
   // If the server does not answer at all, the error of opening says so.
-  if (location.driver === "postgres") return checkPostgres(location).catch(() => []);
+  if (location.driver === "postgres") return checkPostgres(location).catch(refusalFindings);
   return location.driver === "etcd" ? checkEtcd(location) : [];
 }
 

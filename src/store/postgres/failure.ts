@@ -58,6 +58,13 @@ export const READ_ONLY = "25006";
 export const READ_ONLY_ADVICE: string =
   "After a failover, use the address of the primary. Otherwise check the server's disk, and turn " +
   "default_transaction_read_only off.";
+/** The server, the role or the database has reached its limit of connections. */
+export const TOO_MANY_CONNECTIONS = "53300";
+/** What to do about that. A higher limit would last only minutes against a leak. */
+export const CONNECTIONS_ADVICE: string =
+  "Fix a program that leaks connections, or connect many processes through PgBouncer. To see " +
+  "who holds them, run as a superuser: SELECT usename, application_name, client_addr, state, " +
+  "count(*) FROM pg_stat_activity WHERE datname IS NOT NULL GROUP BY 1, 2, 3, 4 ORDER BY 5 DESC";
 /** What to do if a proxy sends some statements to a replica. */
 const BALANCING_ADVICE =
   "If a proxy balances reads over replicas, send all of etask's statements to the primary. In " +
@@ -82,6 +89,12 @@ export function hasSqlState(error: unknown, ...states: readonly string[]): boole
     const ofPrisma = [originalCode, meta?.code, meta?.driverAdapterError?.cause?.originalCode];
     return [code, parent?.code, ...ofPrisma].some((each) => states.includes(each));
   });
+}
+
+/** Whether the server, or PgBouncer, has refused a connection because it has too many. */
+export function lacksConnection(error: unknown): boolean {
+  const isPoolerFull = (each: unknown) => messageOf(each).includes("(max_client_conn)");
+  return hasSqlState(error, TOO_MANY_CONNECTIONS) || [...causesOf(error)].some(isPoolerFull);
 }
 
 /** Whether the connection that failed so is of no further use. */
@@ -121,7 +134,6 @@ export function postgresError(
 ): StoreError {
   const state = sqlStateOf(error) ?? "";
   const { detail = "", code = "" } = Object(error) as { detail?: string; code?: string };
-  // Node reports a refusal by several addresses without a message.
   const description =
     messageOf(error).replace(/^SASL.*password must be.*/, "no password was given") || code;
   const text = `PostgreSQL at ${address}: ${description}.`;
@@ -152,6 +164,10 @@ export function postgresError(
     const message =
       `PostgreSQL at ${address} answered from a replica, or from a server that has just started. ` +
       BALANCING_ADVICE;
+    return new StoreUnavailableError(message, applied, error);
+  }
+  if (lacksConnection(error)) {
+    const message = `PostgreSQL at ${address} has no free connection: ${description}.`;
     return new StoreUnavailableError(message, applied, error);
   }
   if (state === "53100") return new StoreFullError(`${text} Free up disk space.`, applied, error);

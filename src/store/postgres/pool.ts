@@ -4,7 +4,7 @@ import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection, type Greeting, OVERDUE_MS } from "./connection.ts";
-import { sqlStateOf } from "./failure.ts";
+import { sqlStateOf, TOO_MANY_CONNECTIONS } from "./failure.ts";
 import type { PostgresLocation } from "./url.ts";
 
 /** A process that has run this many statements within a second does not wait for a connection. */
@@ -17,7 +17,6 @@ const FULL_MS = 1_000;
 export const CONNECTION_IDLE_MS = 5_000;
 /** A connection to a read-only server is not used again once it is this old. */
 const READ_ONLY_AGE_MS_MAX = 5_000;
-const TOO_MANY_CONNECTIONS = "53300";
 
 const PURPOSES = ["probe", "lease", "write", "read"] as const;
 

@@ -24,7 +24,10 @@ export interface PostgresReport extends SchemaFacts {
   readonly replicas: number;
   readonly synchronous: boolean;
   readonly connections: number;
+  /** Without those that are reserved for superusers. */
   readonly connectionsMax: number;
+  /** Who has the most connections, largest first. */
+  readonly holders: readonly ConnectionHolder[];
   /** Size of the store's tables with their indexes; unknown while one of them is locked. */
   readonly bytes: number | null;
   /** A process whose lock on a table of the store keeps others from writing to it. */
@@ -45,6 +48,13 @@ export interface StoreRoles {
 
 /** The part of a report that needs no lock and no further connection. */
 export type PostgresState = Omit<PostgresReport, keyof SchemaFacts | "bytes" | "listens" | "roles">;
+
+/** The connections of one program. Every role may read these facts. */
+export interface ConnectionHolder {
+  readonly user: string;
+  readonly application: string;
+  readonly count: number;
+}
 
 /** A transaction that is still open. Only privileged roles see the age of another role's. */
 export interface OldestTransaction {
@@ -75,7 +85,13 @@ export const STATE_SQL: string = `json_build_object(
   'replicas', (select count(*) from pg_stat_replication),
   'synchronous', current_setting('synchronous_standby_names') <> '',
   'connections', (select sum(numbackends) from pg_stat_database),
-  'connectionsMax', current_setting('max_connections')::int,
+  'connectionsMax', current_setting('max_connections')::int
+    - current_setting('superuser_reserved_connections')::int
+    - coalesce(current_setting('reserved_connections', true)::int, 0),
+  'holders', array(select row_to_json(t) from (
+    select usename as user, application_name as application, count(*) from pg_stat_activity
+    where datname is not null and usename is not null
+    group by 1, 2 order by 3 desc, 1, 2 limit 3) t),
   'lockedBy', ${LOCKED_BY},
   'waitsForReplica', exists (select from pg_stat_activity
     where wait_event = 'SyncRep' and query_start < now() - interval '3 s'),
