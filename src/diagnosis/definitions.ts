@@ -1,7 +1,7 @@
 /** Finds schedules and limits that the store has otherwise than live workers and Beats declare. */
 import { inLanes } from "../base/async/lanes.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
-import { readDeclarers } from "../broker/declarations/live-declarers.ts";
+import { processOf, readDeclarers } from "../broker/declarations/live-declarers.ts";
 import {
   type Declarer,
   type Difference,
@@ -15,6 +15,8 @@ import type { Store } from "../store/store.ts";
 import { numberText } from "../task/define/limit-options.ts";
 import { familyOfKey } from "../task/keys/families.ts";
 import { nameOfKey } from "../task/keys/keyspace.ts";
+import { ALL_QUEUES } from "../task/keys/names.ts";
+import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
 import type { DeclaredHistory } from "../task/records/declarations.ts";
 import { type Finding, firstFindings, ok, warning } from "./finding.ts";
 
@@ -25,15 +27,25 @@ interface Subject {
   readonly store: Store;
   readonly name: string;
   readonly declarers: readonly Declarer[];
+  /** Read only once a definition differs. */
+  readonly workers: () => Promise<readonly LiveWorker[]>;
 }
+
+/** Whether a process, or none, declares what the store has. */
+type Agrees = (declarer: Declarer | undefined) => boolean;
 
 /** At most one finding for each of the first 1,000 declared schedules and limits. */
 export async function checkDefinitions(store: Store): Promise<Finding[]> {
   const live = await readDeclarers(store);
   const declared = [...live].filter(([key]) => familyOfKey(key) !== "definition");
   if (declared.length === 0) return [];
+  let read: Promise<LiveWorker[]> | undefined;
+  const workers = () => {
+    read ??= readWorkers(store);
+    return read;
+  };
   const found = await inLanes(declared.slice(0, RECORDS_MAX), async ([key, declarers]) => {
-    const subject = { store, name: nameOfKey(key), declarers };
+    const subject = { store, name: nameOfKey(key), declarers, workers };
     if (familyOfKey(key) === "schedule") return checkSchedule(subject);
     return familyOfKey(key) === "limit" ? checkLimit(subject) : [];
   });
@@ -44,11 +56,16 @@ export async function checkDefinitions(store: Store): Promise<Finding[]> {
 }
 
 async function checkSchedule(subject: Subject): Promise<Finding[]> {
-  const { store, name, declarers } = subject;
+  const { store, name } = subject;
   const { declared, byOperator } = await readDeclared(store, name);
   if (declared) return differences(`schedule ${name}`, declared, subject);
-  const [first] = declarers;
-  return first && byOperator ? [findingOf(`schedule ${name}`, first, byOperator)] : [];
+  if (!byOperator) return [];
+  return judged(
+    `schedule ${name}`,
+    subject,
+    (declarer) => !declarer,
+    () => byOperator,
+  );
 }
 
 async function checkLimit(subject: Subject): Promise<Finding[]> {
@@ -56,16 +73,47 @@ async function checkLimit(subject: Subject): Promise<Finding[]> {
   const { settings } = await readLimit(store, name);
   // Without a record, tasks use the number in their code.
   if (!settings?.declared) return [];
-  const found = differences(`limit ${name}`, settings.declared, subject);
+  const found = await differences(`limit ${name}`, settings.declared, subject);
   if (found.length > 0 || !isSetByHand(settings)) return found;
   return [ok("definitions", `limit ${name} was set by hand to ${numberText(settings)}`)];
 }
 
-function differences(what: string, stored: DeclaredHistory, subject: Subject): Finding[] {
-  const differing = subject.declarers.find((each) => !isStored(each, stored));
-  if (!differing) return [];
-  const obstacle = obstacleToReturn(differing, stored, subject.declarers) ?? { is: "next-check" };
-  return [findingOf(what, differing, obstacle)];
+function differences(what: string, stored: DeclaredHistory, subject: Subject): Promise<Finding[]> {
+  return judged(
+    what,
+    subject,
+    (declarer) => declarer !== undefined && isStored(declarer, stored),
+    (declarer) => obstacleToReturn(declarer, stored, subject.declarers) ?? { is: "next-check" },
+  );
+}
+
+/** A release that runs on its own queues, beside one that agrees with the store, gets only a note. */
+async function judged(
+  what: string,
+  { declarers, workers }: Subject,
+  agrees: Agrees,
+  obstacleOf: (declarer: Declarer) => Difference,
+): Promise<Finding[]> {
+  const differing = declarers.filter((each) => !agrees(each));
+  const [first] = differing;
+  if (!first) return [];
+  const live = await workers();
+  const byProcess = new Map(declarers.map((each) => [each.process, each]));
+  const agreeing = live.filter((worker) => agrees(byProcess.get(processOf(worker))));
+  const kept = live.filter((worker) => agreeing.some((other) => runsBeside(worker, other)));
+  const keptNames = new Set(kept.map(processOf));
+  const unfinished = differing.find(({ process }) => !keptNames.has(process));
+  if (unfinished) return [findingOf(what, unfinished, obstacleOf(unfinished))];
+  const note = `${what} is not stored as ${first.process} declares it, whose release has its own queues`;
+  return [ok("definitions", note)];
+}
+
+/** Whether two workers run the same task types in different releases, and share no queue. */
+function runsBeside(one: LiveWorker, other: LiveWorker): boolean {
+  if (!one.release || !other.release || one.release === other.release) return false;
+  const queues = [...one.queues, ...other.queues];
+  if (queues.includes(ALL_QUEUES) || new Set(queues).size < queues.length) return false;
+  return one.kinds.some((kind) => other.kinds.includes(kind));
 }
 
 function findingOf(what: string, { process }: Declarer, obstacle: Difference): Finding {

@@ -25,6 +25,11 @@ export function declaredIn(store: Store): IsDeclared {
   };
 }
 
+/** A worker as {@link Declarer.process} names it. */
+export function processOf({ id }: { readonly id: string }): string {
+  return `worker ${id}`;
+}
+
 /** Reads the workers and the Beats that declare something, each in one list. */
 export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
   const [workers, beats] = await Promise.all([
@@ -43,7 +48,7 @@ export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
   const defaults = declarationOf({ hash: DEFAULTS_HASH });
   for (const { id, kinds, declares } of workers) {
     const types = Object.fromEntries(kinds.map((name) => [definitionKey(name), defaults]));
-    add(`worker ${id}`, { ...types, ...declares });
+    add(processOf({ id }), { ...types, ...declares });
   }
   for (const { host, pid, declares } of beats.values()) {
     add(`the Beat in process ${pid} on ${host}`, declares);
