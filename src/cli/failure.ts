@@ -1,6 +1,6 @@
 import { type ErrorCode, isEtaskError, messageOf } from "../base/errors.ts";
+import { refusalFindings } from "../diagnosis/postgres.ts";
 import type { TaskFailure } from "../index.ts";
-import { CONNECTIONS_ADVICE, lacksConnection } from "../store/postgres/failure.ts";
 import { StoreMovedError } from "../task/records/meta.ts";
 import type { Cli } from "./cli.ts";
 import type { Output } from "./output.ts";
@@ -172,8 +172,9 @@ export async function actOnEach(
 /** Exit code and hint for an error of etask; `undefined` for all others. */
 export function remedyOf(error: unknown): Remedy | undefined {
   if (error instanceof StoreMovedError) return away("Pass the new URL in --store or ETASK_STORE.");
-  if (isEtaskError(error) && lacksConnection(error)) return away(CONNECTIONS_ADVICE);
-  return isEtaskError(error) ? REMEDIES[error.code] : undefined;
+  if (!isEtaskError(error)) return undefined;
+  const [refusal] = error.code === "STORE_UNAVAILABLE" ? refusalFindings(error) : [];
+  return refusal?.advice ? away(refusal.advice) : REMEDIES[error.code];
 }
 
 function failureIn(error: unknown, withStack: boolean): unknown {

@@ -87,7 +87,7 @@ function differences(what: string, stored: DeclaredHistory, subject: Subject): P
   );
 }
 
-/** A release that runs on its own queues, beside one that agrees with the store, gets only a note. */
+/** A release with its own queues, beside one that agrees with the store, gets only a note. */
 async function judged(
   what: string,
   { declarers, workers }: Subject,
