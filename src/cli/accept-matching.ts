@@ -1,15 +1,12 @@
 /** `etask tasks retry --accept-code` with a filter. */
-import { inLanes } from "../base/async/lanes.ts";
-import { isEtaskError } from "../base/errors.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { byDivergence, type DivergedWorkflow } from "../client/divergence-groups.ts";
 import type { RetryManyReport } from "../index.ts";
 import { EXIT } from "./failure.ts";
-import { retryPages } from "./many-tasks.ts";
-import { type CommandRun, perform } from "./operation-commands.ts";
+import type { CommandRun } from "./operation-commands.ts";
 import { agrees, asksFirst, divergenceLines } from "./planned-change.ts";
-import { catchStopSignals } from "./stop-signal.ts";
+import { retryEach, retryPages, skippedLine } from "./retry-matching.ts";
 
 const IDS_SHOWN_MAX = 10;
 
@@ -27,9 +24,7 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
   const cautions = [...new Set(pages.flatMap((page) => page.cautions ?? []))];
   if (!output.json) {
     for (const { id, message } of refused) output.note(`${id} skipped: ${message}`);
-    for (const { id, warnings, cautions = [] } of warned) {
-      output.note(`${id} skipped: ${[...warnings, ...cautions].join(" ")}`);
-    }
+    for (const task of warned) output.note(skippedLine(task));
     const lines = [
       ...groupLines(divergences),
       ...warnings.map((text) => `Warning: ${text}`),
@@ -79,25 +74,12 @@ function groupLines(workflows: readonly DivergedWorkflow[]): string[] {
   ]);
 }
 
-/** Accepts only what was shown, whatever matches by now. Returns the ids that it has changed. */
-async function acceptEach(
-  run: CommandRun,
-  workflows: readonly DivergedWorkflow[],
-): Promise<string[]> {
-  const { output, clock } = run.cli;
-  using stop = catchStopSignals(clock);
-  const options = { ...Object(run.input.change), acceptCode: true };
-  const accepted = await inLanes(workflows, async ({ id, ...ifDivergence }) => {
-    if (stop.signal.aborted) return [];
-    try {
-      await perform(run, "tasks.retry", { ...options, id, ifDivergence });
-    } catch (error) {
-      if (!isEtaskError(error) || error.code.startsWith("STORE")) throw error;
-      output.note(`${id} skipped: ${error.message}`, { id });
-      return [];
-    }
-    if (!output.json) output.line(id);
-    return [id];
-  });
-  return accepted.flat();
+/** Accepts only the divergences that were shown. Returns the ids that it has changed. */
+function acceptEach(run: CommandRun, workflows: readonly DivergedWorkflow[]): Promise<string[]> {
+  const inputs = workflows.map(({ id, ...ifDivergence }) => ({
+    id,
+    acceptCode: true,
+    ifDivergence,
+  }));
+  return retryEach(run, inputs);
 }

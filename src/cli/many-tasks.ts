@@ -5,10 +5,9 @@ import type { Command } from "commander";
 import { BULK, eachWith, type InputFields, onlyFields, SEEN } from "../app/operations/fields.ts";
 import { fieldsOf, type OperationInput } from "../app/operations/operation.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { momentMs } from "../base/time/moment.ts";
-import type { ManyProgress, RetryManyReport } from "../index.ts";
+import type { ManyProgress } from "../index.ts";
 import { requireId } from "../task/keys/names.ts";
-import { type Cli, storeUrlOf } from "./cli.ts";
+import type { Cli } from "./cli.ts";
 import { actOnEach, EXIT } from "./failure.ts";
 import { addFlags, type FlagNames } from "./flags.ts";
 import {
@@ -20,12 +19,8 @@ import {
   print,
   runWithApp,
 } from "./operation-commands.ts";
-import { asksFirst, performPlanned } from "./planned-change.ts";
+import { performPlanned } from "./planned-change.ts";
 import { catchStopSignals } from "./stop-signal.ts";
-import { noneText } from "./task-text.ts";
-
-/** Most tasks retried before their ids are printed. */
-const PAGE = 1_000;
 
 /** What such a command adds to its operations. */
 export interface ChangePresentation extends Presentation {
@@ -144,74 +139,4 @@ async function changeMatching(run: CommandRun, name: string, done: string): Prom
   const rest = reached.skipped > 0 ? `; ${reached.skipped} could not be ${done}` : "";
   const more = reached.cursor === undefined ? "" : `; continue with --cursor ${reached.cursor}`;
   cli.output.note(`${reached.done} ${dryRun ? "would be " : ""}${done}${rest}${more}.`, reached);
-}
-
-/** Calls `retryMany` with these options for one page after the other, up to `--limit`. */
-export async function* retryPages(
-  run: CommandRun,
-  options: OperationInput,
-): AsyncGenerator<RetryManyReport> {
-  const {
-    cli: { clock },
-    input,
-  } = run;
-  const given = Object(input.filter);
-  // Relative times must not shift while the command runs.
-  const times = ["since", "until"].filter((name) => name in given);
-  const fixed = times.map((name) => [name, new Date(momentMs(name, given[name], clock.now()))]);
-  const filter = { ...given, ...Object.fromEntries(fixed) };
-  let left = Number(input.limit ?? Number.POSITIVE_INFINITY);
-  let { cursor } = input;
-  do {
-    const page = { ...input, ...options, filter, cursor, limit: Math.min(PAGE, left) };
-    const report = await perform<RetryManyReport>(run, "tasks.retryMany", page);
-    left -= report.ids.length;
-    cursor = report.cursor;
-    yield report;
-  } while (cursor !== undefined && left > 0);
-}
-
-/** Retries the matching tasks page by page, and prints their ids, or one report as JSON. */
-export async function retryMatching(run: CommandRun): Promise<void> {
-  const { cli, input } = run;
-  const { output, clock } = cli;
-  using stop = catchStopSignals(clock);
-  const { dryRun = false } = input;
-  const { state = ["failed"], ...given } = Object(input.filter);
-  const ids: string[] = [];
-  const warned: NonNullable<RetryManyReport["warned"]>[number][] = [];
-  const skipWarnings = input.skipWarnings === true || asksFirst(run);
-  let [skipped, cursor] = [0, input.cursor];
-  for await (const report of retryPages(run, { skipWarnings })) {
-    warned.push(...(report.warned ?? []));
-    ids.push(...report.ids);
-    [skipped, cursor] = [skipped + report.skipped, report.cursor];
-    if (!output.json) for (const id of report.ids) output.line(id);
-    await output.flushed();
-    if (stop.signal.aborted) break;
-  }
-  const more = cursor !== undefined;
-  if (more && stop.signal.aborted) cli.exitCode = EXIT.failed;
-  if (output.json)
-    return output.record({
-      retried: ids.length,
-      skipped,
-      ids,
-      more,
-      cursor,
-      dryRun,
-      ...((skipWarnings || input.skipCautions === true) && { warned }),
-    });
-  if (ids.length + skipped === 0 && !more) {
-    const what = `${state.join(" or ")} tasks`;
-    return output.note(noneText(what, storeUrlOf(cli, run.given), run.given.all ? {} : given));
-  }
-  const why = "already retried or removed, unique key in use, or steps still running";
-  for (const { id, warnings } of warned) output.note(`${id} skipped: ${warnings.join(" ")}`);
-  const rest = [
-    skipped > warned.length ? `; ${skipped - warned.length} skipped (${why})` : "",
-    warned.length > 0 ? `; ${warned.length} skipped because of warnings (retry them by id)` : "",
-  ].join("");
-  const others = more ? `; more may match: continue with --cursor ${cursor}` : "";
-  output.note(`${ids.length} ${dryRun ? "would be " : ""}retried${rest}${others}.`);
 }

@@ -1,4 +1,4 @@
-/** Shows the plan of a retry or a resolve before it is carried out, and asks about warnings. */
+/** Shows the plan of a retry or a resolve, and asks about its warnings and cautions. */
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import type { OperationInput } from "../app/operations/operation.ts";
@@ -13,7 +13,7 @@ const typedLines = new WeakMap<Cli, AsyncIterator<string>>();
 
 /** Adds `--yes` to a command. */
 export const addYesFlag: NonNullable<Presentation["moreFlags"]> = (command) => {
-  command.option("--yes", "proceed in a terminal although the plan has warnings");
+  command.option("--yes", "proceed in a terminal although the plan has warnings or cautions");
   return undefined;
 };
 
@@ -43,8 +43,9 @@ export async function performPlanned(
     return output.note(`${id} would be ${done}; nothing was changed.`);
   }
   if (!output.json) for (const line of lines) output.note(line);
-  const { warnings, divergence } = plan;
-  if ((warnings.length > 0 || divergence) && asksFirst(run) && !(await agrees(cli))) {
+  const { warnings, cautions = [], divergence } = plan;
+  const needsCheck = warnings.length > 0 || cautions.length > 0 || divergence !== undefined;
+  if (needsCheck && asksFirst(run) && !(await agrees(cli))) {
     cli.exitCode = Math.max(cli.exitCode, EXIT.failed);
     return output.note(`${id} was not changed.`);
   }
@@ -81,8 +82,8 @@ function planLines(id: string, plan: RetryPlan): string[] {
 }
 
 /** Asks whether to go on; the default is no. */
-export async function agrees(cli: Cli): Promise<boolean> {
-  cli.output.note("Continue anyway? [y/N]");
+export async function agrees(cli: Cli, question = "Continue anyway?"): Promise<boolean> {
+  cli.output.note(`${question} [y/N]`);
   const open = () => createInterface({ input: Readable.from(cli.stdin) })[Symbol.asyncIterator]();
   const lines = typedLines.get(cli) ?? open();
   typedLines.set(cli, lines);

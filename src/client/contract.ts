@@ -381,6 +381,8 @@ export type Act =
       readonly tasks: readonly SeenTask[];
       /** For a retry: leaves out the tasks whose plans have warnings. */
       readonly skipWarnings?: boolean | undefined;
+      /** For a retry: leaves out the tasks whose plans have cautions. */
+      readonly skipCautions?: boolean | undefined;
       readonly reason?: string | undefined;
       readonly change?: TaskEdit | undefined;
     }
@@ -393,6 +395,8 @@ export type Act =
       };
       /** For a retry: leaves out the tasks whose plans have warnings. */
       readonly skipWarnings?: boolean | undefined;
+      /** For a retry: leaves out the tasks whose plans have cautions. */
+      readonly skipCautions?: boolean | undefined;
       readonly reason?: string | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
@@ -407,6 +411,8 @@ export type Act =
       readonly until?: string | undefined;
       /** For a retry: leaves out the tasks whose plans have warnings. */
       readonly skipWarnings?: boolean | undefined;
+      /** For a retry: leaves out the tasks whose plans have cautions. */
+      readonly skipCautions?: boolean | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
     }
@@ -472,8 +478,10 @@ export interface Acted {
   readonly done: number;
   /** Items that could not be changed, with the reasons. */
   readonly refused: readonly { readonly id: string; readonly why: string }[];
-  /** With `skipWarnings`: the tasks that were not retried, because their plans have warnings. */
+  /** The tasks that `skipWarnings` or `skipCautions` has left out. */
   readonly warned?: readonly string[];
+  /** With `skipCautions`: those of them whose plans have cautions, but no warnings. */
+  readonly cautioned?: readonly SeenTask[];
   /** The first 20 changed items. */
   readonly ids: readonly string[];
   /** Present if more items match. */

@@ -13,7 +13,7 @@ import type { TaskAnswer, TaskQuery, TaskRow } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { confirm } from "../parts/confirm.tsx";
-import { readPlan } from "../parts/retry-plan.tsx";
+import { Checks, readPlan } from "../parts/retry-plan.tsx";
 import { client, may, past } from "../state.ts";
 
 /** Unlike its code, the name of an error is shown to users without the right `payloads`. */
@@ -26,6 +26,7 @@ interface Preview {
   /** Says which workflows are left out; empty if there are none. */
   readonly skipped: string;
   readonly warnings?: readonly string[];
+  readonly cautions?: readonly string[];
 }
 
 /** The button on a workflow's page. */
@@ -79,10 +80,12 @@ function isDiverged({ finishedAt, error = "" }: TaskRow): boolean {
 async function previewOf(tasks: readonly { readonly id: string }[]): Promise<Preview> {
   const refusals: string[] = [];
   const warnings = new Set<string>();
+  const cautions = new Set<string>();
   const read = async ({ id }: { readonly id: string }) => {
     try {
       const plan = await readPlan("tasks.retry", { id, acceptCode: true });
       for (const warning of plan.warnings) warnings.add(warning);
+      for (const caution of plan.cautions ?? []) cautions.add(caution);
       return plan.divergence ? [{ id, ...plan.divergence }] : [];
     } catch (error) {
       refusals.push((error as Error).message);
@@ -90,13 +93,19 @@ async function previewOf(tasks: readonly { readonly id: string }[]): Promise<Pre
     }
   };
   const workflows = (await inLanes(tasks, read, REQUESTS_AT_ONCE)).flat();
-  return { workflows, skipped: refusalText(refusals), warnings: [...warnings] };
+  return {
+    workflows,
+    skipped: refusalText(refusals),
+    warnings: [...warnings],
+    cautions: [...cautions],
+  };
 }
 
 async function previewMatching(filter: object): Promise<Preview> {
   const workflows: DivergedWorkflow[] = [];
   const refusals: string[] = [];
   const warnings = new Set<string>();
+  const cautions = new Set<string>();
   let cursor: string | undefined;
   do {
     const page: RetryManyReport = await client.value.call("tasks.retryMany", {
@@ -108,9 +117,15 @@ async function previewMatching(filter: object): Promise<Preview> {
     workflows.push(...(page.divergences ?? []));
     refusals.push(...(page.refused ?? []).map(({ message }) => message));
     for (const warning of page.warnings ?? []) warnings.add(warning);
+    for (const caution of page.cautions ?? []) cautions.add(caution);
     cursor = page.cursor;
   } while (cursor !== undefined);
-  return { workflows, skipped: refusalText(refusals), warnings: [...warnings] };
+  return {
+    workflows,
+    skipped: refusalText(refusals),
+    warnings: [...warnings],
+    cautions: [...cautions],
+  };
 }
 
 function refusalText(refusals: readonly string[]): string {
@@ -119,7 +134,7 @@ function refusalText(refusals: readonly string[]): string {
 
 async function review(preview: Promise<Preview>): Promise<void> {
   try {
-    const { workflows, skipped, warnings = [] } = await preview;
+    const { workflows, skipped, warnings = [], cautions = [] } = await preview;
     if (workflows.length === 0) {
       notice.value = {
         text: skipped || "No matching workflow is paused by a divergence.",
@@ -138,11 +153,7 @@ async function review(preview: Promise<Preview>): Promise<void> {
           {byDivergence(workflows).map((group) => (
             <Group key={group.ids[0]} of={group} />
           ))}
-          {warnings.map((warning) => (
-            <p key={warning} class="bad">
-              <strong>Warning:</strong> {warning}
-            </p>
-          ))}
+          <Checks warnings={warnings} cautions={cautions} />
           {skipped && <p class="faint">{skipped}</p>}
         </div>
       ),

@@ -1,7 +1,9 @@
 import type { ErrorGroup } from "../../src/client/index.ts";
-import { actOnAll } from "../acting.ts";
+import { actOnAll, notice, skippedText, tryOut } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Heading } from "../parts/basics.tsx";
+import { SAFE_ONLY } from "../parts/bulk.tsx";
+import { askAboutCautioned } from "../parts/cautioned.tsx";
 import { confirm } from "../parts/confirm.tsx";
 import { RangePicker, rangeText } from "../parts/range.tsx";
 import { SortBy } from "../parts/sorting.tsx";
@@ -145,14 +147,23 @@ function RetryGroup({
 }) {
   if (!may("retry") || past.value !== undefined) return null;
   const retry = async () => {
-    const title = `Retry ${count.toLocaleString("en")} failed tasks?`;
     const which = search ? ` match “${search}” and` : "";
     const when = rangeText(range.value);
     const text = `All ${name} tasks that${which} failed${when} with ${error}: ${message}`;
     // The times of the failures that were counted, which do not move while the dialog is open.
     const counted = { text: search, ...(hasRange.value && { since: first, until: last }) };
-    if ((await confirm({ title, text, yes: "Retry all" })) === undefined) return;
-    await actOnAll({ action: "retryGroup", group: key, ...counted, skipWarnings: true }, "retried");
+    const request = { action: "retryGroup", group: key, ...counted, ...SAFE_ONLY } as const;
+    const would = await tryOut(request);
+    if (!would) return;
+    if (would.done === 0 && would.warned?.length) {
+      notice.value = { text: `0 retried.${skippedText(would)}`, bad: true };
+      return askAboutCautioned(would);
+    }
+    const safe = Math.max(would.done, count - (would.warned?.length ?? 0));
+    const title = `Retry ${safe.toLocaleString("en")} failed ${safe === 1 ? "task" : "tasks"}?`;
+    const details = skippedText(would) && <p>{skippedText(would)}</p>;
+    if ((await confirm({ title, text, details, yes: "Retry all" })) === undefined) return;
+    await askAboutCautioned(await actOnAll(request, "retried"));
   };
   return (
     <button type="button" disabled={isGone} onClick={retry}>

@@ -1,11 +1,12 @@
 import { useSignal } from "@preact/signals";
+import { useEffect, useRef } from "preact/hooks";
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
 import { REASON } from "../parts/confirm.tsx";
 import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { confirmPlan, readPlan } from "../parts/retry-plan.tsx";
-import { client, may, past } from "../state.ts";
+import { client, may, past, route, setQuery } from "../state.ts";
 
 /** A failed task, with its steps once they are loaded. */
 interface ResolveProps {
@@ -19,11 +20,21 @@ export function Resolve(props: ResolveProps) {
   const toggle = () => {
     isOpen.value = !isOpen.value;
   };
+  // The question before a retry links to this form.
+  const button = useRef<HTMLButtonElement>(null);
+  const isLinked = route.value.query.get("form") === "resolve";
+  useEffect(() => {
+    if (!isLinked) return;
+    isOpen.value = true;
+    button.current?.scrollIntoView({ block: "center" });
+    button.current?.focus();
+    setQuery({ form: undefined });
+  }, [isLinked]);
   if (past.value !== undefined || !may("retry") || !may("edit")) return null;
   return (
     <div class="edit">
       <p>
-        <button type="button" aria-expanded={isOpen.value} onClick={toggle}>
+        <button ref={button} type="button" aria-expanded={isOpen.value} onClick={toggle}>
           Resolve…
         </button>
       </p>

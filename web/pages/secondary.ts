@@ -1,5 +1,6 @@
 /** The pages and forms that the first render does not need. They load after it. */
 export { actOnMatching } from "../parts/bulk-matching.ts";
+export { askAboutCautioned } from "../parts/cautioned.tsx";
 export { Log } from "../parts/log.tsx";
 export { fixedRange, RangePicker } from "../parts/range.tsx";
 export { Shortcuts } from "../parts/shortcuts.tsx";

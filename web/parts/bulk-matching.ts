@@ -4,6 +4,7 @@ import type { Act, TaskQuery } from "../../src/client/index.ts";
 import { actOnAll, notice, skippedText, tryOut } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { type Deed, wordsFor } from "./bulk.tsx";
+import { askAboutCautioned } from "./cautioned.tsx";
 import { confirm } from "./confirm.tsx";
 import { rangeText } from "./range.tsx";
 
@@ -21,7 +22,7 @@ export async function actOnMatching(
     notice.value = {
       text: `This action applies to none of the matching tasks.${skippedText(would)}`,
     };
-    return;
+    return askAboutCautioned(would);
   }
   const count = `${would.done.toLocaleString("en")}${would.cursor ? " or more" : ""}`;
   const title = `${label} ${count} ${count === "1" ? "task" : "tasks"}?`;
@@ -36,5 +37,5 @@ export async function actOnMatching(
     yes: action === "cancel" ? "Cancel tasks" : `${label} all`,
   };
   if ((await confirm({ title, text, ...words, typed, isDangerous })) === undefined) return;
-  await actOnAll(asked, done);
+  await askAboutCautioned(await actOnAll(asked, done));
 }

@@ -17,13 +17,16 @@ export interface Deed {
   readonly done: string;
   readonly right: "cancel" | "retry" | "remove" | "edit";
   readonly tabs: readonly TaskTab[];
-  readonly options?: { readonly skipWarnings: true };
+  readonly options?: typeof SAFE_ONLY;
 }
+
+/** Limits a bulk retry to the tasks that need no check. */
+export const SAFE_ONLY = { skipWarnings: true, skipCautions: true } as const;
 
 const RETRY: Deed = {
   ...{ action: "retry", label: "Retry", done: "retried", right: "retry" },
   tabs: ["failed", "recent", "all"],
-  options: { skipWarnings: true },
+  options: SAFE_ONLY,
 };
 
 const DEEDS: readonly Deed[] = [
@@ -58,7 +61,9 @@ async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
   const title = `${label} ${picked.length === 1 ? shortId(id) : `${picked.length} tasks`}?`;
   const text = `${repeats} Tasks that have changed since you saw them are skipped.`.trim();
   const sure = !risky || (await confirm({ title, text, ...wordsFor(request) })) !== undefined;
-  if (sure) await act({ action, tasks, ...request.options }, done);
+  if (!sure) return;
+  const acted = await act({ action, tasks, ...request.options }, done);
+  if (typeof secondary.value === "object") await secondary.value.askAboutCautioned(acted);
 }
 
 /** Retries these tasks as the button does. */

@@ -60,6 +60,12 @@ function typedField(wanted: string): Field {
   return { name: "typed", label: `Type ${wanted} to confirm`, type: { ...TEXT, read } };
 }
 
+/** Closes the dialog as if the user had cancelled. */
+export function cancelQuestion(): void {
+  question.peek()?.answer(undefined);
+  question.value = undefined;
+}
+
 /** The dialog. */
 export function Confirm() {
   const dialog = useRef<HTMLDialogElement>(null);
@@ -69,13 +75,7 @@ export function Confirm() {
   }, [asked]);
   // The question concerns only the page on which it was asked.
   const { page, name, query } = route.value;
-  useEffect(
-    () => () => {
-      question.peek()?.answer(undefined);
-      question.value = undefined;
-    },
-    [page, name, query.get("open")],
-  );
+  useEffect(() => cancelQuestion, [page, name, query.get("open")]);
   if (!asked) return null;
   const end = async (values?: Values) => {
     dialog.current?.close();

@@ -6,7 +6,7 @@ export type Paused =
   { readonly queue: string } | { readonly limit: string; readonly key?: string | undefined };
 
 /** Ends a pause. */
-export function resume(paused: Paused): Promise<void> {
+export function resume(paused: Paused): Promise<unknown> {
   return "queue" in paused
     ? act({ action: "resume", ...paused }, "resumed")
     : act({ action: "resumeLimit", ...paused }, "resumed");

@@ -1,16 +1,17 @@
 /** Shows the plan of a retry or a resolve, and asks before it is carried out. */
+import type { ComponentChildren } from "preact";
 import type { TaskRow } from "../../src/client/index.ts";
 import type { RetryPlan } from "../../src/task/define/control.ts";
 import { act, notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
-import { client } from "../state.ts";
-import { confirm } from "./confirm.tsx";
+import { client, linkTo, may } from "../state.ts";
+import { cancelQuestion, confirm } from "./confirm.tsx";
 import { repeatText } from "./repeat.ts";
 
 type Task = Pick<TaskRow, "id" | "name" | "state" | "revision">;
 
 /** How careful to be beyond what the plan of a retry calls for. */
-interface Caution {
+interface Care {
   readonly alwaysAsks?: boolean;
   /** The retry repeats work that may not be safe to do twice. */
   readonly isDangerous?: boolean | undefined;
@@ -25,19 +26,35 @@ export function readPlan(operation: string, input: object): Promise<RetryPlan> {
   return client.value.call(operation, { ...input, dryRun: true }) as Promise<RetryPlan>;
 }
 
-/** Resolves to whether the user agrees to the plan. */
+/** What a plan asks the user to check. */
+export function Checks({ warnings, cautions }: Record<"warnings" | "cautions", readonly string[]>) {
+  const paragraphs = (label: string, texts: readonly string[]) =>
+    texts.map((text) => (
+      <p key={text} class="bad">
+        <strong>{label}:</strong> {text}
+      </p>
+    ));
+  return <>{[...paragraphs("Warning", warnings), ...paragraphs("Caution", cautions)]}</>;
+}
+
+/** Resolves to whether the user agrees to the plan. `instead` leads to a safer action. */
 export async function confirmPlan(
-  { reruns, keeps, warnings, lateResults = [] }: RetryPlan,
-  question: { readonly title: string; readonly text: string; readonly yes: string },
+  { reruns, keeps, warnings, cautions = [], lateResults = [] }: RetryPlan,
+  {
+    instead,
+    ...question
+  }: {
+    readonly title: string;
+    readonly text: string;
+    readonly yes: string;
+    readonly instead?: ComponentChildren;
+  },
   isDangerous = false,
 ): Promise<boolean> {
   const details = (
     <div class="plan">
-      {warnings.map((warning) => (
-        <p key={warning} class="bad">
-          <strong>Warning:</strong> {warning}
-        </p>
-      ))}
+      <Checks warnings={warnings} cautions={cautions} />
+      {instead}
       {lateResults.map(({ task, pending }) => (
         <p key={task}>
           {task}{" "}
@@ -56,21 +73,27 @@ export async function confirmPlan(
       )}
     </div>
   );
-  const yes = warnings.length > 0 ? `${question.yes} anyway` : question.yes;
-  const asked = { ...question, details, yes, isDangerous: isDangerous || warnings.length > 0 };
+  const needsCheck = warnings.length + cautions.length > 0;
+  const yes = needsCheck ? `${question.yes} anyway` : question.yes;
+  const asked = { ...question, details, yes, isDangerous: isDangerous || needsCheck };
   return (await confirm(asked)) !== undefined;
 }
 
-/** Asks before the retry of a task that has steps, has a warning, has succeeded or is dangerous. */
+/** Asks before a retry, unless its plan is empty and the task has not succeeded. */
 export async function mayRetry(
   { id, name, state }: Task,
   change: object = {},
-  { alwaysAsks = false, isDangerous = false }: Caution = {},
+  { alwaysAsks = false, isDangerous = false }: Care = {},
 ): Promise<boolean> {
   const plan = await readPlan("tasks.retry", { id, ...change });
   const text = repeatText([state]);
   if (text !== "")
     return confirmPlan(plan, { title: `Run ${name} again?`, text, yes: "Run again" }, true);
+  if (plan.cautions) {
+    const text = "Its work may be done already, and a retry would do it twice.";
+    const instead = state === "failed" && may("edit") && <ResolveLink id={id} />;
+    return confirmPlan(plan, { title: `Retry ${name}?`, text, yes: "Retry", instead });
+  }
   const isEmpty = plan.reruns.length + plan.keeps.length + plan.warnings.length === 0;
   if (isEmpty && !plan.lateResults && !alwaysAsks && !isDangerous) return true;
   const again = alwaysAsks || isDangerous ? `Task ${shortId(id)} runs again.` : "";
@@ -79,11 +102,21 @@ export async function mayRetry(
   return confirmPlan(plan, question, isDangerous);
 }
 
+function ResolveLink({ id }: { readonly id: string }) {
+  return (
+    <p>
+      <a href={linkTo("task", id, { form: "resolve" })} onClick={cancelQuestion}>
+        Check the task and resolve it
+      </a>
+    </p>
+  );
+}
+
 /** Retries one task, unless it has changed since the user saw it. */
-export async function retryTask(task: Task, caution: Caution = {}): Promise<void> {
+export async function retryTask(task: Task, care: Care = {}): Promise<void> {
   const tasks = [{ id: task.id, revision: task.revision }];
   try {
-    if (justRetried.has(task.id) || !(await mayRetry(task, {}, caution))) return;
+    if (justRetried.has(task.id) || !(await mayRetry(task, {}, care))) return;
     justRetried.add(task.id);
     setTimeout(() => justRetried.delete(task.id), DOUBLE_CLICK_MS);
     await act({ action: "retry", tasks }, "retried");

@@ -125,6 +125,15 @@ export async function planRetry(
   return { ...plan, ...(cautions.length > 0 && { cautions }) };
 }
 
+/** What a plan says against its retry, if a bulk retry with these options skips the task. */
+export function reasonsToSkip(
+  { warnings, cautions = [] }: Pick<RetryPlan, "warnings" | "cautions">,
+  options: { readonly skipWarnings?: boolean; readonly skipCautions?: boolean },
+): Pick<RetryPlan, "warnings" | "cautions"> | undefined {
+  if (options.skipCautions && cautions.length > 0) return { warnings, cautions };
+  return options.skipWarnings && warnings.length > 0 ? { warnings } : undefined;
+}
+
 /** A failed undo does not hold a retry back, so a person has to decide about it. */
 async function aboutFailedUndos(
   store: Store,

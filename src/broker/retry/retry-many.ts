@@ -16,24 +16,23 @@ import {
   requireOneOf,
 } from "../../base/values/options.ts";
 import type { ItemView } from "../../store/bounded-reads.ts";
-import type { Store } from "../../store/store.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import type {
   EditOptions,
   ManualRetryOptions,
   RetryDivergence,
-  RetryPlan,
 } from "../../task/define/control.ts";
 import { actOnMany, type ManyProgress, type ManyWork } from "../../task/query/act-on-many.ts";
 import { type Selection, selectionOf } from "../../task/query/filter.ts";
 import { placeIn } from "../../task/query/listing.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
-import { readTask } from "../../task/read/task-reader.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { FINAL_STATES, type FinalState } from "../../task/records/state.ts";
 import { resolveEdit } from "../moves/edit.ts";
 import { type DeadLetterFilter, FILTER_OPTIONS } from "../queues/dead-letters.ts";
 import { hasDiverged, planAcceptance, resolveAccept } from "./accept-code.ts";
-import { planRetry } from "./plan.ts";
+import { planRetry, reasonsToSkip } from "./plan.ts";
 
 /** Which failed tasks to retry, and how. */
 export interface RetryManyOptions extends DeadLetterFilter {
@@ -73,6 +72,8 @@ export interface RetryManyReport {
     readonly warnings: readonly string[];
     /** With `skipCautions`, if its plan has any. */
     readonly cautions?: readonly string[];
+    /** With `cautions`: pass it as `ifRevision`, so that a resolved task is not retried. */
+    readonly revision?: Revision;
   }[];
   /** With `acceptCode`: the divergence of each task in `ids`. */
   readonly divergences?: readonly (RetryDivergence & { readonly id: string })[];
@@ -178,7 +179,7 @@ export async function retryMany(
     const task = skips ? await readTask(store, id) : undefined;
     const skip = task && reasonsToSkip(await planRetry(view(store), task, edit), options);
     if (skip) {
-      if (warned.length < WARNED_MAX) warned.push({ id, ...skip });
+      if (warned.length < WARNED_MAX) warned.push(warnedOf(task, skip));
       return false;
     }
     if (!dryRun) await retry(id, { ...change, ...seen }, view);
@@ -200,13 +201,8 @@ export async function retryMany(
   return { retried: ids.length, skipped, ids, more, cursor, ...(skips && { warned }) };
 }
 
-/** What a plan says against its retry, if these options skip the task for that. */
-export function reasonsToSkip(
-  { warnings, cautions = [] }: Pick<RetryPlan, "warnings" | "cautions">,
-  { skipWarnings, skipCautions }: Pick<RetryManyOptions, "skipWarnings" | "skipCautions">,
-): Omit<Warned, "id"> | undefined {
-  if (skipCautions && cautions.length > 0) return { warnings, cautions };
-  return skipWarnings && warnings.length > 0 ? { warnings } : undefined;
+function warnedOf({ id, revision }: StoredTask, reasons: Omit<Warned, "id">): Warned {
+  return { id, ...reasons, ...(reasons.cautions && { revision }) };
 }
 
 /** Accepts the present code for the matching workflows that a divergence has paused. */

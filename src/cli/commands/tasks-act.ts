@@ -9,9 +9,10 @@ import type {
 } from "../../index.ts";
 import { requireQueue } from "../../task/keys/names.ts";
 import { acceptMatching } from "../accept-matching.ts";
-import { changeCommand, retryMatching } from "../many-tasks.ts";
+import { changeCommand } from "../many-tasks.ts";
 import type { Presentations } from "../operation-commands.ts";
 import { addYesFlag, performPlanned } from "../planned-change.ts";
+import { retryMatching } from "../retry-matching.ts";
 
 const CANCEL_NOTES = `
 A waiting task is cancelled immediately. For a running task, the request is stored and its worker
@@ -37,8 +38,9 @@ are retried with their parent task. A retry is a new generation of the same task
 timeouts are reset, and its history is kept. With the id of a workflow that has not ended, its steps
 that wait in a backoff are tried now.
 
-With ids, the plan is printed first: the steps that run again, those that are kept, and warnings.
---dry-run prints only the plan. A terminal asks about a warning, or with filters skips that task.
+With ids, the plan is printed first: the steps that run again, those that are kept, warnings, and
+cautions about work that may be done already. --dry-run prints only the plan. A terminal asks about
+warnings and cautions; with filters, it skips the tasks that have warnings. A script is never asked.
 
 --accept-code lets a workflow that is paused by a divergence continue with the present code. With
 filters, it selects only such workflows. It first prints the requested step, the recorded one and

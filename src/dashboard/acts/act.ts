@@ -17,16 +17,17 @@ import { requireRight } from "../access.ts";
 import { operate, operationNamed, type Requester } from "../operate.ts";
 import { acted, actOnTasks, retryGroup, withValues } from "./tasks.ts";
 
+const SKIPS = ["skipWarnings", "skipCautions"];
 const ERROR_SEARCH = ["text", "since", "until"];
 
 /** The operation of each action, then its fields. The first one names what it acts on. */
 const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> = {
   cancel: ["tasks.cancel", "reason"],
-  retry: ["tasks.retry", "change", "skipWarnings"],
+  retry: ["tasks.retry", "change", ...SKIPS],
   remove: ["tasks.remove"],
   run: ["tasks.edit"],
   edit: ["tasks.edit", "change"],
-  retryGroup: ["tasks.retry", "group", "dryRun", "cursor", "skipWarnings", ...ERROR_SEARCH],
+  retryGroup: ["tasks.retry", "group", "dryRun", "cursor", ...SKIPS, ...ERROR_SEARCH],
   enqueue: ["tasks.enqueue", ...Object.keys(fieldsOf(operationNamed("tasks.enqueue")))],
   pause: ["queues.pause", "queue", "reason", "revision"],
   resume: ["queues.resume", "queue", "revision"],
@@ -60,7 +61,7 @@ export function actIn(body: unknown): Act {
     );
   }
   if (supported.includes("dryRun") && "dryRun" in given) requireBoolean("dryRun", given.dryRun);
-  requireBoolean("skipWarnings", given.skipWarnings ?? false);
+  for (const name of SKIPS) requireBoolean(name, given[name] ?? false);
   return given as Act;
 }
 

@@ -12,7 +12,7 @@ import {
   shown,
 } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
-import { planRetry } from "../../broker/retry/plan.ts";
+import { planRetry, reasonsToSkip } from "../../broker/retry/plan.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
 import type { RetryManyReport, Revision, TaskState } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -25,6 +25,8 @@ import { requireRight } from "../access.ts";
 import { failureTest, groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, operate, type Requester } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
+
+type Skips = { readonly [Name in "skipWarnings" | "skipCautions"]?: boolean | undefined };
 
 const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
@@ -66,18 +68,13 @@ export async function actOnTasks(
   name: string,
   given: Extract<Act, { readonly action: TaskAction }>,
 ): Promise<Acted> {
-  const { action, reason, skipWarnings } = given;
+  const { action, reason, skipWarnings, skipCautions } = given;
   requireKnownKeys("change", given.change ?? {}, ["input", "queue", "priority", "in"]);
   if (given.change) requireRight(requester.visitor, "edit");
   const change = action === "run" ? { in: 0 } : given.change && withValues(given.change);
   if ("tasks" in given) {
     const selected = requireTasks(given.tasks);
-    const { tasks, ...skipped } = await withoutWarned(
-      requester,
-      selected,
-      skipWarnings,
-      change ?? {},
-    );
+    const { tasks, ...skipped } = await withoutWarned(requester, selected, given, change ?? {});
     const done = await toEach(tasks, async ({ id, revision: ifRevision }) => {
       const input = { ...change, ...withValues({ id, ifRevision, reason }) };
       const { outcome } = await operate<{ outcome?: string }>(requester, name, input);
@@ -97,14 +94,14 @@ export async function actOnTasks(
   }
   const isInChange = reason && action !== "cancel" && action !== "remove";
   const own = isInChange ? { change: { ...change, reason } } : { change, reason };
-  const input = withValues({ filter, ...own, dryRun, cursor, skipWarnings });
+  const input = withValues({ filter, ...own, dryRun, cursor, skipWarnings, skipCautions });
   const report = await operate<Pick<RetryManyReport, "ids" | "cursor" | "warned">>(
     requester,
     `${name}Many`,
     input,
   );
-  const warned = report.warned?.map(({ id }) => id);
-  return acted(report.ids, { cursor: report.cursor, ...(warned && { warned }) });
+  const skipped = report.warned && skippedOf(report.warned, given);
+  return acted(report.ids, { cursor: report.cursor, ...skipped });
 }
 
 /**
@@ -140,7 +137,7 @@ export async function retryGroup(
   given: Extract<Act, { readonly action: "retryGroup" }>,
 ): Promise<Acted> {
   const { app } = requester;
-  const { group, dryRun, cursor, skipWarnings } = given;
+  const { group, dryRun, cursor } = given;
   requireText("group", group, GROUP_LENGTH_MAX);
   const { text, ...range } = withValues({
     text: given.text,
@@ -155,7 +152,8 @@ export async function retryGroup(
   const { letters, complete } = await readFailures(app.services.store, until);
   const groups = await groupFailures(app.services.store, letters.filter(fits), requester);
   const { letters: all = [] } = groups.find(({ key, last }) => key === group && fits(last)) ?? {};
-  const { tasks: alike, ...skipped } = await withoutWarned(requester, all, skipWarnings);
+  const tasks = all.map(({ id }) => ({ id }));
+  const { tasks: alike, ...skipped } = await withoutWarned(requester, tasks, given);
   const some = alike.slice(0, CHANGED_MAX);
   const rest = { cursor: alike.length > some.length || !complete ? `${until}/` : undefined };
   const ids = some.map(({ id }) => id);
@@ -167,25 +165,37 @@ export async function retryGroup(
   return { ...done, ...skipped, ...(done.done > 0 && rest) };
 }
 
-/** With `skipWarnings`, separates the tasks whose retry has a warning, as `retryMany` does. */
+/** Separates the tasks that `skipWarnings` or `skipCautions` leaves out, as `retryMany` does. */
 async function withoutWarned<T extends SeenTask>(
   { app }: Requester,
   tasks: readonly T[],
-  skipWarnings: boolean | undefined,
+  skips: Skips,
   change: OperationInput = {},
-): Promise<{ readonly tasks: readonly T[] } & Pick<Acted, "warned">> {
-  if (!skipWarnings) return { tasks };
+): Promise<{ readonly tasks: readonly T[] } & Pick<Acted, "warned" | "cautioned">> {
+  const { skipWarnings = false, skipCautions = false } = skips;
+  if (!skipWarnings && !skipCautions) return { tasks };
   const { store } = app.services;
   const edit = change.input === undefined ? {} : { input: { value: change.input } };
-  const warns = await readBounded(store, tasks, async ({ id }, store) => {
+  const warned = await readBounded(store, tasks, async ({ id, revision }, store) => {
     const task = await readTask(store, id);
-    const hasEnded = task?.state && isFinal(task.state.state);
-    return hasEnded && (await planRetry(store, task, edit)).warnings.length > 0;
+    if (!task?.state || !isFinal(task.state.state)) return [];
+    const skip = reasonsToSkip(await planRetry(store, task, edit), { skipWarnings, skipCautions });
+    return skip ? [{ id, revision: revision ?? task.revision, ...skip }] : [];
   });
   return {
-    tasks: tasks.filter((_, index) => !warns[index]),
-    warned: tasks.filter((_, index) => warns[index]).map(({ id }) => id),
+    tasks: tasks.filter((_, index) => warned[index]?.length === 0),
+    ...skippedOf(warned.flat(), skips),
   };
+}
+
+function skippedOf(
+  warned: NonNullable<RetryManyReport["warned"]>,
+  { skipCautions }: Skips,
+): Pick<Acted, "warned" | "cautioned"> {
+  const cautioned = warned.flatMap(({ id, revision, warnings }) =>
+    warnings.length === 0 && revision !== undefined ? [{ id, revision }] : [],
+  );
+  return { warned: warned.map(({ id }) => id), ...(skipCautions && { cautioned }) };
 }
 
 async function toEach<T extends SeenTask>(

@@ -924,7 +924,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "properties": {
             "id": {"type":"string"},
             "warnings": {"type":"array","items":{"type":"string"}},
-            "cautions": {"type":"array","items":{"type":"string"}}
+            "cautions": {"type":"array","items":{"type":"string"}},
+            "revision": {"type":"integer","format":"int64"}
           },
           "required": ["id","warnings"]
         }

@@ -44,6 +44,63 @@ test("retry: with a filter, a terminal skips the tasks that have warnings", asyn
   expect(await failed()).toEqual([]);
 });
 
+/** `a`, `b` and `c` have `atMostOnce`, and `plain` has not. */
+async function failedPayouts() {
+  const folder = await mkdtemp(join(tmpdir(), "etask-recovery-"));
+  const run = (_: null) => Promise.reject(new Error("504 Gateway Timeout"));
+  const [store, payout] = [`embedded:${folder}`, defineTask({ name: "payout", run })];
+  const app = await createApp({ store, tasks: [payout], logger: false });
+  onTestFinished(() => app.close().then(() => rm(folder, { recursive: true })));
+  await using worker = app.createWorker();
+  await worker.start();
+  for (const id of ["a", "b", "c", "plain"]) {
+    await (await payout.delay(null, { id, atMostOnce: id !== "plain" })).settle();
+  }
+  const failed = async () => (await app.tasks.failed()).items.map(({ id }) => id).sort();
+  return { store, failed };
+}
+
+test("retry: with ids, only a terminal asks about a caution", async () => {
+  const { store, failed } = await failedPayouts();
+  const dry = await withinAt(store, "tasks", "retry", "a", "--dry-run");
+  expect(dry.stdout).toMatch(/caution: +The retry reruns a, which has atMostOnce/);
+  const asked = await withinTerminal(store, "\ny\n", "tasks", "retry", "a", "plain", "b");
+  expect([asked.code, asked.stderr.match(/\[y\/N\]/g)?.length]).toEqual([1, 2]);
+  expect(await failed()).toEqual(["a", "c"]);
+  await withinTerminal(store, "", "tasks", "retry", "a", "--json");
+  await withinAt(store, "tasks", "retry", "c");
+  expect(await failed()).toEqual([]);
+});
+
+test("retry: with a filter, a terminal asks once about cautions, within --limit", async () => {
+  const { store, failed } = await failedPayouts();
+  const retry = (typed: string, ...flags: string[]) =>
+    withinTerminal(store, typed, "tasks", "retry", "--all", ...flags);
+  const refused = await retry("\n");
+  expect(refused.stderr).toContain("Retry 3 tasks whose work may be done already? [y/N]");
+  expect(refused.stderr).toMatch(/1 retried; 3 skipped because their work.*tasks resolve ID/s);
+  expect([refused.code, await failed()]).toEqual([1, ["a", "b", "c"]]);
+  expect((await retry("y\n", "--skip-cautions")).stderr).not.toContain("[y/N]");
+  const agreed = await retry("y\n", "--limit", "2");
+  expect(agreed.stderr).toContain("2 retried; 1 skipped");
+  expect([agreed.code, await failed()]).toEqual([0, ["c"]]);
+  await retry("", "--yes");
+  expect(await failed()).toEqual([]);
+});
+
+test("retry: with a filter, a script sees cautions in a dry run, and may skip them", async () => {
+  const { store, failed } = await failedPayouts();
+  const retry = (...flags: string[]) => withinAt(store, "tasks", "retry", "--all", ...flags);
+  const dry = await retry("--dry-run", "--limit", "2");
+  expect(dry.stdout).toBe("a\nb");
+  expect(dry.stderr.match(/^\w+ caution:/gm)?.sort()).toEqual(["a caution:", "b caution:"]);
+  const report = JSON.parse((await retry("--skip-cautions", "--json")).stdout);
+  expect(report).toMatchObject({ ids: ["plain"], skipped: 3, warned: { length: 3 } });
+  expect((await withinAt(store, "tasks", "retry", "a", "--skip-cautions")).code).toBe(2);
+  expect((await retry("--skip-warnings")).code).toBe(0);
+  expect(await failed()).toEqual([]);
+});
+
 test("resolve: the command shows the plan, and the tree shows the author", async () => {
   const { store, failed } = await failedDeploys();
   const args = ["--step", "check", "--result", "7", "--by", "on-call"];

@@ -41,6 +41,21 @@ test("retry: skipWarnings leaves out the selected tasks whose plans warn", async
   expect((await served.app.tasks.failed()).items).toMatchObject([{ id: "risky" }]);
 });
 
+test("retry: only skipCautions leaves out a task with atMostOnce that threw", async () => {
+  const run = (_: null) => Promise.reject(new Error("504 Gateway Timeout"));
+  const payout = defineTask({ name: "payout", atMostOnce: true, run });
+  await using served = await serveDashboard([payout]);
+  await failAll(served.app, [await payout.delay(null, { id: "p" })]);
+  const client = createClient({ url: served.url });
+  const revision = (await served.app.tasks.get("p"))?.revision;
+  const skipped = { ids: [], warned: ["p"], cautioned: [{ id: "p", revision }] };
+  const selected = { action: "retry", tasks: [{ id: "p" }] } as const;
+  const matching = { action: "retry", filter: { tab: "failed" } } as const;
+  expect(await client.act({ ...selected, skipCautions: true })).toMatchObject(skipped);
+  expect(await client.act({ ...matching, skipCautions: true })).toMatchObject(skipped);
+  expect(await client.act({ ...selected, skipWarnings: true })).toMatchObject({ ids: ["p"] });
+});
+
 test("retry: skipWarnings leaves out an interrupted task with atMostOnce", async () => {
   const { clock, fire } = holdTimeouts();
   const payout = defineTask({

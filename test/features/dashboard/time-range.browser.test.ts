@@ -31,7 +31,10 @@ test("the morning after: one range leads through errors, task types and tasks", 
   await dialog.getByText("All mail tasks that failed in the last 6 hours with").waitFor();
   await dialog.getByRole("button", { name: "Retry all" }).click();
   await page.getByText("3 retried.").waitFor();
-  expect(acts.splice(0)).toMatchObject([{ since: time, until: time }]);
+  expect(acts.splice(0)).toMatchObject([
+    { since: time, until: time, dryRun: true },
+    { since: time, until: time },
+  ]);
 
   await go(/^Task types/);
   await page.getByText("Slower than before: send (3.0×)").waitFor();

@@ -45,6 +45,7 @@ test("plans: a retry warns until the earlier call has a result, or if it has ano
   expect((await node.plan({ input: {} })).warnings).toEqual(INTERRUPTED);
   end.resolve("formatted");
   await until(async () => (await node.plan()).lateResults?.[0]?.pending === false);
+  expect(await node.plan()).not.toHaveProperty("cautions");
   expect((await node.plan()).warnings).toEqual([]);
 });
 

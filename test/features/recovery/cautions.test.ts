@@ -68,6 +68,19 @@ test("cautions: a success has one, and a task that never began has none", async 
   expect((await app.tasks.retryMany({ skipCautions: true })).ids).toEqual(["invalid"]);
 });
 
+test("cautions: stay if a retry is cancelled in time, and the task can be resolved", async () => {
+  await using world = createWorld();
+  const { payout } = definePayout(world);
+  const { app, planOf } = await started(world, [payout]);
+  await payout.delay(1, { id: "p" });
+  await planOf("p");
+  await app.tasks.retry("p", { in: "1h" });
+  await app.tasks.cancel("p");
+  expect((await planOf("p")).cautions).toEqual(begun("p"));
+  await app.tasks.resolve("p", { result: null });
+  expect(await app.tasks.get("p")).toMatchObject({ state: "succeeded" });
+});
+
 test("cautions: name the steps at any depth and in maps, but none that is resolved", async () => {
   await using world = createWorld();
   const { paid, payout } = definePayout(world);

@@ -1,0 +1,189 @@
+/** `etask tasks retry` with a filter. */
+import type { OperationInput } from "../app/operations/operation.ts";
+import { inLanes } from "../base/async/lanes.ts";
+import { isEtaskError } from "../base/errors.ts";
+import { counted } from "../base/text/counted.ts";
+import { momentMs } from "../base/time/moment.ts";
+import type { RetryManyReport } from "../index.ts";
+import { storeUrlOf } from "./cli.ts";
+import { EXIT } from "./failure.ts";
+import { type CommandRun, perform } from "./operation-commands.ts";
+import { agrees, asksFirst } from "./planned-change.ts";
+import { catchStopSignals } from "./stop-signal.ts";
+import { noneText } from "./task-text.ts";
+
+/** Most tasks retried before their ids are printed. */
+const PAGE = 1_000;
+
+/** A task that was skipped because of its plan. */
+type Warned = NonNullable<RetryManyReport["warned"]>[number];
+
+/** The reports of all pages together. */
+interface Retried {
+  readonly ids: readonly string[];
+  readonly skipped: number;
+  readonly warned: readonly Warned[];
+  readonly cursor: unknown;
+}
+
+/** Calls `retryMany` with these options for one page after the other, up to `--limit`. */
+export async function* retryPages(
+  run: CommandRun,
+  options: OperationInput,
+): AsyncGenerator<RetryManyReport> {
+  const {
+    cli: { clock },
+    input,
+  } = run;
+  const given = Object(input.filter);
+  // Relative times must not shift while the command runs.
+  const times = ["since", "until"].filter((name) => name in given);
+  const fixed = times.map((name) => [name, new Date(momentMs(name, given[name], clock.now()))]);
+  const filter = { ...given, ...Object.fromEntries(fixed) };
+  let left = Number(input.limit ?? Number.POSITIVE_INFINITY);
+  let { cursor } = input;
+  do {
+    const page = { ...input, ...options, filter, cursor, limit: Math.min(PAGE, left) };
+    const report = await perform<RetryManyReport>(run, "tasks.retryMany", page);
+    left -= report.ids.length;
+    cursor = report.cursor;
+    yield report;
+  } while (cursor !== undefined && left > 0);
+}
+
+/**
+ * Retries the matching tasks, and prints their ids, or one report as JSON. A terminal first retries
+ * the tasks whose plans have neither warnings nor cautions, and then asks about cautions.
+ */
+export async function retryMatching(run: CommandRun): Promise<void> {
+  const { cli, input } = run;
+  const { dryRun = false } = input;
+  const asks = asksFirst(run) && !dryRun && !input.skipCautions;
+  const skipWarnings = input.skipWarnings === true || asksFirst(run);
+  const skipCautions = input.skipCautions === true || asks;
+  const { isStopped, ...retried } = await retryAll(run, { skipWarnings, skipCautions });
+  if (isStopped && retried.cursor !== undefined) cli.exitCode = EXIT.failed;
+  if (cli.output.json) {
+    const { ids, skipped, cursor, warned } = retried;
+    const report = {
+      retried: ids.length,
+      skipped,
+      ids,
+      more: cursor !== undefined,
+      cursor,
+      dryRun,
+    };
+    return cli.output.record({ ...report, ...((skipWarnings || skipCautions) && { warned }) });
+  }
+  for (const task of retried.warned) cli.output.note(skippedLine(task));
+  if (dryRun && !skipCautions && !isStopped) await printCautions(run, retried.ids);
+  printSummary(run, asks && !isStopped ? await askAboutCautions(run, retried) : retried);
+}
+
+/** Says why a task was skipped. */
+export function skippedLine({ id, warnings, cautions = [] }: Warned): string {
+  return `${id} skipped: ${[...warnings, ...cautions].join(" ")}`;
+}
+
+async function retryAll(
+  run: CommandRun,
+  options: OperationInput,
+): Promise<Retried & { readonly isStopped: boolean }> {
+  const { output, clock } = run.cli;
+  using stop = catchStopSignals(clock);
+  const ids: string[] = [];
+  const warned: Warned[] = [];
+  let [skipped, cursor] = [0, run.input.cursor];
+  for await (const report of retryPages(run, options)) {
+    warned.push(...(report.warned ?? []));
+    ids.push(...report.ids);
+    [skipped, cursor] = [skipped + report.skipped, report.cursor];
+    if (!output.json) for (const id of report.ids) output.line(id);
+    await output.flushed();
+    if (stop.signal.aborted) break;
+  }
+  return { ids, skipped, warned, cursor, isStopped: stop.signal.aborted };
+}
+
+/** Prints the cautions of the tasks that a dry run has listed. */
+async function printCautions(run: CommandRun, ids: readonly string[]): Promise<void> {
+  const unseen = new Set(ids);
+  for await (const page of retryPages(run, { skipCautions: true })) {
+    for (const { id, cautions = [] } of page.warned ?? []) {
+      if (!unseen.delete(id)) continue;
+      for (const caution of cautions) run.cli.output.note(`${id} caution: ${caution}`);
+    }
+    for (const id of page.ids) unseen.delete(id);
+    if (unseen.size === 0) return;
+  }
+}
+
+/** Retries the tasks that were skipped only for their cautions, if the user agrees. */
+async function askAboutCautions(run: CommandRun, retried: Retried): Promise<Retried> {
+  const left = Number(run.input.limit ?? Number.POSITIVE_INFINITY) - retried.ids.length;
+  const asked = retried.warned.filter(({ warnings }) => warnings.length === 0).slice(0, left);
+  if (asked.length === 0) return retried;
+  const question = `Retry ${counted(asked.length, "task")} whose work may be done already?`;
+  if (!(await agrees(run.cli, question))) {
+    run.cli.exitCode = EXIT.failed;
+    return retried;
+  }
+  const inputs = asked.map(({ id, revision }) => ({ id, ifRevision: revision }));
+  const ids = await retryEach(run, inputs);
+  if (ids.length < asked.length) run.cli.exitCode = EXIT.failed;
+  const answered = new Set(asked);
+  return {
+    ids: [...retried.ids, ...ids],
+    skipped: retried.skipped - ids.length,
+    warned: retried.warned.filter((task) => !answered.has(task)),
+    cursor: retried.cursor,
+  };
+}
+
+/** Retries only the tasks that were shown, whatever matches by now. Returns the changed ids. */
+export async function retryEach(
+  run: CommandRun,
+  inputs: readonly (OperationInput & { readonly id: string })[],
+): Promise<string[]> {
+  const { output, clock } = run.cli;
+  using stop = catchStopSignals(clock);
+  const retried = await inLanes(inputs, async (input) => {
+    const { id } = input;
+    if (stop.signal.aborted) return [];
+    try {
+      await perform(run, "tasks.retry", { ...Object(run.input.change), ...input });
+    } catch (error) {
+      if (!isEtaskError(error) || error.code.startsWith("STORE")) throw error;
+      output.note(`${id} skipped: ${error.message}`, { id });
+      return [];
+    }
+    if (!output.json) output.line(id);
+    return [id];
+  });
+  return retried.flat();
+}
+
+function printSummary(run: CommandRun, { ids, skipped, warned, cursor }: Retried): void {
+  const { cli, input } = run;
+  const { state = ["failed"], ...given } = Object(input.filter);
+  if (ids.length + skipped === 0 && cursor === undefined) {
+    const what = `${state.join(" or ")} tasks`;
+    cli.output.note(noneText(what, storeUrlOf(cli, run.given), run.given.all ? {} : given));
+    return;
+  }
+  const withWarnings = warned.filter(({ warnings }) => warnings.length > 0).length;
+  const withCautions = warned.length - withWarnings;
+  const others = skipped - warned.length;
+  const why = "already retried or removed, unique key in use, or steps still running";
+  const parts = [
+    `${ids.length} ${input.dryRun ? "would be " : ""}retried`,
+    others > 0 && `${others} skipped (${why})`,
+    withWarnings > 0 && `${withWarnings} skipped because of warnings (retry them by id)`,
+    withCautions > 0 && `${withCautions} skipped because their work may be done`,
+    cursor !== undefined && `more may match: continue with --cursor ${cursor}`,
+  ];
+  cli.output.note(`${parts.filter(Boolean).join("; ")}.`);
+  if (withCautions === 0) return;
+  cli.output.note("Check each of them. If its work is done: etask tasks resolve ID --result JSON");
+  cli.output.note("For a step, add --step STEP. If the work is not done: etask tasks retry ID");
+}
