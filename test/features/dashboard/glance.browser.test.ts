@@ -137,7 +137,8 @@ test("glance: a failed format leads with cause and facts, and its retry asks fir
   await using watched = await openPage(browser, served.url);
   const { page } = watched;
   const card = page.locator(".concerns li", { hasText: "磁盘已挂载" });
-  expect(await card.getByRole("button", { name: "Retry" }).getAttribute("class")).toBeFalsy();
+  await card.waitFor();
+  expect(await card.getByRole("button", { name: "Retry" }).count()).toBe(0);
   await card.getByRole("link", { name: "Open task" }).click();
 
   const summary = page.getByRole("region", { name: "Explanation" });
