@@ -14,7 +14,7 @@ import { decodeFailed } from "../task/records/decode.ts";
 /** Most routine failures that one sample reads, and most stretches that it counts. */
 const READ_MAX = 10_000;
 const STRETCHES_MAX = 100;
-/** A shorter stretch is cheaper to read than to count, and a longer one costly to read again. */
+/** A shorter stretch is cheaper to read than to count, and a longer one costly to reread. */
 const STRETCH = { min: 20, max: 1_000 };
 
 /** A part of an index that holds only routine failures. */

@@ -239,6 +239,8 @@ export interface WatchCheck {
   everyMs?(): number;
   /** The range may have millions of keys, so only its heartbeat is read. */
   readonly isHuge?: boolean;
+  /** @deprecated Has no effect. */
+  readonly lacksHeartbeat?: boolean;
   /** For a huge range: the newest change of it that is known otherwise. It shows a silence. */
   changedAt?(): Revision;
   /** Called in place of each read of the range, if the consumer knows which few keys matter. */

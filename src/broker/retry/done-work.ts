@@ -41,6 +41,8 @@ export function mayHaveDoneWork({
 export function isRefusedResult(error: TaskFailure | undefined): boolean {
   if (!error) return false;
   if (REFUSED_OUTPUT.includes(error.code)) return true;
+  // Without the codec's key the message is unknown. An input is mostly refused by its schema.
+  if (error.encoded) return error.code !== "INVALID_INPUT" && REFUSED_VALUE.includes(error.code);
   return REFUSED_VALUE.includes(error.code) && ABOUT_RESULT.test(error.message);
 }
 

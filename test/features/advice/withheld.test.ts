@@ -1,7 +1,9 @@
 /** Incidents in which following every alert must change nothing. */
 import { expect, test } from "vitest";
+import { encrypt } from "../../../src/codec/index.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { KEY_A } from "../encryption/keys.ts";
 import { coded } from "./cases.ts";
 import { Stage } from "./stage.ts";
 
@@ -56,7 +58,11 @@ test("advice: nor if an older workflow of the group failed in such a step", asyn
   expect(why.text).toMatch(/atMostOnce.*resolve/s);
 });
 
-test.each(["task", "step"])("advice: nor after the refused result of a %s", async (where) => {
+test.each([
+  ["task", false],
+  ["step", false],
+  ["step", true],
+])("advice: nor after the refused result of a %s (encrypted: %s)", async (where, hasCodec) => {
   await using stage = new Stage();
   const send = (): unknown => {
     stage.effect("sent");
@@ -65,7 +71,7 @@ test.each(["task", "step"])("advice: nor after the refused result of a %s", asyn
   const run = (_: undefined, ctx: TaskContext) =>
     where === "step" ? ctx.step("send", send) : send();
   const mail = defineTask({ name: "mail", run });
-  await stage.start([mail]);
+  await stage.start([mail], hasCodec ? { codec: encrypt({ keys: [KEY_A] }) } : {});
   await mail.delay(undefined, { id: "a" });
   expect(await effectsOfFollowing(stage)).toEqual([]);
   await stage.run((await stage.why("a")).command as string);
