@@ -14,7 +14,7 @@ import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { sampleSize } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
-import { readOutlines } from "../task/read/outline.ts";
+import { followedTasks } from "../task/read/followed.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
@@ -22,15 +22,15 @@ import { viewOf } from "../task/read/view.ts";
 import { placeTraits } from "./causes.ts";
 import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 import { checkHeldCalls } from "./held-calls.ts";
+import { readExisting, readFirst } from "./light-reads.ts";
+import { sampleRunning } from "./running-sample.ts";
 import { slowdowns } from "./slowdowns.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
 
-/** Most running tasks that are read, and most scheduled and waiting ones. */
+/** Most scheduled tasks that are read, and most waiting ones. */
 const READS_MAX = { full: 200, brief: 40 };
 /** Scheduled tasks in each page of their sample. */
 const PAGE = { full: 200, brief: 20 };
-/** Most groups that are explained. */
-const GROUPS_MAX = 25;
 /** Most tasks that one command cancels. */
 const CANCELS_MAX = 10;
 /** The shortest `warnAfter`. */
@@ -55,9 +55,15 @@ export async function checkDurations(
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt));
   const started = due.filter(({ spec }) => !spec);
   const waiting = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
-  const some = [running, started, waiting].flatMap((list) => list.slice(0, most));
-  const read = await readOutlines(store, [...new Set(some.map(({ id }) => id))]);
-  const tasks = read.filter((task) => task !== undefined);
+  const idsOf = (list: readonly { id: string }[]) => list.slice(0, most).map(({ id }) => id);
+  const [ofRunning, scheduled, heads] = await Promise.all([
+    sampleRunning(scene, running, types),
+    (more ? readFirst : readExisting)(store, idsOf(started)),
+    readExisting(store, idsOf(waiting)),
+  ]);
+  const followed = followedTasks(store).filter(({ state }) => state?.state !== "running");
+  const read = [...ofRunning.read, ...scheduled, ...heads, ...followed];
+  const tasks = [...new Map(read.map((task) => [task.id, task])).values()];
   const late = tasks
     .flatMap((task) => {
       const allowance = allowanceOf(task, types);
@@ -66,14 +72,12 @@ export async function checkDurations(
     .sort((a, b) => a.since - b.since);
   const isSampled = ({ code }: Late) =>
     code === "running"
-      ? running.length > most || !work.running.complete
+      ? ofRunning.more || !work.running.complete
       : more || (code === "late" && waiting.length > 0);
   const groups = [...groupBy(late, ({ code, task }) => `${code} ${task.spec.name}`).values()];
-  const found = await inLanes(groups.slice(0, GROUPS_MAX), (own) =>
-    lateFinding(scene, own, own.some(isSampled)),
-  );
+  const found = await inLanes(groups, (own) => lateFinding(scene, own, own.some(isSampled)));
   const unknown = await checkUnknownTypes(scene, work.workers, { due, more }, tasks);
-  const held = await checkHeldCalls(scene, tasks, work.running.tasks);
+  const held = await checkHeldCalls(scene, [...tasks, ...ofRunning.inTime], work.running.tasks);
   return { findings: [...found.flat(), ...held, ...unknown, ...slowdowns(types, now)], tasks };
 }
 

@@ -1,3 +1,5 @@
+import { inTurns } from "../base/collections/fair-share.ts";
+import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import type { CheckedRemedy, Look } from "../broker/why/changes.ts";
 import type { EndedSelection, Fix } from "../broker/why/fix.ts";
@@ -30,6 +32,10 @@ export interface FindingFacts {
   /** The error behind it as it is stored, whatever the reader may see. */
   readonly failure?: TaskFailure | undefined;
   readonly incident?: Incident | undefined;
+  /** The types of its tasks, if its subject does not name them. */
+  readonly types?: readonly string[] | undefined;
+  /** The keys of the findings that this one only counts. They have not ended. */
+  readonly counts?: readonly string[];
   /** compat(data): the key under which 0.7.0 may have stored an open alert about it. */
   readonly formerKey?: string | undefined;
 }
@@ -173,13 +179,22 @@ export function problem(
   return { ...kind, severity, message, ...statement, ...adviceFields(advice) };
 }
 
-/** The first findings of a long list, and one that counts the others. */
+/**
+ * Some findings of a long list, and one that counts the others. Codes take turns, and of each the
+ * newest come first, so that known problems do not hide a new one.
+ */
 export function firstFindings(findings: readonly Finding[], noun: string): Finding[] {
-  const [next, ...others] = findings.slice(NAMED_MAX);
+  const newestFirst = findings.toSorted((a, b) => Number(b.since ?? 0) - Number(a.since ?? 0));
+  const codes = groupBy(newestFirst, ({ code = "" }) => code);
+  const named = new Set(inTurns(codes.values()).slice(0, NAMED_MAX));
+  const others = findings.filter((finding) => !named.has(finding));
+  const [next] = others;
   if (!next) return [...findings];
-  const message = `the same applies to at least ${counted(others.length + 1, `more ${noun}`)}`;
+  const message = `the same applies to at least ${counted(others.length, `more ${noun}`)}`;
   const advice = advise(["Fix the ones above", ", then list the rest:"], "etask doctor");
   const { check, code, severity } = next;
   const rest = { check, ...(code && { code }), ...(severity && { severity }), message, ...advice };
-  return [...findings.slice(0, NAMED_MAX), { level: "warning", ...rest, key: `more ${noun}` }];
+  const facts = { [FACTS]: { counts: withKeys(others).flatMap(({ key }) => key ?? []) } };
+  const first = findings.filter((finding) => named.has(finding));
+  return [...first, { level: "warning", ...rest, key: `more ${noun}`, ...facts }];
 }

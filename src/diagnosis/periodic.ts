@@ -19,11 +19,12 @@ import type { See } from "../broker/why/reason.ts";
 import { RepeatedReads } from "../store/repeated-reads.ts";
 import { sampleBriefly } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
+import { readFollowed } from "../task/read/followed.ts";
 import { whileAvailable } from "./availability.ts";
 import { beatStateIn, checkBeat } from "./beat.ts";
 import { checkWork, orOutage, problemsIn } from "./diagnose.ts";
 import { readEnds } from "./ends.ts";
-import { type Finding, LATELY_MS } from "./finding.ts";
+import { FACTS, type Finding, LATELY_MS } from "./finding.ts";
 import { checkServers } from "./servers.ts";
 import { checkSpace } from "./space.ts";
 
@@ -78,12 +79,12 @@ export class PeriodicDiagnosis {
   /** When each kind of failure was last seen. */
   readonly #failures = new Map<string, number>();
   #lookedAt = 0;
+  #alerted: readonly string[] = [];
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
     this.#view = new RepeatedReads(store);
-    sampleBriefly(this.#view);
   }
 
   /**
@@ -106,6 +107,11 @@ export class PeriodicDiagnosis {
     // That round began before this reader first asked.
     round.staleAt = Number.NEGATIVE_INFINITY;
     return this.round(see);
+  }
+
+  /** Includes the tasks of the open alerts in all samples. Another process may have found them. */
+  follow(ids: readonly string[]): void {
+    this.#alerted = ids;
   }
 
   /** Like {@link problems}, but an outage of the store is a finding. */
@@ -162,6 +168,9 @@ export class PeriodicDiagnosis {
     const now = () => this.#clock.now();
     const at = now();
     this.#view.beginRound();
+    sampleBriefly(this.#view);
+    const [found = []] = this.#work.values();
+    await readFollowed(this.#view, [...found.flatMap(taskToFollow), ...this.#alerted]);
     // The readers make the same reads at the same moments, so the view makes each only once.
     const checks = [...this.#readers].map(
       async (see) => [see, await checkWork(this.#view, now, { see, at })] as const,
@@ -193,6 +202,11 @@ export class PeriodicDiagnosis {
   }
 }
 
+/** Tasks that have ended are found by their indexes. */
+function taskToFollow({ task, dismiss, [FACTS]: facts }: Finding): string[] {
+  return task === undefined || dismiss !== undefined || facts?.incident ? [] : [task];
+}
+
 function keysOf(findings: readonly Finding[]): (string | undefined)[] {
   return problemsIn(findings).map(({ key }) => key);
 }
@@ -218,7 +232,12 @@ export async function logFindings(
           for (const each of consequences)
             if (!known.has(each.key)) publishFinding(each, false, cause.code);
         }
-        for (const [key, finding] of known) if (!found.has(key)) publishFinding(finding, true);
+        const counted = new Set(findings.flatMap((finding) => finding[FACTS]?.counts ?? []));
+        for (const [key, finding] of known) {
+          if (found.has(key)) continue;
+          if (counted.has(key ?? "")) found.set(key, finding);
+          else publishFinding(finding, true);
+        }
         known = found;
       }
     }

@@ -1,21 +1,33 @@
 /** Finds tasks whose attempts fail and will be retried. */
 
+import { inTurns, spreadOver } from "../base/collections/fair-share.ts";
+import { groupBy } from "../base/collections/group-by.ts";
+import { GRACE_MS } from "../broker/why/rules.ts";
 import { readRefusal } from "../broker/why/why-running.ts";
 import { readBounded } from "../store/bounded-reads.ts";
-import { PageReader } from "../store/page-reader.ts";
-import { sampleSize } from "../store/sampling.ts";
+import { sampleSize, sampleTurn } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
-import { IDENTITY_KEY, parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
-import { readOutline, readOutlines } from "../task/read/outline.ts";
+import { IDENTITY_KEY } from "../task/keys/keyspace.ts";
+import { followedTasks } from "../task/read/followed.ts";
+import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
-import { pauseCauseOf } from "../task/records/current.ts";
+import { hasSteps, pauseCauseOf } from "../task/records/current.ts";
+import { isRetry } from "../task/records/index-entries.ts";
+import type { OutcomeCounts } from "../task/records/member-records.ts";
 import { isFinal } from "../task/records/state.ts";
 import { isPaused } from "../task/steps/paused.ts";
+import { readExisting, readFirst } from "./light-reads.ts";
+import { type IndexedRetry, readFront, recentSurvey } from "./retry-index.ts";
 
+/** Up to this many retries are all read. Of more, as many of the first, and as many others. */
 const READS_MAX = { full: 300, brief: 50 };
-/** Most running tasks whose steps are read. */
-const RUNNING_MAX = 25;
+/** Of each type: its oldest tasks, and as many others in turn. */
+const OLDEST_OF_TYPE = { full: 25, brief: 3 };
+/** Entries that are read of the index of paused workflows. */
+const PAUSED_PAGE = { full: 300, brief: 16 };
+/** Running tasks whose steps are read: the oldest, and others in turn. */
+const RUNNING = { oldest: 25, others: 5 };
 
 /** A task that is being retried. */
 export interface Retrying {
@@ -32,37 +44,111 @@ export interface Retrying {
   readonly isBlocked?: boolean;
 }
 
-/** The beginning of the index of retries. */
+/** A sample of the retries. */
 export interface RetryingPage {
   readonly tasks: readonly Retrying[];
   /** Tasks that wait for a fix of their code, or for a key. */
   readonly paused: readonly (Pick<Retrying, "view" | "since"> & { readonly task: StoredTask })[];
   readonly more: boolean;
+  /** By type: how many of its tasks in the index were read, and how many were not. */
+  readonly shares: ReadonlyMap<string, { readonly read: number; readonly unread: number }>;
 }
 
-/** The tasks whose retries are due first, and those among `others` that are being retried. */
+/** Where to look besides the index. */
+interface RetryHints {
+  /** Running tasks that may have failed before. */
+  readonly running?: readonly string[];
+  /** What the workers report. They name some tasks of each type that keeps failing. */
+  readonly outcomes?: readonly OutcomeCounts[];
+}
+
+/** All tasks that are being retried; of many, those due first and some of each type. */
 export async function readRetrying(
   store: Store,
-  others: readonly string[] = [],
+  now: number,
+  { running = [], outcomes = [] }: RetryHints = {},
 ): Promise<RetryingPage> {
-  const limit = sampleSize(store, READS_MAX);
-  const { entries, more } = await new PageReader(store).range(RETRY_RANGE, { limit });
-  const indexed = entries.flatMap(({ key }) => parseTroubleKey(key)?.id ?? []);
-  const ids = new Set([...indexed, ...others.slice(0, limit)]);
-  const tasks = await readOutlines(store, [...ids]);
-  const paused = tasks.flatMap((task) =>
-    task && isPaused(task.state)
-      ? { task, view: viewOf(task), since: task.state?.pausedAt ?? 0 }
-      : [],
+  const most = sampleSize(store, READS_MAX);
+  const front = await readFront(store, "retry", most);
+  const first = front.entries.map(({ id }) => id);
+  const again = running.slice(0, most);
+  if (!front.more) {
+    const tasks = await readExisting(store, [...first, ...again]);
+    return { ...troubleOf(tasks), more: running.length > most, shares: new Map() };
+  }
+  const failing = outcomes.filter(({ failed, tag, node }) => failed > 0 && !tag && !node);
+  const [survey, paused] = await Promise.all([
+    recentSurvey(store, now, [...new Set(failing.map(({ name }) => name))]),
+    readFront(store, "paused", sampleSize(store, PAUSED_PAGE)),
+  ]);
+  const examples = [...groupBy(failing, ({ name }) => name).values()].map((rows) =>
+    rows.flatMap(({ tasks }) => tasks).slice(0, 1),
   );
-  return {
-    tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []),
-    paused,
-    more: more || others.length > limit,
-  };
+  const lists = [...ofEachType(store, paused.entries), ...ofEachType(store, survey.entries)];
+  const ids = inTurns(spreadOver([...lists, ...examples], most, sampleTurn(store))).slice(0, most);
+  const followed = followedTasks(store).filter(({ id }) => !ids.includes(id));
+  const others = [...followed, ...(await readExisting(store, ids))];
+  const asked = new Set([...ids, ...followed.map(({ id }) => id)]);
+  const unasked = inTurns([first, again]).filter((id) => !asked.has(id));
+  const due = await readFirst(store, [...new Set(unasked)], others);
+  for (const { id } of due) asked.add(id);
+  const tasks = [...others.filter((task) => stillFails(task, now)), ...due];
+  return { ...troubleOf(tasks), more: true, shares: sharesOf(survey.entries, asked) };
 }
 
-/** Those among the first of these running tasks in which a step waits for its database. */
+/** A sample of the retries of one type, given its entries in the index. */
+export async function readRetryingOf(
+  store: Store,
+  now: number,
+  entries: readonly IndexedRetry[],
+): Promise<RetryingPage> {
+  const ids = ofEachType(store, entries).flat();
+  const tasks = (await readExisting(store, ids)).filter((task) => stillFails(task, now));
+  const shares = sharesOf(entries, new Set(ids));
+  return { ...troubleOf(tasks), more: ids.length < entries.length, shares };
+}
+
+/** The size of a group. Unread tasks count too, if all of its type that were read belong to it. */
+export function sizeOfGroup({ shares }: RetryingPage, name: string, length: number): number {
+  const { read = 0, unread = 0 } = shares.get(name) ?? {};
+  return read > 0 && length >= read ? Math.max(length, read + unread) : length;
+}
+
+/** Generated ids are ordered by age. The oldest stay the same, so they are cheap to read again. */
+function ofEachType(store: Store, entries: readonly IndexedRetry[]): string[][] {
+  const most = sampleSize(store, OLDEST_OF_TYPE);
+  return [...groupBy(entries, ({ name }) => name).values()].map((own) => {
+    const ids = own.map(({ id }) => id).sort();
+    const newestFirst = ids.slice(most).reverse();
+    return inTurns([ids.slice(0, most), spreadOver(newestFirst, most, sampleTurn(store))]);
+  });
+}
+
+function sharesOf(entries: readonly IndexedRetry[], asked: ReadonlySet<string>) {
+  return new Map(
+    [...groupBy(entries, ({ name }) => name)].map(([name, own]) => {
+      const read = own.filter(({ id }) => asked.has(id)).length;
+      return [name, { read, unread: own.length - read }];
+    }),
+  );
+}
+
+/** Whether a task that was in the index a while ago waits for a retry, or has just begun one. */
+function stillFails({ state, attempts }: StoredTask, now: number): boolean {
+  if (!state) return false;
+  if (isPaused(state)) return true;
+  if (state.state === "scheduled") return isRetry(state);
+  return !hasSteps(state) && attempts.at(-1)?.error !== undefined && now - state.at < GRACE_MS;
+}
+
+function troubleOf(tasks: readonly StoredTask[]): Pick<RetryingPage, "tasks" | "paused"> {
+  const paused = tasks.flatMap((task) =>
+    isPaused(task.state) ? { task, view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
+  );
+  return { tasks: tasks.flatMap((task) => retryingOf(task) ?? []), paused };
+}
+
+/** Those among some of these running tasks in which a step waits for its database. */
 export async function readBlocked(
   store: Store,
   now: number,
@@ -70,7 +156,10 @@ export async function readBlocked(
 ): Promise<Retrying[]> {
   // The first transactional step creates that key.
   if (ids.length === 0 || !(await store.get(IDENTITY_KEY))) return [];
-  const found = await readBounded(store, ids.slice(0, RUNNING_MAX), async (id, store) => {
+  const followed = followedTasks(store).flatMap(({ id }) => (ids.includes(id) ? id : []));
+  const younger = spreadOver(ids.slice(RUNNING.oldest), RUNNING.others, sampleTurn(store));
+  const some = new Set([...ids.slice(0, RUNNING.oldest), ...younger, ...followed]);
+  const found = await readBounded(store, [...some], async (id, store) => {
     const task = await readOutline(store, id);
     const refusal = task && (await readRefusal(store, now, task));
     if (!task || !refusal) return [];

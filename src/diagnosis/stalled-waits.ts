@@ -6,10 +6,12 @@ import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { heldUpBy } from "../broker/why/why-held-up.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
+import { followedTasks } from "../task/read/followed.ts";
 import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { isDeferred } from "../task/records/current.ts";
+import { openLimits } from "../task/records/index-entries.ts";
 import { placeTraits } from "./causes.ts";
 import type { Scene } from "./finding.ts";
 
@@ -23,12 +25,14 @@ export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
 export async function withStalledLine(
   { store, now, see }: Scene,
   work: HeldWork,
+  queue: string,
   held: HeldTasks,
 ): Promise<TracedTasks> {
   const others = held[SUSPECTS];
+  const followed = followedTasks(store).filter((task) => waitsLike(task, held, queue));
   const isReported = held.reason.stalled || (ruleOf(held.reason)?.afterMs ?? Infinity) <= GRACE_MS;
-  if (!others || isReported) return held;
-  for (const first of [held.first, ...others]) {
+  if (isReported || (!others && followed.every(({ id }) => id === held.first))) return held;
+  for (const first of new Set([...followed.map(({ id }) => id), held.first, ...(others ?? [])])) {
     const search = new HoldUpSearch(store, now, see, work);
     const task = await readOutline(store, first);
     if (!task || viewOf(task).state !== "pending") continue;
@@ -42,6 +46,12 @@ export async function withStalledLine(
     }
   }
   return held;
+}
+
+/** Whether a task waits in this queue, under the limit of these tasks. */
+function waitsLike(task: StoredTask, { reason }: HeldTasks, queue: string): boolean {
+  const limits = openLimits(task.spec, task.state);
+  return viewOf(task).queue === queue && limits.some(({ name }) => name === reason.limit?.name);
 }
 
 /** The findings about a task explain these traits. */

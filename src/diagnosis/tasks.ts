@@ -1,5 +1,5 @@
 /**
- * Finds work that does not get done. Each source reads the beginning of one index, and groups the
+ * Finds work that does not get done. Each source reads a sample of one index, and groups the
  * tasks that it finds. One task of a group is explained as `why` explains it, and the rule of that
  * reason (`broker/why/rules.ts`) decides whether the group is a finding.
  */
@@ -30,6 +30,7 @@ import {
   nameOfKey,
   RECLAIMED_RANGE,
 } from "../task/keys/keyspace.ts";
+import { outcomeRows } from "../task/read/failure-clusters.ts";
 import { readMinutes } from "../task/read/read-statistics.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
@@ -43,7 +44,13 @@ import { advise, FACTS, type Finding, problem, type Scene } from "./finding.ts";
 import { gistOf, withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
 import { hasWaitedTooLong } from "./patience.ts";
-import { type Retrying, type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
+import {
+  type Retrying,
+  type RetryingPage,
+  readBlocked,
+  readRetrying,
+  sizeOfGroup,
+} from "./retries.ts";
 import { stalledDeferrals, withStalledLine } from "./stalled-waits.ts";
 import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
@@ -70,6 +77,12 @@ export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[
   const deferred = mergeHeld(await stalledDeferrals(scene, late.tasks), scene.now);
   const all = [...groups.flat(), ...deferred.map((each) => ({ ...each, subject: "deferred" }))];
   return [...(await inLanes(all, (group) => findingOf(scene, group))).flat(), ...late.findings];
+}
+
+/** The findings about the attempts that fail in one sample. */
+export async function checkRetries(scene: Scene, page: RetryingPage): Promise<Finding[]> {
+  const groups = await failingGroups(scene, page);
+  return (await inLanes(groups, (group) => findingOf(scene, group))).flat();
 }
 
 async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
@@ -110,6 +123,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
         ...(group.traits && { traits: [...(facts.traits ?? []), ...group.traits] }),
         ...(error && { quotes: { lead, error } }),
         incident: group.incident,
+        types: group.names.length > 0 ? group.names : task && [task.spec.name],
         formerKey: group.formerSubject && keyOf(group.formerSubject),
       },
       key: keyOf(subject),
@@ -169,7 +183,7 @@ async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
   const { now } = scene;
   const ofQueues = work.queues.flatMap((view) => view.held.map((held) => ({ view, held })));
   const all = await inLanes(ofQueues, async ({ view, held }) => ({
-    ...(await withStalledLine(scene, work, held)),
+    ...(await withStalledLine(scene, work, view.queue, held)),
     queue: view.queue,
     subject: `${held.idle}`,
     isQueueLimited: view.settings.concurrency !== undefined,
@@ -249,13 +263,13 @@ async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<G
 }
 
 /** Tasks that run again after an error. */
-async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
+async function retried(scene: Scene, { running, workers }: HeldWork): Promise<Group[]> {
   const { store, now } = scene;
   // Tasks that are retried without a pause are never scheduled.
   const again = running.tasks
     .filter(({ attempt, takenAt }) => attempt > 2 && now - (takenAt?.getTime() ?? 0) < GRACE_MS)
     .map(({ id }) => id);
-  const page = await readRetrying(store, again);
+  const page = await readRetrying(store, now, { running: again, outcomes: outcomeRows(workers) });
   // A workflow with a blocked step sleeps at once, unless another step runs.
   const busy = running.tasks
     .filter(({ id, takenAt }) => now - Number(takenAt) >= BUSY_MS && !again.includes(id))
@@ -267,26 +281,23 @@ async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
 }
 
 /** Tasks that wait for a fix of their code or for a key, by type. */
-function pausedGroups(
-  { store, now, see }: Scene,
-  { paused, more }: RetryingPage,
-): Promise<Group[]> {
+function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<Group[]> {
+  const { paused, more } = page;
   const lasting = paused.filter(({ view, since }) => !isRoutinePause(view.error, now - since));
   const alike = groupBy(lasting, ({ view }) => `${pausedForKey(view)} ${view.name}`);
   return inLanes([...alike.values()], async (own) => {
     const { task, view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
     const { name } = view;
     const reason = await whyPaused(store, now, task, see(view));
-    const group = { count: own.length, atLeast: more, names: [name], subject: name };
+    const count = sizeOfGroup(page, name, own.length);
+    const group = { count, atLeast: more, names: [name], subject: name };
     return { ...group, first: view.id, since: new Date(since), reason };
   });
 }
 
 /** Tasks whose attempts fail, by type and error. A few among many successes are normal. */
-async function failingGroups(
-  { store, now, see }: Scene,
-  { tasks, more }: RetryingPage,
-): Promise<Group[]> {
+async function failingGroups({ store, now, see }: Scene, page: RetryingPage): Promise<Group[]> {
+  const { tasks, more, shares } = page;
   if (tasks.length === 0) return [];
   const { kinds } = await readMinutes(store, now - RECENT_MS, now);
   return [...groupBy(tasks, ({ view }) => view.name)].flatMap(([name, own]) => {
@@ -298,7 +309,8 @@ async function failingGroups(
     const isStepOutage = own.some((task) => task.view.asleep && task.failures >= 3);
     const hasBlocked = own.some(({ isBlocked }) => isBlocked);
     const isOutage = hasBlocked || isStepOutage || (failures >= 10 && failures > successes);
-    const isRare = 10 * own.length < successes && own.every((task) => task.failures < 3);
+    const count = own.length + (shares.get(name)?.unread ?? 0);
+    const isRare = 10 * count < successes && own.every((task) => task.failures < 3);
     if (isRare && !isOutage) return [];
     const inOrder = own.toSorted((a, b) => a.since - b.since);
     const kindOf = ({ view: { error } }: Retrying) => digestOf((error && plainKindOf(error)) ?? "");
@@ -307,7 +319,7 @@ async function failingGroups(
       if (!oldest) return [];
       const reason = retryReason(oldest, see);
       return {
-        count: items.length,
+        count: sizeOfGroup(page, name, items.length),
         atLeast: more,
         names: [name],
         subject: `${name} ${subject}`,

@@ -1,7 +1,21 @@
-/** Lets the periodic diagnosis run the same readers as `doctor` and `why`, on smaller samples. */
+/**
+ * Lets the periodic diagnosis run the same readers as `doctor` and `why`, on smaller samples.
+ *
+ * Its checks form a series, so a reader can move its sample on, and can keep a note for the next
+ * check. Notes only choose what is read: every finding rests on reads of its own check.
+ */
 import type { Store } from "./store.ts";
 
-const brief = new WeakSet<Store>();
+type Notes = Map<object, Map<string, unknown>>;
+
+interface Series {
+  readonly turn: number;
+  /** Apart, so that all readers of one check recall the same, and so share their reads. */
+  readonly recalled: Notes;
+  readonly kept: Notes;
+}
+
+const brief = new WeakMap<Store, Series>();
 
 /** The size of a sample when somebody asks, and in the periodic diagnosis. */
 export interface SampleSizes {
@@ -9,9 +23,10 @@ export interface SampleSizes {
   readonly brief: number;
 }
 
-/** Makes the readers of this view take brief samples. Other views of its store are not affected. */
+/** Begins a check whose readers take brief samples. Other views of the store are not affected. */
 export function sampleBriefly(view: Store): void {
-  brief.add(view);
+  const { turn = -1, kept = new Map() } = brief.get(view) ?? {};
+  brief.set(view, { turn: turn + 1, recalled: kept, kept: new Map() });
 }
 
 /** Whether the readers of this view take brief samples. */
@@ -22,4 +37,23 @@ export function isBrief(view: Store): boolean {
 /** The size that applies to this view. */
 export function sampleSize(view: Store, sizes: SampleSizes): number {
   return isBrief(view) ? sizes.brief : sizes.full;
+}
+
+/** The number of earlier checks through this view; always 0 for full samples. */
+export function sampleTurn(view: Store): number {
+  return brief.get(view)?.turn ?? 0;
+}
+
+/** What one brief check leaves for the next. A full sample recalls nothing. */
+export class SampleNote<Value> {
+  /** What the previous check has kept. */
+  recall(view: Store, subject = ""): Value | undefined {
+    return brief.get(view)?.recalled.get(this)?.get(subject) as Value | undefined;
+  }
+
+  /** Keeps a value for the next check only. */
+  keep(view: Store, value: Value, subject = ""): void {
+    const kept = brief.get(view)?.kept;
+    kept?.set(this, (kept.get(this) ?? new Map()).set(subject, value));
+  }
 }

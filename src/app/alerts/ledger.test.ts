@@ -108,3 +108,29 @@ test("alerts: a long message is cut after a sentence", () => {
   ]);
   expect(alerts[0]?.message).toBe(first);
 });
+
+test("alerts: an incident whose tasks were once unsafe to retry stays so", () => {
+  const failed = (mayRetry: boolean, since: string) => [
+    { ...slow(), [FACTS]: { incident: { filter: { name: "pay", since }, mayRetry } } },
+  ];
+  const [early, late] = ["2027-01-01T00:00:00.000Z", "2027-01-02T00:00:00.000Z"];
+  for (const since of [early, late]) {
+    const ledger = afterRound(afterRound(NO_ALERTS, failed(false, early)), failed(true, since));
+    expect(ledger.alerts[0]?.incident).toEqual({
+      filter: { name: "pay", since: early },
+      mayRetry: false,
+    });
+  }
+});
+
+test("alerts: one that was stored without its tasks learns them, and a damaged one is dropped", () => {
+  const late = warning("task-late", { headline: "late", subject: { kind: "type", name: "a" } }, "");
+  const open = afterPost(afterRound(afterRound(NO_ALERTS, [late], 1_000), [late], 2_000));
+  expect(open.alerts[0]?.affected).toEqual({ types: ["a"], since: new Date(1_000).toISOString() });
+  const stored = (affected: unknown) =>
+    ledgerIn(JSON.parse(JSON.stringify({ ...open, alerts: [{ ...open.alerts[0], affected }] })));
+  const next = afterRound(stored(undefined), [late], 3_000);
+  expect(newsIn(next)).toEqual([]);
+  expect(next.alerts[0]?.affected?.types).toEqual(["a"]);
+  expect(stored({ since: "never" }).alerts).toEqual([]);
+});

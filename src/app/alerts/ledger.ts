@@ -7,6 +7,8 @@
 import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { adviceOf, FACTS, type Finding, type Incident } from "../../diagnosis/finding.ts";
+import { type Affected, affectedBy, TYPES_MAX } from "../../diagnosis/leftovers.ts";
+import { isId, isQueue } from "../../task/keys/names.ts";
 import { ROUND_MS } from "./alert-options.ts";
 
 const MINUTE = 60_000 / ROUND_MS;
@@ -31,8 +33,9 @@ export interface LedgerEntry {
   readonly hasReturned?: boolean;
   /** The id of the alert that it follows from. */
   readonly causedBy?: string | undefined;
-  /** Kept, so that the last post can say what is left of it. */
+  /** One of these is kept, so that the last post can say what is left. */
   readonly incident?: Incident | undefined;
+  readonly affected?: Affected | undefined;
 }
 
 /** The alerts of one webhook. */
@@ -48,20 +51,34 @@ export interface AlertLedger {
 /** The ledger before the first round. */
 export const NO_ALERTS: AlertLedger = { alerts: [], spent: 0, failures: 0, wait: 0 };
 
-/** The ledger after a round with these findings. */
-export function afterRound(ledger: AlertLedger, findings: readonly Finding[]): AlertLedger {
+/** The ledger after a round with these findings. Those without a start begin `now`. */
+export function afterRound(
+  ledger: AlertLedger,
+  findings: readonly Finding[],
+  now = 0,
+): AlertLedger {
   const { known, found, idOf } = matched(ledger, findings);
+  const counted = new Set(findings.flatMap((each) => each[FACTS]?.counts ?? []).map(idOf));
+  const unnamed = (alert: LedgerEntry) =>
+    counted.has(alert.id) && alert.status !== "resolved" ? { ...alert, gone: 0 } : absent(alert);
   const alerts = [
-    ...[...found].map(([id, finding]) => present(id, finding, known.get(id), idOf)),
-    ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(absent),
+    ...[...found].map(([id, finding]) => present(id, finding, known.get(id), idOf, now)),
+    ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(unnamed),
   ];
   // A cause does not wait for its second round if its consequences are posted now.
   const awaited = new Set(alerts.filter(isNews).map(({ causedBy }) => causedBy));
   const withCauses = alerts.map((alert) => {
     const cause = alert.status === "new" && awaited.has(alert.id) && found.get(alert.id);
-    return cause ? present(alert.id, cause, alert, idOf) : alert;
+    return cause ? present(alert.id, cause, alert, idOf, now) : alert;
   });
   return aged(ledger, withCauses.slice(0, ALERTS_MAX));
+}
+
+/** The tasks that the open alerts have named last. */
+export function openTasksIn({ alerts }: AlertLedger): string[] {
+  return alerts.flatMap(({ status, affected }) =>
+    status === "resolved" ? [] : (affected?.task ?? []),
+  );
 }
 
 /** The findings by the ids of their alerts. */
@@ -117,13 +134,15 @@ function present(
   finding: Finding,
   before: LedgerEntry | undefined,
   idOf: (key: string) => string,
+  now: number,
 ): LedgerEntry {
   const { check, code = check, level, message } = finding;
   const advice = adviceOf(finding);
   const causedBy = finding.causedBy && idOf(finding.causedBy);
   const texts = boundedTexts({ message, advice });
   const incident = joined(before?.incident, finding[FACTS]?.incident);
-  if (!before) return { id, code, ...texts, causedBy, incident, status: "new", gone: 0 };
+  const affected = incident ? undefined : extended(before, affectedBy(finding, now));
+  if (!before) return { id, code, ...texts, causedBy, incident, affected, status: "new", gone: 0 };
   const isBack = before.status === "resolved";
   if (isBack && before.gone > 0) return { ...before, gone: 0 };
   const status = level === "error" || before.status === "error" ? "error" : "warning";
@@ -132,6 +151,7 @@ function present(
     status,
     causedBy,
     incident,
+    affected,
     gone: 0,
     ...(isBack && { hasReturned: true }),
   } as const;
@@ -156,10 +176,21 @@ function wholeSentences(text: string, lengthMax: number): string {
   return end > lengthMax / 2 ? text.slice(0, end) : shortened(text, lengthMax);
 }
 
-/** The beginning of an incident never moves forward. */
+/** The beginning of an incident never moves forward, and its tasks never become safe to retry. */
 function joined(before: Incident | undefined, now: Incident | undefined): Incident | undefined {
-  if (!before || !now || now.filter.since <= before.filter.since) return now ?? before;
-  return { ...now, filter: { ...now.filter, since: before.filter.since } };
+  if (!before || !now) return now ?? before;
+  const { since } = before.filter.since < now.filter.since ? before.filter : now.filter;
+  return { ...now, filter: { ...now.filter, since }, mayRetry: before.mayRetry && now.mayRetry };
+}
+
+/** While an alert is open, it keeps its beginning and the types that it has had. */
+function extended(alert: LedgerEntry | undefined, now: Affected | undefined): Affected | undefined {
+  const before = alert?.status === "resolved" ? undefined : alert?.affected;
+  if (!before || !now) return now ?? before;
+  const { types, ...rest } = now;
+  const all = before.types && types && [...new Set([...before.types, ...types])];
+  const { since } = before.since < now.since ? before : now;
+  return { ...rest, ...(all && all.length <= TYPES_MAX && { types: all }), since };
 }
 
 function absent(alert: LedgerEntry): LedgerEntry[] {
@@ -202,7 +233,8 @@ export function afterFailedPost(ledger: AlertLedger, askedMs = 0): AlertLedger {
 export function ledgerIn(stored: unknown): AlertLedger {
   const { alerts, spent, failures, wait } = Object(stored);
   const isAlert = (alert: unknown) => {
-    const { id, code, status, message, advice, gone, incident } = Object(alert);
+    const { id, code, status, message, advice, gone, incident, affected } = Object(alert);
+    if (affected !== undefined && !isAffected(affected)) return false;
     const texts = [id, code, status, message, advice];
     if (incident !== undefined) texts.push(...Object.values(Object(incident?.filter)));
     const hasTime = incident === undefined || Date.parse(incident?.filter?.since) >= 0;
@@ -210,4 +242,16 @@ export function ledgerIn(stored: unknown): AlertLedger {
   };
   if (!Array.isArray(alerts) || ![spent, failures, wait].every(Number.isInteger)) return NO_ALERTS;
   return { alerts: alerts.filter(isAlert), spent, failures, wait };
+}
+
+function isAffected(stored: unknown): boolean {
+  const { types = [], queue, task, since } = Object(stored);
+  return (
+    Array.isArray(types) &&
+    types.every((name) => typeof name === "string") &&
+    (queue === undefined || isQueue(queue)) &&
+    (task === undefined || isId(task)) &&
+    typeof since === "string" &&
+    Date.parse(since) >= 0
+  );
 }

@@ -11,13 +11,11 @@
  */
 
 import { hostname } from "node:os";
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { loadAll } from "../../base/async/on-demand.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { digestOf } from "../../base/values/digest.ts";
-import { readAftermath } from "../../diagnosis/aftermath.ts";
 import { UNALERTED } from "../../diagnosis/codes.ts";
 import { outageFindings } from "../../diagnosis/diagnose.ts";
 import { FACTS, type Finding } from "../../diagnosis/finding.ts";
@@ -29,16 +27,17 @@ import { alertsKey } from "../../task/keys/diagnosis-keys.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { AlertTarget } from "./alert-options.ts";
+import { withLastPosts } from "./last-post.ts";
 import {
   type AlertLedger,
   afterFailedPost,
   afterPost,
   afterRepeatedRound,
   afterRound,
-  boundedTexts,
   byAlertId,
   NO_ALERTS,
   newsIn,
+  openTasksIn,
 } from "./ledger.ts";
 import { quoteOf } from "./quote.ts";
 import { AlertRole } from "./role.ts";
@@ -131,14 +130,16 @@ export class AlertRounds {
   async #postFindings(): Promise<void> {
     const { store, clock, title, hasMessages, decoded } = this.#deps;
     const poster = this.#poster;
-    const finding = periodicDiagnosis(store, clock).round(forAlerts);
-    const round = await within(finding, { signals: [this.#deps.signal] });
+    const diagnosis = periodicDiagnosis(store, clock);
+    diagnosis.follow(openTasksIn(poster.ledger));
+    const round = await within(diagnosis.round(forAlerts), { signals: [this.#deps.signal] });
     if (!round) return;
     const findings = round.findings.filter(({ code }) => code !== UNALERTED);
     const before = poster.ledger;
     const isRepeated = round.check === this.#check;
-    const next = isRepeated ? afterRepeatedRound(before) : afterRound(before, findings);
-    const after = await this.#withAftermath(next, before);
+    const now = clock.now();
+    const next = isRepeated ? afterRepeatedRound(before) : afterRound(before, findings, now);
+    const after = await withLastPosts({ store, now, see: forAlerts }, next, before);
     const isHeld = await poster.hold(after).catch((error: unknown) => {
       // The outage is reported by itself, and says nothing about the other findings.
       poster.ledger = before;
@@ -148,22 +149,6 @@ export class AlertRounds {
     if (!isHeld || newsIn(after).length === 0) return;
     const quotes = hasMessages ? await quotesOf(after, findings, decoded) : undefined;
     await this.#post(title, after, (ledger) => poster.hold(ledger), quotes);
-  }
-
-  /** Lets the incidents that would be posted as resolved say what they have left, or stay open. */
-  async #withAftermath(ledger: AlertLedger, before: AlertLedger): Promise<AlertLedger> {
-    const { store, clock } = this.#deps;
-    const news = new Set(newsIn(ledger));
-    const alerts = await inLanes(ledger.alerts, async (alert) => {
-      if (!alert.incident || alert.status !== "resolved") return alert;
-      const earlier = before.alerts.find(({ id }) => id === alert.id) ?? alert;
-      const wasOpen = earlier.status !== "resolved";
-      if (!wasOpen && !news.has(alert)) return alert;
-      const left = await readAftermath(store, clock.now(), alert.incident);
-      if (left) return { ...alert, ...boundedTexts(left) };
-      return wasOpen ? { ...earlier, gone: 0 } : alert;
-    });
-    return { ...ledger, alerts };
   }
 
   async #post(

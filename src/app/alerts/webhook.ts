@@ -103,7 +103,7 @@ function linesOf(
   return [
     `${mark}${isNews ? status.toUpperCase() : "ONGOING"} ${code}: ${message}`,
     ...(quote && isNews && status !== "resolved" ? [`${indent}Message: "${quote}"`] : []),
-    ...(advice && (status !== "resolved" || alert.incident) ? [`${indent}${advice}`] : []),
+    ...(advice ? [`${indent}${advice}`] : []),
   ];
 }
 

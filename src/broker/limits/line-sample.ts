@@ -7,7 +7,7 @@
  * some are read from each of the buckets over which lines are spread, and most from the fullest
  * buckets, because the long lines are there. Numbers that rest on such a sample are lower bounds.
  *
- * A brief sample has only the first lines of each kind.
+ * A brief sample has only the first lines of each kind; `further-lines.ts` finds others.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";

@@ -5,10 +5,12 @@
  */
 
 import { inLanes } from "../../base/async/lanes.ts";
+import { inTurns, spreadOver } from "../../base/collections/fair-share.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { canRun } from "../../base/values/canvas-names.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
+import { sampleSize, sampleTurn } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
 import { onceMoreName } from "../../task/define/limit-options.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
@@ -16,7 +18,9 @@ import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { hasHolders } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
-import { sampleLines } from "../limits/line-limits.ts";
+import { furtherLines, linesBehindHolders } from "../limits/further-lines.ts";
+import { type LimitedLine, sampleLines } from "../limits/line-limits.ts";
+import type { LineSeen } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import type { QueueLoad } from "../queues/queue-view.ts";
@@ -37,12 +41,13 @@ const HELD_MS = 10_000;
 /** Most tasks of a queue that are all read, and of each shard if there are more. */
 const WHOLE = 100;
 const HEADS = 25;
-/** Most groups of tasks that are judged, those that have waited longest. */
+/** Most groups of tasks that are judged, those of each sort that have waited longest. */
 const GROUPS_MAX = 12;
 /** Most tasks under one limit that are read only for their names. */
 const NAMED_MAX = 16;
-/** Most further keys of a full limit whose holders the diagnosis checks. */
-const KEYS_MAX = 3;
+/** Further keys of a full limit whose holders the diagnosis checks: the oldest, and others. */
+const OLDEST_KEYS = 3;
+const OTHER_KEYS = { full: 16, brief: 2 };
 
 /** A waiting task, and for how many it stands. */
 interface Seen extends WaitingEntry {
@@ -78,16 +83,18 @@ async function heldIn(
   const workers = workersOf(work.workers, view.queue);
   const isKnown = ({ name }: Seen) => workers.some(({ kinds }) => canRun(kinds, name));
   const all = await keysFirst(async (prefersKeys) =>
-    groupsIn(store, now, await seenIn(store, view, prefersKeys)),
+    groupsIn(store, now, await seenIn(store, now, view, prefersKeys)),
   );
   // The task that waits for a unique key may be replaced again and again, and so is never old.
   const waitsForKey = ({ first, limit }: Group) => limit === onceMoreName(first.name);
   const isHeld = ({ first }: Group) => !isKnown(first) || now - first.readyAt >= HELD_MS;
-  const groups = all
+  const byAge = all
     .filter((group) => isHeld(group) || waitsForKey(group))
-    .toSorted((a, b) => a.first.readyAt - b.first.readyAt)
-    .slice(0, GROUPS_MAX);
-  const found = await inLanes(groups, async ({ first, limit, ...group }) => {
+    .toSorted((a, b) => a.first.readyAt - b.first.readyAt);
+  const sorts = groupBy(byAge, ({ first, sort }) => (isKnown(first) ? sort : "unknown"));
+  const chosen = new Set(inTurns(sorts.values()).slice(0, GROUPS_MAX));
+  const groups = byAge.filter((group) => chosen.has(group));
+  const found = await inLanes(groups, async ({ first, limit, sort: _sort, ...group }) => {
     const task = await readTask(store, first.id);
     if (!task) return [];
     const verdict = await judge(task, limit);
@@ -179,10 +186,18 @@ interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
   readonly first: Seen;
   /** The limit that has no permit for them. */
   readonly limit: string | undefined;
+  readonly sort: "free" | "limit" | "paused" | "over";
+}
+
+/** The waiting tasks that were read. Unless `hasAllLines`, some lines have none among them. */
+interface Sample {
+  readonly seen: readonly Seen[];
+  readonly hasAllLines: boolean;
 }
 
 /** Groups waiting tasks by the limit that keeps them; the others by their name. */
-async function groupsIn(store: Store, now: number, seen: readonly Seen[]): Promise<Group[]> {
+async function groupsIn(store: Store, now: number, sample: Sample): Promise<Group[]> {
+  const { seen, hasAllLines } = sample;
   const book = await bookOf(
     store,
     seen.flatMap(({ limits }) => limits),
@@ -190,27 +205,32 @@ async function groupsIn(store: Store, now: number, seen: readonly Seen[]): Promi
   const tasks = seen.map((task) => {
     const lacking = task.limits.filter((limit) => book.obstacle([limit], now));
     const over = lacking.find((limit) => book.isOverBudget(limit));
+    const paused = lacking.find((limit) => book.isPaused(limit, now));
     // One for all tasks explains more than that of a single key.
-    const limit = (over ?? lacking.find(({ key }) => key === undefined) ?? lacking[0])?.name;
-    return { ...task, limit, isOver: over !== undefined };
+    const full = lacking.find(({ key }) => key === undefined) ?? lacking[0];
+    const sort: Group["sort"] =
+      (over && "over") ?? (paused && "paused") ?? (full ? "limit" : "free");
+    return { ...task, limit: (over ?? paused ?? full)?.name, sort };
   });
   const free = await readWaiting(
     store,
     tasks.filter(({ limit }) => limit === undefined),
   );
   const kept = tasks.filter(({ limit }) => limit !== undefined);
-  const alike = groupBy([...free, ...kept], ({ idle, name, limit, isOver }) => {
-    const cause = limit === undefined ? name : `${isOver ? "over" : "limit"} ${limit}`;
-    return `${idle === true} ${cause}`;
-  });
+  const alike = groupBy(
+    [...free, ...kept],
+    ({ idle, name, limit, sort }) => `${idle === true} ${sort} ${limit ?? name}`,
+  );
   const groups = await inLanes([...alike.values()], async (own) => {
     const [first] = await earliest(store, own, "readyAt");
     if (!first) return [];
     const count = own.reduce((sum, task) => sum + task.count, 0);
     const names = await namesOf(store, own, first);
     const isHeld = first.limits.some((each) => hasHolders(each) && book.obstacle([each], now));
-    const others = isHeld && { [SUSPECTS]: await firstOfOtherKeys(store, own, first) };
-    return [{ limit: first.limit, first, count, names, ...others }];
+    const unseen = hasAllLines || first.sort !== "limit" ? [] : await firstOfUnseen(store, first);
+    const suspects = [...(isHeld ? await firstOfOtherKeys(store, own, first) : []), ...unseen];
+    const others = (isHeld || unseen.length > 0) && { [SUSPECTS]: [...new Set(suspects)] };
+    return [{ limit: first.limit, sort: first.sort, first, count, names, ...others }];
   });
   return groups.flat();
 }
@@ -221,8 +241,21 @@ async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: See
   const byAge = tasks.toSorted((a, b) => a.readyAt - b.readyAt);
   const lines = groupBy(byAge, keysOf);
   lines.delete(keysOf(first));
-  const heads = [...lines.values()].slice(0, KEYS_MAX).flatMap((line) => line.slice(0, 1));
-  return (await readWaiting(store, heads)).flatMap(({ id }) => id || []);
+  const heads = [...lines.values()].flatMap((line) => line.slice(0, 1));
+  const younger = heads.slice(OLDEST_KEYS);
+  const some = [
+    ...heads.slice(0, OLDEST_KEYS),
+    ...spreadOver(younger, sampleSize(store, OTHER_KEYS), sampleTurn(store)),
+  ];
+  return (await readWaiting(store, some)).flatMap(({ id }) => id || []);
+}
+
+/** The same for keys whose lines may not have been read, but whose permits are held. */
+async function firstOfUnseen(store: Store, { queue, limits }: Seen): Promise<string[]> {
+  const keyed = limits.filter((limit) => hasHolders(limit) && limit.key !== undefined);
+  const lines = await inLanes(keyed, (limit) => linesBehindHolders(store, queue, limits, limit));
+  const heads = lines.flat().flatMap((line) => waitingIn(line.heads, false));
+  return heads.flatMap(({ id }) => id || []);
 }
 
 /** Keys do not tell names, so some of the unread tasks are read, evenly spread over the lines. */
@@ -236,28 +269,38 @@ async function namesOf(store: Store, tasks: readonly Seen[], first: Seen): Promi
 /** All tasks of a short queue; of a long one the first of each shard and line. */
 async function seenIn(
   store: Store,
+  now: number,
   { queue, waiting }: QueueLoad,
   prefersKeys: boolean,
-): Promise<readonly Seen[]> {
+): Promise<Sample> {
   if (waiting <= WHOLE) {
     const whole = await new PageReader(store).range(readyRange(queue), { limit: WHOLE });
-    if (!whole.more) return seenOf(waitingIn(whole.entries, false));
+    if (!whole.more) return { seen: seenOf(waitingIn(whole.entries, false)), hasAllLines: true };
   }
   const rare = await store.range(rareRange(queue), { limit: 1, keysOnly: true });
   const used = shardsOf(queue).filter(({ shard }) => rare.entries[0] || !isRareShard(shard));
   const shards = await inLanes(used, ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: HEADS }),
   );
-  const { lines, keysOnly } = await sampleLines(store, queue, prefersKeys);
-  const counts = await inLanes(lines, async ({ range, heads, long }) =>
-    long ? countIn(store, range) : heads.length,
-  );
-  return [
+  const { lines, keysOnly, complete } = await sampleLines(store, queue, prefersKeys);
+  const further = complete ? [] : await furtherLines(store, now, queue, lines);
+  const seen = [
     ...shards.flatMap(({ entries }) => seenOf(waitingIn(entries, false))),
-    ...lines.flatMap(({ heads, limits }, index) =>
-      seenOf(waitingIn(heads, keysOnly, limits), counts[index] ?? 0),
-    ),
+    ...(await seenInLines(store, lines, keysOnly)),
+    ...(await seenInLines(store, further, false)),
   ];
+  return { seen, hasAllLines: complete };
+}
+
+async function seenInLines(
+  store: Store,
+  lines: readonly (LineSeen & Partial<LimitedLine>)[],
+  keysOnly: boolean,
+): Promise<Seen[]> {
+  const seen = await inLanes(lines, async ({ range, heads, long, limits }) =>
+    seenOf(waitingIn(heads, keysOnly, limits), long ? await countIn(store, range) : heads.length),
+  );
+  return seen.flat();
 }
 
 /** The tasks of a line have the same limits, so those that were read stand for all `count`. */

@@ -25,7 +25,7 @@ export const ERRORS: View = {
     const range = resolveRange(rangeIn(query), clock.now());
     const fits = failureTest({ ...range, text: query.get("text") ?? "" });
     const { letters, complete } = await readFailures(deps.store);
-    const retried = await readRetrying(deps.store);
+    const retried = await readRetrying(deps.store, deps.now);
     const [failed, retrying] = [letters.filter(fits), retried.tasks.flatMap(letterOf).filter(fits)];
     const placeOf = placesIn([...failed, ...retrying]);
     const groupsOf = async (alike: readonly DeadLetter[]) =>

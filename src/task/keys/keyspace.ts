@@ -163,9 +163,14 @@ export function troubleRange(index: TroubleIndex, from: number, until: number): 
 /** All retries. A `PageReader` that begins at the year 1970 would need 18 reads to find none. */
 export const RETRY_RANGE: KeyRange = prefixRange(PREFIX.retry);
 
-/** The time and the id in a key under `retry/` or `expired/`; `undefined` for other keys. */
+/** All paused workflows. */
+export const PAUSED_RANGE: KeyRange = prefixRange(PREFIX.paused);
+
+/** The time and the id in a key of a {@link TroubleIndex}; `undefined` for other keys. */
 export function parseTroubleKey(key: string): { at: number; id: string } | undefined {
-  return parseTimedKey("retry", key) ?? parseTimedKey("expired", key);
+  return (
+    parseTimedKey("retry", key) ?? parseTimedKey("expired", key) ?? parseTimedKey("paused", key)
+  );
 }
 
 /** Whether an entry ordered by time may be one of a task with steps, or with mail. */

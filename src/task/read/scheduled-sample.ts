@@ -1,4 +1,5 @@
 import { inLanes } from "../../base/async/lanes.ts";
+import { inTurns } from "../../base/collections/fair-share.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { prefixEnd } from "../../store/range.ts";
@@ -37,7 +38,7 @@ export async function sampleScheduled(
     .filter(({ start }) => start > (first.entries[0]?.key ?? ""));
   const later = await inLanes(ranges, (range) => store.range(range, { limit }));
   const entries = [first, ...later].flatMap((page) => page.entries);
-  return { due: inTurns(recordsIn(entries)), more: first.more };
+  return { due: byTypeInTurns(recordsIn(entries)), more: first.more };
 }
 
 /**
@@ -74,7 +75,7 @@ export async function widenSample(
     });
     periods.push(...rests.flat());
   }
-  return inTurns(found);
+  return byTypeInTurns(found);
 }
 
 /** Rounds a time down by up to 1/16 of `spanMs`, so that repeated samples read the same ranges. */
@@ -95,11 +96,8 @@ function recordsIn(entries: readonly Entry[]): DueRecord[] {
   );
 }
 
-function inTurns(found: readonly DueRecord[]): DueRecord[] {
+function byTypeInTurns(found: readonly DueRecord[]): DueRecord[] {
   const records = [...new Map(found.map((record) => [record.id, record])).values()];
   records.sort((a, b) => (a.id < b.id ? -1 : 1));
-  return [...groupBy(records, ({ name }) => name).values()]
-    .flatMap((own) => [...own.entries()])
-    .sort(([a], [b]) => a - b)
-    .map(([, record]) => record);
+  return inTurns(groupBy(records, ({ name }) => name).values());
 }

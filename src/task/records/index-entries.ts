@@ -106,7 +106,7 @@ export function entriesOf(
  * Whether a scheduled task waits for another attempt, or try of a step, after an error. Routine
  * errors are left out, because they would fill the samples of that index.
  */
-function isRetry(state: StateRecord): boolean {
+export function isRetry(state: StateRecord): boolean {
   const { error, asleep, calls } = state;
   if (asleep) return asleep.failing !== undefined && !asleep.failing.error.noAlert;
   if (error === undefined || calls !== undefined) return false;

@@ -1,0 +1,71 @@
+/** Decides whether an alert whose finding has stayed away is resolved, and says what is left. */
+import { inLanes } from "../../base/async/lanes.ts";
+import { shortened } from "../../base/text/printable.ts";
+import { readAftermath } from "../../diagnosis/aftermath.ts";
+import type { Finding, Scene } from "../../diagnosis/finding.ts";
+import { type Leftover, LeftoverSearch } from "../../diagnosis/leftovers.ts";
+import { type AlertLedger, boundedTexts, byAlertId, type LedgerEntry, newsIn } from "./ledger.ts";
+
+/** Leaves room for the sentences that follow it. */
+const HEADLINE_LENGTH_MAX = 200;
+const NOTHING_LEFT = "No such task is left waiting, paused or failed";
+
+type Texts = Pick<LedgerEntry, "message" | "advice">;
+
+/** Lets the alerts that would be posted as resolved say what they have left, or stay open. */
+export async function withLastPosts(
+  scene: Scene,
+  ledger: AlertLedger,
+  before: AlertLedger,
+): Promise<AlertLedger> {
+  const search = new LeftoverSearch(scene);
+  const news = new Set(newsIn(ledger));
+  const alerts = await inLanes(ledger.alerts, async (alert) => {
+    if (alert.status !== "resolved") return alert;
+    const earlier = before.alerts.find(({ id }) => id === alert.id) ?? alert;
+    const wasOpen = earlier.status !== "resolved";
+    if (!wasOpen && !news.has(alert)) return alert;
+    const { id, code, affected } = alert;
+    const isSame = (finding: Finding) => byAlertId(before, [finding]).has(id);
+    const task = wasOpen && affected && (await search.stillHit(code, affected, isSame));
+    if (task) return { ...earlier, gone: 0, affected: { ...affected, task } };
+    const texts = await textsOf(scene, search, alert);
+    if (texts) return { ...alert, ...boundedTexts(texts) };
+    return wasOpen ? { ...earlier, gone: 0 } : alert;
+  });
+  return { ...ledger, alerts };
+}
+
+/** `undefined` if its incident goes on. */
+async function textsOf(
+  { store, now }: Scene,
+  search: LeftoverSearch,
+  { incident, affected, message }: LedgerEntry,
+): Promise<Texts | undefined> {
+  if (incident) {
+    const texts = await readAftermath(store, now, incident);
+    if (!texts) return undefined;
+    const { name, since, state = "failed" } = incident.filter;
+    const all = await search.leftOf({ types: [name], since });
+    // The incident has counted its own tasks. If it has none, these have ended in another way.
+    const ofOthers = (left: Leftover) =>
+      texts.advice === "" ? { ...left, text: `Apart from these: ${left.text}` } : [];
+    return followedBy(
+      texts,
+      all.flatMap((left) => (left.kind === state ? ofOthers(left) : left)),
+    );
+  }
+  if (!affected) return { message, advice: "" };
+  const [first = ""] = message.split(". ");
+  const headline = shortened(first.replace(/\.$/, ""), HEADLINE_LENGTH_MAX);
+  const left = await search.leftOf(affected);
+  if (left.length > 0) return followedBy({ message: headline, advice: "" }, left);
+  return { message: affected.types ? `${headline}. ${NOTHING_LEFT}` : message, advice: "" };
+}
+
+function followedBy({ message, advice }: Texts, left: readonly Leftover[]): Texts {
+  return {
+    message: [message, ...left.map(({ text }) => text)].join(". "),
+    advice: advice || (left[0] ? `For details, run: ${left[0].command}` : ""),
+  };
+}

@@ -1,0 +1,165 @@
+/** What is left of any problem once its finding is gone, and whether it has really ended. */
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { shellOption } from "../base/text/shell-word.ts";
+import type { WhyCode } from "../broker/why/reason.ts";
+import { GRACE_MS, RULES } from "../broker/why/rules.ts";
+import { reasonsOf } from "../broker/why/why.ts";
+import { countIn } from "../store/range.ts";
+import { readyRange } from "../task/keys/ready-keys.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { viewOf } from "../task/read/view.ts";
+import { readEnds } from "./ends.ts";
+import { FACTS, type Finding, type Scene } from "./finding.ts";
+import { readRetryingOf } from "./retries.ts";
+import { type IndexedRetry, type RetrySample, surveyIndex } from "./retry-index.ts";
+import { checkRetries } from "./tasks.ts";
+
+/** Most ended tasks that are read of one index or queue. */
+const COUNTED_MAX = { oldest: 1_000, newest: 100 };
+/** Most task types that are named. */
+export const TYPES_MAX = 5;
+/** The checks whose problems keep tasks waiting in a queue. */
+const OF_QUEUES = ["queues", "kinds", "limits"];
+/** The checks whose problems can hit tasks of any type. */
+const OF_ALL_TASKS = ["workers", "agents", "beat", "restore", "space", "disk", "postgres", "etcd"];
+
+/** The tasks that a problem may have hit. Alerts store it, so it has only ids and names. */
+export interface Affected {
+  /** Absent if they may be of any type. */
+  readonly types?: readonly string[];
+  /** The queue in which they have waited. */
+  readonly queue?: string;
+  /** The one that the finding has named last. */
+  readonly task?: string;
+  readonly since: string;
+}
+
+/** One thing that is left, and the command that shows it. */
+export interface Leftover {
+  readonly kind: "paused" | "retrying" | "failed" | "expired" | "waiting" | "task";
+  readonly text: string;
+  readonly command: string;
+}
+
+/** `undefined` if its problem leaves no tasks behind. */
+export function affectedBy(finding: Finding, now: number): Affected | undefined {
+  const { check, subject, task, queue } = finding;
+  const named = subject?.kind === "type" && subject.name ? [subject.name] : undefined;
+  const types = finding[FACTS]?.types ?? named;
+  if (!types && task === undefined && !OF_ALL_TASKS.includes(check)) return undefined;
+  return {
+    ...(types && types.length <= TYPES_MAX && { types }),
+    ...(queue !== undefined && OF_QUEUES.includes(check) && { queue }),
+    ...(task !== undefined && { task }),
+    since: new Date(finding.since ?? now).toISOString(),
+  };
+}
+
+/** One look at the store, for all problems that seem to have ended. */
+export class LeftoverSearch {
+  readonly #scene: Scene;
+  readonly #surveys = new Map<string, Promise<RetrySample>>();
+
+  constructor(scene: Scene) {
+    this.#scene = scene;
+  }
+
+  /**
+   * A task that still has the problem. A finding can be gone without that: a sample may miss it,
+   * another finding may replace it, or its tasks may have begun to wait only just now.
+   */
+  async stillHit(
+    code: string,
+    affected: Affected,
+    isSame: (finding: Finding) => boolean,
+  ): Promise<string | undefined> {
+    const { store, now, see } = this.#scene;
+    if (code === "retry-later" || code === "replay-failed") {
+      const index = code === "retry-later" ? "retry" : "paused";
+      const page = await readRetryingOf(store, now, (await this.#indexed(index, affected)).entries);
+      // A few retries among many successes are no problem any more.
+      if (index === "retry") return (await checkRetries(this.#scene, page)).find(isSame)?.task;
+      if (page.paused[0]) return page.paused[0].view.id;
+    }
+    const rule = RULES[code as WhyCode];
+    // Other reasons are a problem only after a long time, or if they are stalled.
+    if (!rule?.waitFor || rule.afterMs > GRACE_MS) return undefined;
+    const task = await this.#taskOf(affected);
+    const reasons = task ? await reasonsOf(store, now, task, see) : [];
+    return reasons.some((reason) => reason.code === code) ? task?.id : undefined;
+  }
+
+  /** What is left of these tasks, the worst first. */
+  async leftOf(affected: Affected): Promise<Leftover[]> {
+    const found = [
+      ...(await this.#ended(affected)),
+      ...(await this.#retried(affected)),
+      ...(await this.#waiting(affected)),
+    ];
+    const task = found.length === 0 ? await this.#taskOf(affected) : undefined;
+    const state = task && viewOf(task).state;
+    if (!task || state === "succeeded" || state === "cancelled") return found;
+    const command = `etask tasks why ${task.id}`;
+    return [{ kind: "task", text: `Task ${task.id} is still ${state}`, command }];
+  }
+
+  async #ended({ types, since }: Affected): Promise<Leftover[]> {
+    const { store, now } = this.#scene;
+    const ends = await readEnds(store, { from: Date.parse(since), now }, COUNTED_MAX);
+    return (["failed", "expired"] as const).flatMap((kind) => {
+      const ofKind = ends.filter(({ code }) => code === kind);
+      const entries = ofKind.filter(({ name }) => types?.includes(name) ?? true);
+      const sample = { entries, more: ofKind.some(({ more }) => more) };
+      return leftover(kind, sample, `still ${kind}`, `--state ${kind} --since ${since}`);
+    });
+  }
+
+  async #retried(affected: Affected): Promise<Leftover[]> {
+    const paused = await this.#indexed("paused", affected);
+    const { entries, more } = await this.#indexed("retry", affected);
+    const pausedIds = new Set(paused.entries.map(({ id }) => id));
+    const retrying = { entries: entries.filter(({ id }) => !pausedIds.has(id)), more };
+    return [
+      ...leftover("paused", paused, "still paused", "--state scheduled"),
+      ...leftover("retrying", retrying, "still waiting for a retry", "--state scheduled"),
+    ];
+  }
+
+  async #waiting({ queue }: Affected): Promise<Leftover[]> {
+    const count = queue === undefined ? 0 : await countIn(this.#scene.store, readyRange(queue));
+    if (count === 0) return [];
+    const text = `${tasksAre(count, "task")} still waiting in queue ${queue}`;
+    return [{ kind: "waiting", text, command: `etask queues get ${queue}` }];
+  }
+
+  async #indexed(index: "retry" | "paused", { types }: Affected): Promise<RetrySample> {
+    const survey = this.#surveys.get(index) ?? surveyIndex(this.#scene.store, index);
+    this.#surveys.set(index, survey);
+    const { entries, more } = await survey;
+    return { entries: entries.filter(({ name }) => types?.includes(name) ?? true), more };
+  }
+
+  async #taskOf({ task }: Affected) {
+    return task === undefined ? undefined : readOutline(this.#scene.store, task);
+  }
+}
+
+function leftover(
+  kind: Leftover["kind"],
+  { entries, more }: { readonly entries: readonly IndexedRetry[]; readonly more: boolean },
+  state: string,
+  filter: string,
+): Leftover[] {
+  const names = [...new Set(entries.map(({ name }) => name))];
+  if (names.length === 0) return [];
+  const tasks = tasksAre(entries.length, names.length === 1 ? `${names[0]} task` : "task");
+  const of = names.length === 1 ? "" : ` (${firstFew(names, 3)})`;
+  const options = names.length > TYPES_MAX ? [] : names.map((name) => shellOption("--name", name));
+  const command = ["etask tasks list", ...options, filter].join(" ");
+  return [{ kind, text: `${more ? "At least " : ""}${tasks} ${state}${of}`, command }];
+}
+
+function tasksAre(count: number, noun: string): string {
+  return `${counted(count, noun)} ${count === 1 ? "is" : "are"}`;
+}

@@ -1,0 +1,101 @@
+/**
+ * Reads the indexes of retries and of paused workflows. They are ordered by time, so the tasks of
+ * one type can fill any number of pages. But their entries are small, and name the type.
+ */
+import { INSTANT_MS_MAX } from "../base/time/date.ts";
+import { PageReader } from "../store/page-reader.ts";
+import { afterKey, countIn } from "../store/range.ts";
+import { SampleNote, sampleSize } from "../store/sampling.ts";
+import type { Entry, KeyRange, Store } from "../store/store.ts";
+import { PAUSED_RANGE, parseTroubleKey, RETRY_RANGE, troubleRange } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeDue } from "../task/records/decode.ts";
+
+const RANGES: Readonly<Record<Index, KeyRange>> = { retry: RETRY_RANGE, paused: PAUSED_RANGE };
+/** Entries that a survey reads in a row, in pages, and at each of the later times. */
+const SURVEYED_MAX = { full: 2_000, brief: 1_250 };
+const PAGE = 250;
+const PROBE = 20;
+/** A survey is repeated after this time for each of its entries, which costs half of the budget. */
+const REPEAT_MS = { perEntry: 60, max: 70_000, unchanged: 300_000 };
+
+type Index = "retry" | "paused";
+
+/** A task in one of the indexes. */
+export interface IndexedRetry {
+  readonly id: string;
+  readonly name: string;
+}
+
+/** Some entries of an index, by time. */
+export interface RetrySample {
+  readonly entries: readonly IndexedRetry[];
+  readonly more: boolean;
+}
+
+interface Survey extends RetrySample {
+  readonly at: number;
+  /** The types that the workers reported as failing then. */
+  readonly failing: readonly string[];
+}
+
+const SURVEY = new SampleNote<Survey>();
+
+/** The entries that are due first. */
+export async function readFront(store: Store, index: Index, limit: number): Promise<RetrySample> {
+  const { entries, more } = await new PageReader(store).range(RANGES[index], { limit });
+  return { entries: retriesIn(entries), more };
+}
+
+/** All entries of a short index. Of a long one the first, and a few at ever later times. */
+export async function surveyIndex(store: Store, index: Index): Promise<RetrySample> {
+  const found: Entry[] = [];
+  const reader = new PageReader(store);
+  let rest: KeyRange | undefined = RANGES[index];
+  const read = async (range: KeyRange, limit: number) => {
+    const { entries, more } = await reader.range(range, { limit });
+    const last = entries.at(-1);
+    found.push(...entries);
+    return more && last ? { start: afterKey(last.key), end: range.end } : undefined;
+  };
+  while (rest && found.length < sampleSize(store, SURVEYED_MAX)) rest = await read(rest, PAGE);
+  const more = rest !== undefined;
+  for (let gapMs = 1_000; rest; gapMs *= 2) {
+    const from = (parseTroubleKey(found.at(-1)?.key ?? "")?.at ?? INSTANT_MS_MAX) + gapMs;
+    if (from >= INSTANT_MS_MAX) break;
+    rest = await read(troubleRange(index, from, INSTANT_MS_MAX), PROBE);
+  }
+  return { entries: retriesIn(found), more };
+}
+
+/**
+ * A survey of the retries. The periodic diagnosis may get an earlier one, unless the workers report
+ * a type as `failing` that they did not report then.
+ */
+export async function recentSurvey(
+  store: Store,
+  now: number,
+  failing: readonly string[],
+): Promise<RetrySample> {
+  const last = SURVEY.recall(store);
+  const isRecent =
+    last && failing.every((name) => last.failing.includes(name)) && (await lasts(store, now, last));
+  const survey = isRecent ? last : { ...(await surveyIndex(store, "retry")), at: now, failing };
+  SURVEY.keep(store, survey);
+  return survey;
+}
+
+async function lasts(store: Store, now: number, { entries, more, at }: Survey): Promise<boolean> {
+  const ageMs = Math.abs(now - at);
+  if (ageMs < Math.min(entries.length * REPEAT_MS.perEntry, REPEAT_MS.max)) return true;
+  if (more || ageMs >= REPEAT_MS.unchanged) return false;
+  return (await countIn(store, RETRY_RANGE)) === entries.length;
+}
+
+/** A task that is retried between two pages is in both. */
+function retriesIn(entries: readonly Entry[]): IndexedRetry[] {
+  const records = entries.flatMap((entry) =>
+    parseTroubleKey(entry.key) ? (readOr(entry, decodeDue) ?? []) : [],
+  );
+  return [...new Map(records.map((record) => [record.id, record])).values()];
+}

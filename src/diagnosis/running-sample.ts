@@ -1,0 +1,62 @@
+/**
+ * Chooses the running tasks that may be late. A task's allowance never shrinks with its progress,
+ * so the periodic diagnosis reads it once, and again only when that allowance has passed.
+ */
+import { inTurns, spreadOver } from "../base/collections/fair-share.ts";
+import { groupBy } from "../base/collections/group-by.ts";
+import { allowanceOf } from "../broker/why/too-long.ts";
+import { SampleNote, sampleSize } from "../store/sampling.ts";
+import { followedTasks } from "../task/read/followed.ts";
+import type { RunningTask } from "../task/read/running-view.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import type { TimesByType } from "../task/read/usual-times.ts";
+import type { Scene } from "./finding.ts";
+import { readExisting } from "./light-reads.ts";
+
+/** Most tasks that are read: the oldest, and others. Brief samples reach those in later checks. */
+const OLDEST_MAX = { full: 200, brief: 40 };
+const OTHERS_MAX = { full: 100, brief: 0 };
+
+const KNOWN = new SampleNote<ReadonlyMap<string, StoredTask>>();
+
+/** Some running tasks. */
+export interface RunningSample {
+  readonly read: readonly StoredTask[];
+  /** These were read in an earlier check, and cannot be late yet. */
+  readonly inTime: readonly StoredTask[];
+  /** There are others that may be late. */
+  readonly more: boolean;
+}
+
+/** The late tasks of each type take turns with the unread ones. Pass the oldest first. */
+export async function sampleRunning(
+  { store, now }: Scene,
+  running: readonly RunningTask[],
+  types: TimesByType,
+): Promise<RunningSample> {
+  const earlier = [...(KNOWN.recall(store)?.values() ?? []), ...followedTasks(store)];
+  const takenAt = new Map(running.map((task) => [task.id, Number(task.takenAt)]));
+  const isSameAttempt = ({ id, state }: StoredTask) =>
+    takenAt.has(id) && state?.takenAt === takenAt.get(id);
+  const known = new Map(earlier.filter(isSameAttempt).map((task) => [task.id, task]));
+  const inTime = [...known.values()].filter(
+    (task) => (allowanceOf(task, types)?.until ?? Number.POSITIVE_INFINITY) > now,
+  );
+  const spared = new Set(inTime.map(({ id }) => id));
+  const doubtful = running.map(({ id }) => id).filter((id) => !spared.has(id));
+  const all = inTurns(groupBy(doubtful, (id) => known.get(id)?.spec.name ?? "").values());
+  const most = sampleSize(store, OLDEST_MAX);
+  const ids = [
+    ...all.slice(0, most),
+    ...spreadOver(all.slice(most), sampleSize(store, OTHERS_MAX)),
+  ];
+  const read = await readExisting(store, ids);
+  const kept = [...known.values(), ...read].map((task) => [task.id, withoutData(task)] as const);
+  KNOWN.keep(store, new Map(kept));
+  return { read, inTime, more: ids.length < all.length };
+}
+
+function withoutData(task: StoredTask): StoredTask {
+  const { parentInputs: _inputs, ...spec } = task.spec;
+  return { ...task, spec: { ...spec, input: undefined }, attempts: [] };
+}

@@ -1,0 +1,119 @@
+/** An alert is resolved only when its problem has ended, and its last post says what is left. */
+import { expect, test } from "vitest";
+import { defineTask } from "../../../src/index.ts";
+import { createWorld } from "../../support/world.ts";
+import { every, failWith, numbers, openCrowd, orderWith } from "./crowds.ts";
+
+test("a task that still waits for its retry is named after the service has recovered", async () => {
+  await using world = createWorld();
+  const run = (n: number) => (n < 0 ? failWith("EBUSY") : undefined);
+  const sms = defineTask({ name: "sms", retry: every("1h"), run });
+  const { lines, posts } = await openCrowd(world, [sms]);
+  await world.drive(sms.delay(-1));
+  await world.clock.advance("3m");
+  await world.drive(sms.delayMany(numbers(50)));
+  await world.clock.advance("150s");
+  expect(lines(/RESOLVED/)).toEqual([
+    expect.stringMatching(/retry-later: .*\. 1 sms task is still waiting for a retry$/),
+  ]);
+  expect(posts.at(-1)?.text).toMatch(/run: etask tasks list --name sms --state scheduled$/);
+});
+
+test.for([
+  [3, "3 sms tasks are still failed"],
+  [0, "No such task is left waiting, paused or failed"],
+] as const)("the end of retries says that %i tasks have failed for good", async ([lost, text]) => {
+  await using world = createWorld();
+  const sms = defineTask({
+    name: "sms",
+    retry: { ...every("2m"), attempts: 2 },
+    run: (n: number, ctx) => (n < lost || ctx.attempt === 1 ? failWith("EBUSY") : undefined),
+  });
+  const { lines } = await openCrowd(world, [sms]);
+  await world.drive(sms.delayMany(numbers(5)));
+  await world.clock.advance("5m");
+  expect(lines(/RESOLVED retry-later/)).toEqual([expect.stringContaining(text)]);
+});
+
+test("the end of failures says that the retried tasks have not succeeded yet", async () => {
+  await using world = createWorld();
+  let code = "EPIPE";
+  const retry = { ...every("1h"), noRetry: ["EPIPE"] };
+  const sms = defineTask({ name: "sms", retry, run: (_: number) => failWith(code) });
+  const { app, lines } = await openCrowd(world, [sms]);
+  await world.drive(sms.delayMany(numbers(2)));
+  await world.clock.advance("1m");
+  code = "EBUSY";
+  await world.drive(app.tasks.retryMany({ name: "sms" }));
+  await world.clock.advance("2m");
+  expect(lines(/RESOLVED failed/)).toEqual([
+    expect.stringContaining("no task is still failed. 2 sms tasks are still waiting for a retry"),
+  ]);
+});
+
+test("the end of a pause says what still waits, and what has expired meanwhile", async () => {
+  await using world = createWorld();
+  const mail = defineTask({ name: "mail", limit: { starts: "1/1h" }, run: (_: number) => {} });
+  const { app, lines } = await openCrowd(world, [mail]);
+  await world.drive(app.queues.pause("default"));
+  await world.drive(mail.delayMany(numbers(5)));
+  await world.drive(mail.delay(5, { expiresIn: "1m" }));
+  await world.clock.advance("2m");
+  await world.drive(app.queues.resume("default"));
+  await world.clock.advance("2m");
+  expect(lines(/RESOLVED paused/)).toEqual([
+    expect.stringMatching(
+      /1 mail task is still expired\. 4 tasks are still waiting in queue default$/,
+    ),
+  ]);
+});
+
+test("an alert stays open while its tasks wait, although another finding has replaced it", async () => {
+  await using world = createWorld();
+  const mail = defineTask({ name: "mail", run: (_: number) => {} });
+  const { app, lines } = await openCrowd(world, [mail]);
+  for (const queue of ["one", "other"]) {
+    await world.drive(mail.delay(0, { queue }));
+    await world.clock.advance("3m");
+  }
+  expect(lines(/ERROR no-worker/)).toHaveLength(2);
+  expect(lines(/RESOLVED/)).toEqual([]);
+  await world.drive(app.createWorker({ queues: ["one", "other"], idle: false }).start());
+  await world.clock.advance("3m");
+  expect(lines(/RESOLVED no-worker.*No such task is left/)).toHaveLength(2);
+});
+
+test("a rollback that pauses the newer workflows does not resolve the alert", async () => {
+  await using world = createWorld();
+  const crowd = await openCrowd(world, [orderWith("charge")]);
+  let { app, worker } = crowd;
+  const enqueueAndDeploy = async (count: number, step: string) => {
+    for (const n of numbers(count)) await world.drive(app.tasks.enqueue("order", n));
+    await world.clock.advance("5s");
+    await world.drive(worker.stop());
+    ({ app, worker } = await crowd.startWorker([orderWith(step)]));
+  };
+  await enqueueAndDeploy(2, "charge card");
+  await world.clock.advance("6m");
+  expect(crowd.lines(/ERROR replay-failed/)).toHaveLength(1);
+  await enqueueAndDeploy(3, "charge");
+  await world.clock.advance("7m");
+  expect(crowd.lines(/RESOLVED replay-failed/)).toEqual([]);
+  await enqueueAndDeploy(0, "charge card");
+  await world.clock.advance("3m");
+  expect(crowd.lines(/RESOLVED replay-failed.*No such task is left/)).toHaveLength(1);
+});
+
+test("the end of a missing Beat says which tasks have failed meanwhile", async () => {
+  await using world = createWorld();
+  const posts: string[] = [];
+  const mail = defineTask({ name: "mail", retry: { attempts: 1 }, run: () => failWith("EPIPE") });
+  const alerts = { send: ({ text }: { text: string }) => void posts.push(text) };
+  const app = await world.app([mail], { beat: false, alerts });
+  await world.drive(app.createWorker({ idle: false }).start());
+  await world.clock.advance("2m");
+  await world.drive(mail.delay());
+  app.createBeat().start();
+  await world.clock.advance("2m");
+  expect(posts.at(-1)).toMatch(/RESOLVED beat-missing.*1 mail task is still failed/);
+});
