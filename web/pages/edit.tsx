@@ -1,5 +1,5 @@
 import type { TaskAnswer, TaskEdit } from "../../src/client/index.ts";
-import { actOrSay } from "../acting.ts";
+import { actOrSay } from "../acting-in-forms.ts";
 import { COUNT, JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { mayRetry } from "../parts/retry-plan.tsx";

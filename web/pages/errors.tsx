@@ -1,5 +1,6 @@
 import type { ErrorGroup } from "../../src/client/index.ts";
-import { actOnAll, notice, skippedText, tryOut } from "../acting.ts";
+import { notice, skippedText } from "../acting.ts";
+import { actOnAll, tryOut } from "../acting-on-many.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Heading } from "../parts/basics.tsx";
 import { SAFE_ONLY } from "../parts/bulk.tsx";

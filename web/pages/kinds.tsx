@@ -1,4 +1,4 @@
-import { actOrSay } from "../acting.ts";
+import { actOrSay } from "../acting-in-forms.ts";
 import { CommandTemplate, Heading } from "../parts/basics.tsx";
 import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Field, FieldForm, type Values } from "../parts/fields.tsx";

@@ -1,5 +1,5 @@
 import type { QueueList } from "../../src/client/index.ts";
-import { actOrSay } from "../acting.ts";
+import { actOrSay } from "../acting-in-forms.ts";
 import { COUNT, DURATION, SIZE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, fieldText, type Values } from "../parts/fields.tsx";
 import { may, past } from "../state.ts";

@@ -2,7 +2,8 @@
 import type { Concern } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { ask } from "../answers.ts";
-import { retryMatching } from "../parts/bulk.tsx";
+import { RETRY } from "../parts/bulk.tsx";
+import { actOnMatching } from "../parts/bulk-matching.ts";
 import { cancelTask } from "../parts/cancel-task.ts";
 import { confirm } from "../parts/confirm.tsx";
 import { retryTask } from "../parts/retry-plan.tsx";
@@ -21,7 +22,7 @@ export async function confirmRemedy(remedy: NonNullable<Concern["remedy"]>): Pro
       return cancelTask(task, hasSteps);
     }
     case "retryMany":
-      return retryMatching(remedy.filter, remedy.dangerous);
+      return actOnMatching(remedy.filter, RETRY, remedy.dangerous);
     case "drainAgent":
     case "resumeAgent":
       return confirmDrain(remedy.agent, remedy.action === "resumeAgent");

@@ -1,7 +1,8 @@
 /** An action on all tasks that match a filter, after a question that says how many they are. */
 import { printable } from "../../src/base/text/printable.ts";
 import type { Act, TaskQuery } from "../../src/client/index.ts";
-import { actOnAll, notice, skippedText, tryOut } from "../acting.ts";
+import { notice, skippedText } from "../acting.ts";
+import { actOnAll, tryOut } from "../acting-on-many.ts";
 import { shortId } from "../ids.ts";
 import { type Deed, wordsFor } from "./bulk.tsx";
 import { askAboutCautioned } from "./cautioned.tsx";

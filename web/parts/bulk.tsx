@@ -23,7 +23,8 @@ export interface Deed {
 /** Limits a bulk retry to the tasks that need no check. */
 export const SAFE_ONLY = { skipWarnings: true, skipCautions: true } as const;
 
-const RETRY: Deed = {
+/** What the button Retry does. */
+export const RETRY: Deed = {
   ...{ action: "retry", label: "Retry", done: "retried", right: "retry" },
   tabs: ["failed", "recent", "all"],
   options: SAFE_ONLY,
@@ -71,14 +72,9 @@ export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
   if (may("retry") && picked.length > 0) await actOn(picked, RETRY);
 }
 
-/** Retries all matching tasks as the button does. */
-export function retryMatching(filter: object, isDangerous = false): Promise<void> {
-  return actOnMatching(filter, RETRY, isDangerous);
-}
-
-async function actOnMatching(filter: object, request: Deed, isDangerous = false): Promise<void> {
+async function actOnMatching(filter: object, request: Deed): Promise<void> {
   if (typeof secondary.value !== "object") return;
-  await secondary.value.actOnMatching(filter, request, isDangerous);
+  await secondary.value.actOnMatching(filter, request);
 }
 
 /** The buttons above a list. */

@@ -1,7 +1,7 @@
 /** Asks about the tasks that a bulk retry has left out, because their work may be done. */
 import { counted } from "../../src/base/text/counted.ts";
 import type { Acted } from "../../src/client/index.ts";
-import { actOnAll } from "../acting.ts";
+import { actOnAll } from "../acting-on-many.ts";
 import { shortId } from "../ids.ts";
 import { linkToTask } from "../state.ts";
 import { confirm } from "./confirm.tsx";
