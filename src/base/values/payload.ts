@@ -16,7 +16,7 @@
  */
 
 import { types } from "node:util";
-import { EtaskError } from "../errors.ts";
+import { EtaskError, messageOf } from "../errors.ts";
 import { shownBytes } from "./byte-size.ts";
 import { ENVELOPE_FIELD } from "./envelope.ts";
 import { encodeJson } from "./json.ts";
@@ -94,6 +94,20 @@ type InstanceCheck = (instance: object, rules: PayloadRules) => void;
 /** The same for a value that work has produced, which is converted where that is possible. */
 export function outputOf(value: unknown, rules: PayloadRules, check?: InstanceCheck): unknown {
   return copyOf(value, rules, true, check);
+}
+
+/** The same for a result. The work is done, so a getter or `toJSON` that throws refuses it, too. */
+export function copyResult(value: unknown, rules: PayloadRules, check?: InstanceCheck): unknown {
+  try {
+    return outputOf(value, rules, check);
+  } catch (cause) {
+    if (cause instanceof NotJsonError || cause instanceof PayloadTooLargeError) throw cause;
+    throw new NotJsonError(
+      `${rules.what} cannot be stored as JSON: a getter or toJSON in it threw ` +
+        `"${messageOf(cause)}"; return plain data.`,
+      { cause },
+    );
+  }
 }
 
 function copyOf(

@@ -13,7 +13,7 @@ import { checkGetters } from "../../base/events/lost-getters.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
-import { MESSAGE_PAYLOAD_BYTES_MAX, outputOf } from "../../base/values/payload.ts";
+import { copyResult, MESSAGE_PAYLOAD_BYTES_MAX } from "../../base/values/payload.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
 import { clampPercent, detailOf, percentIn } from "../../task/define/task-kind.ts";
 import { FinalError, failureOf, type TaskFailure } from "../../task/failure.ts";
@@ -265,7 +265,7 @@ export class ServedCall {
         throw new FinalError("The task expired while its call was being recorded.");
       const input = decodeValue(this.request.input);
       const returned = await outside(() => method(input, this.#context()));
-      const result = outputOf(
+      const result = copyResult(
         returned,
         { ...RESULT_RULES, task: this.request.method },
         checkGetters,

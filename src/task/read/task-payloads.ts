@@ -1,7 +1,13 @@
 /** Inputs and results of tasks as they are stored. */
 
 import { checkGetters } from "../../base/events/lost-getters.ts";
-import { type BytesMax, enlarged, outputOf, payloadOf } from "../../base/values/payload.ts";
+import {
+  type BytesMax,
+  copyResult,
+  enlarged,
+  outputOf,
+  payloadOf,
+} from "../../base/values/payload.ts";
 import type { SpecRecord } from "../records/records.ts";
 
 /** What stays at 1 MiB when `payloadBytesMax` is raised further, as errors name it. */
@@ -24,7 +30,7 @@ export function resultOf(
   of: string = task,
   bounded?: Bounded,
 ): unknown {
-  return outputOf(result, { what: "result", of, task, bytesMax, bounded }, checkGetters);
+  return copyResult(result, { what: "result", of, task, bytesMax, bounded }, checkGetters);
 }
 
 /** The same for a result that is given from outside, and so is checked like an input. */

@@ -144,6 +144,19 @@ test.for([
   expect((await planOf("chunk")).cautions).toEqual(refused("chunk/send.00000"));
 });
 
+test("cautions: a result that throws while it is stored is refused, after one run", async () => {
+  await using world = createWorld();
+  let runs = 0;
+  const toJSON = () => {
+    throw new Error("the session is closed");
+  };
+  const pay = defineTask({ name: "pay", run: (_: null) => ({ receipt: { toJSON }, n: ++runs }) });
+  const { app, planOf } = await started(world, [pay]);
+  await pay.delay(null, { id: "p" });
+  expect([(await planOf("p")).cautions, runs]).toEqual([refused("p"), 1]);
+  expect((await app.tasks.get("p"))?.error?.cause?.message).toBe("the session is closed");
+});
+
 test("cautions: none if another value than the result was refused", async () => {
   await using world = createWorld();
   const send = defineTask({ name: "send", run: (_: unknown) => {} });
