@@ -12,17 +12,23 @@ interface EndedFacts {
   readonly isMixed: boolean;
   /** Some of them may have done their work. */
   readonly needsCheck: boolean;
+  /** Some of them have failed in a step. */
+  readonly hasSteps: boolean;
 }
 
 const CHECK_FIRST =
   "They may have done their work. Resolve those that have, and retry only those that had no effect";
+/** A resolved workflow would skip its remaining steps. */
+const CHECK_STEP_FIRST =
+  "They may have done their work in a step. If so, resolve that step with --step, not the whole " +
+  "workflow. Retry only those in which it had no effect";
 
 /**
  * A command for the whole incident, even if only one task has ended so far. It retries the tasks
  * only if `why` advises a plain retry for each of the examples, and otherwise only looks.
  */
 export function endedAdvice(
-  { filter, isMixed, needsCheck }: EndedFacts,
+  { filter, isMixed, needsCheck, hasSteps }: EndedFacts,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
   const looks = (words: AdviceWords, command: Look | WhyReason = listCommand(filter)) => ({
@@ -30,7 +36,7 @@ export function endedAdvice(
     incident: { filter, mayRetry: false },
   });
   if (needsCheck || examples.some((why) => why[NEEDS_CHECK])) {
-    return looks([CHECK_FIRST, ". Check each of these:"]);
+    return looks([hasSteps ? CHECK_STEP_FIRST : CHECK_FIRST, ". Check each of these:"]);
   }
   if (isMixed) return looks(["Their errors differ", ". To list them, run:"]);
   if (filter.reason === "invalid") {

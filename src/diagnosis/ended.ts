@@ -86,7 +86,8 @@ async function groupOf(
     withReason(scene, "failures", { ...group, first: id }),
   );
   const examples = [...found, ...others.flat()].map(({ reason }) => reason);
-  const advice = endedAdvice({ filter, isMixed, needsCheck }, examples);
+  const hasSteps = items.some(({ failure }) => failure?.step !== undefined);
+  const advice = endedAdvice({ filter, isMixed, needsCheck, hasSteps }, examples);
   return found.map((each) => ({ ...each, ...advice }));
 }
 

@@ -80,13 +80,14 @@ export function atMostOnceWarnings(
   const succeeded = repeated.filter(hasSucceededOnce);
   const warn = (names: readonly string[], verb: string, rest: string) =>
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
+  const resolveStep = `resolve the step if it was: etask tasks resolve ${run.task.id} --step STEP --result JSON`;
   // A result can be given to the retried task if that is no step, or to a step of a failed task.
   const remedy = (tasks: readonly TaskAtEnd[]) => {
     if (tasks.includes(run.task) && !run.task.spec.parent) {
       return `resolve the task if it was: etask tasks resolve ${run.task.id} --result JSON`;
     }
     const areSteps = run.task.state.state === "failed" && tasks.every(({ id }) => keys.has(id));
-    return areSteps ? "resolve the step if it was." : "reverse it first if it was.";
+    return areSteps ? resolveStep : "reverse it first if it was.";
   };
   return [
     ...warn(
@@ -105,7 +106,7 @@ export function atMostOnceWarnings(
     ...warn(
       unknown.map(nameOf),
       "reruns",
-      "whose outcome is unknown. Check whether the work was done, and resolve the step if it was.",
+      `whose outcome is unknown. Check whether the work was done, and ${remedy(unknown)}`,
     ),
     ...warn(
       withLateResult.map(({ id }) => id),

@@ -74,14 +74,17 @@ export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
 export function cautionsOf(task: TaskAtEnd, repeats: readonly Repeat[]): string[] {
   const own = repeats.find(({ name }) => name === task.id);
   const cautions = own ? [aboutTask(task, own)] : [];
-  const remedy = task.state.state === "failed" ? "resolve the step" : "reverse it first";
+  const remedy =
+    task.state.state === "failed"
+      ? `resolve the step if it was: etask tasks resolve ${task.id} --step STEP --result JSON`
+      : "reverse it first if it was.";
   for (const why of ["atMostOnce", "result"] as const) {
     const steps = repeats.filter((repeat) => repeat.why === why && repeat.name !== task.id);
     const names = [...new Set(steps.map(({ name }) => name))];
     if (names.length === 0) continue;
     cautions.push(
       `The retry reruns ${firstFew(names, NAMES_MAX)}, ${BECAUSE[why]}. Check whether the work ` +
-        `was done, and ${remedy} if it was.`,
+        `was done, and ${remedy}`,
     );
   }
   return cautions;

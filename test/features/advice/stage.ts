@@ -85,9 +85,10 @@ export class Stage implements AsyncDisposable {
     await this.run(expected.remedy.replace(/ JSON\b/, ` '${json}'`));
   }
 
-  /** Runs every command that the alerts have posted so far. */
+  /** Runs every command that the alerts have posted so far, unless it needs a person's result. */
   async followAlerts(): Promise<void> {
-    const commands = this.posts.join("\n").match(/\betask [a-z]+ .*/g) ?? [];
+    const posted = this.posts.join("\n").match(/\betask [a-z]+ .*/g) ?? [];
+    const commands = posted.filter((command) => !command.endsWith(" --result JSON"));
     expect(commands).not.toEqual([]);
     for (const command of new Set(commands)) await this.run(command);
   }

@@ -116,3 +116,24 @@ test.each([
     expect(stage.posts).toEqual([]);
   },
 );
+
+test("advice: the step that did its work is resolved, so its workflow goes on", async () => {
+  await using stage = new Stage();
+  const run = () => stage.effect("paid", gateway);
+  const pay = defineTask({ name: "pay", atMostOnce: true, run });
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx: TaskContext) {
+      await ctx.run(pay);
+      await ctx.step("ship", () => stage.effect("shipped", gateway));
+    },
+  });
+  await stage.start([order, pay]);
+  await order.delay(undefined, { id: "o" });
+  await stage.skip("1m");
+  stage.isBroken = false;
+  expect(stage.posts[0]).toContain("resolve that step with --step, not the whole workflow");
+  const [command = ""] = /etask tasks resolve .* JSON/.exec((await stage.why("o")).text) ?? [];
+  await stage.run(command.replace("STEP", "pay").replace("JSON", "null"));
+  expect([await stage.stateOf("o"), stage.effects]).toEqual(["succeeded", ["paid", "shipped"]]);
+});
