@@ -6,13 +6,14 @@
  */
 import { remember } from "../base/collections/remember.ts";
 import { afterKey, countIn } from "../store/range.ts";
+import { sampleSize } from "../store/sampling.ts";
 import type { Entry, KeyRange, Store } from "../store/store.ts";
 import { parseFailedKey } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeFailed } from "../task/records/decode.ts";
 
-/** Most routine failures that one sample reads, and most stretches that it counts. */
-const READ_MAX = 10_000;
+/** Most routine failures that one sample reads; the next one continues. Most stretches counted. */
+const READ_MAX = { full: 10_000, brief: 1_000 };
 const STRETCHES_MAX = 100;
 /** A shorter stretch is cheaper to read than to count, and a longer one costly to reread. */
 const STRETCH = { min: 20, max: 1_000 };
@@ -46,6 +47,7 @@ export async function readAlerting(
 ): Promise<AlertingPage> {
   const known = stretches.get(store) ?? new Map<string, Stretch>();
   stretches.set(store, known);
+  const readMax = sampleSize(store, READ_MAX);
   const entries: Entry[] = [];
   let { start } = range;
   let [read, counted, hasRoutine] = [0, 0, false];
@@ -54,7 +56,7 @@ export async function readAlerting(
   const keepOpen = () => {
     if (open && open.count >= STRETCH.min) remember(known, open.start, open, STRETCHES_MAX);
   };
-  while (start < range.end && entries.length < limit && read < READ_MAX) {
+  while (start < range.end && entries.length < limit && read < readMax) {
     const next = counted < STRETCHES_MAX ? firstIn(known, { start, end: range.end }) : undefined;
     if (next && next.start <= start) {
       counted += 1;

@@ -6,9 +6,10 @@
 import { isEtaskError } from "../../base/errors.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
-import { type AbortReason, isOutcomeUnknown } from "../../task/failure.ts";
+import { type AbortReason, hintsOf, isOutcomeUnknown } from "../../task/failure.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { pauseAfter } from "../steps/engine/pause.ts";
+import { neverAwaited } from "../steps/engine/unawaited.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { snoozeOwnTrouble } from "./own-trouble.ts";
@@ -71,14 +72,28 @@ export function thrownOutcome(run: AttemptRun, deps: ThrownDeps, error: unknown)
   if (outcome.kind !== "failed" || !run.workflow) return outcome;
   run.workflow.failedBy(error);
   const { noAlert, ...alerting } = outcome.error;
-  return noAlert && hasUnknownOutcome(run.workflow) ? { ...outcome, error: alerting } : outcome;
+  if (!noAlert) return outcome;
+  // Only the failure of their workflow reports those of its steps.
+  const hidesOthers = hasUnknownOutcome(run.workflow) || hasUnseenFailure(run.workflow);
+  return hidesOthers ? { ...outcome, error: alerting } : outcome;
 }
 
-/** Whether a step's outcome is unknown. Only the failure of its workflow can report that. */
 function hasUnknownOutcome({ journal }: Workflow): boolean {
   const steps = [...journal.recordsOf("").values()].map(({ record }) => record.error);
   const tasks = [...journal.tasks.values()].map(({ state }) => state?.error);
   return [...steps, ...tasks].some(isOutcomeUnknown);
+}
+
+/** Whether a step or a branch that the handler has not awaited has failed without `noAlert`. */
+function hasUnseenFailure(flow: Workflow): boolean {
+  const { journal, looseFailures } = flow;
+  const ofSteps = neverAwaited(flow).flatMap(({ key }) => {
+    const stored = journal.get(key);
+    const { state } = journal.tasks.get(key) ?? {};
+    if (state) return (state.state === "failed" && state.error) || [];
+    return stored?.record.error ?? [];
+  });
+  return [...ofSteps, ...looseFailures.unawaited.map(hintsOf)].some(({ noAlert }) => !noAlert);
 }
 
 /** Like {@link unfinishedOutcome}, for the function of a step or for one input of a chunk. */

@@ -58,6 +58,11 @@ export class LooseFailures {
     return this.#given;
   }
 
+  /** The failures of the branches that the handler has not awaited so far. */
+  get unawaited(): unknown[] {
+    return [...this.#loose.values()];
+  }
+
   /** Called when the handler has ended. @throws the failure of a branch that it did not await. */
   requireNone(): void {
     for (const reason of this.#loose.values()) throw reason;
