@@ -18,9 +18,12 @@ import { nameOfKey } from "../task/keys/keyspace.ts";
 import { ALL_QUEUES } from "../task/keys/names.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
 import type { DeclaredHistory } from "../task/records/declarations.ts";
-import { type Finding, firstFindings, ok, warning } from "./finding.ts";
+import { FACTS, type Finding, firstFindings, ok, warning } from "./finding.ts";
 
 const RECORDS_MAX = 1_000;
+/** The differences that a rolling deploy has for a while, and the time that it is given. */
+const OF_DEPLOYS: readonly Difference["is"][] = ["disagreement", "overtaken", "next-check"];
+const DEPLOY_MS = 10 * 60_000;
 
 /** One record, with the processes that declare it. */
 interface Subject {
@@ -103,7 +106,13 @@ async function judged(
   const kept = live.filter((worker) => agreeing.some((other) => runsBeside(worker, other)));
   const keptNames = new Set(kept.map(processOf));
   const unfinished = differing.find(({ process }) => !keptNames.has(process));
-  if (unfinished) return [findingOf(what, unfinished, obstacleOf(unfinished))];
+  if (unfinished) {
+    const obstacle = obstacleOf(unfinished);
+    const isNewerRunning = obstacle.is === "lower-version" && differing.length < declarers.length;
+    const mayBeDeploy = isNewerRunning || OF_DEPLOYS.includes(obstacle.is);
+    const finding = findingOf(what, unfinished, obstacle);
+    return [mayBeDeploy ? { ...finding, [FACTS]: { graceMs: DEPLOY_MS } } : finding];
+  }
   const note = `${what} is not stored as ${first.process} declares it, whose release has its own queues`;
   return [ok("definitions", note)];
 }

@@ -36,6 +36,8 @@ export interface FindingFacts {
   readonly types?: readonly string[] | undefined;
   /** The keys of the findings that this one only counts. They have not ended. */
   readonly counts?: readonly string[];
+  /** It is normal for this long, so an alert waits that time. */
+  readonly graceMs?: number;
   /** compat(data): the key under which 0.7.0 may have stored an open alert about it. */
   readonly formerKey?: string | undefined;
 }

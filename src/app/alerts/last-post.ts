@@ -9,6 +9,7 @@ import { type AlertLedger, boundedTexts, byAlertId, type LedgerEntry, newsIn } f
 /** Leaves room for the sentences that follow it. */
 const HEADLINE_LENGTH_MAX = 200;
 const NOTHING_LEFT = "No such task is left waiting, paused or failed";
+const OTHER_OPEN = "Another alert about such tasks is still open";
 
 type Texts = Pick<LedgerEntry, "message" | "advice">;
 
@@ -29,7 +30,7 @@ export async function withLastPosts(
     const isSame = (finding: Finding) => byAlertId(before, [finding]).has(id);
     const task = wasOpen && affected && (await search.stillHit(code, affected, isSame));
     if (task) return { ...earlier, gone: 0, affected: { ...affected, task } };
-    const texts = await textsOf(scene, search, alert);
+    const texts = await textsOf(scene, search, alert, ledger);
     if (texts) return { ...alert, ...boundedTexts(texts) };
     return wasOpen ? { ...earlier, gone: 0 } : alert;
   });
@@ -41,6 +42,7 @@ async function textsOf(
   { store, now }: Scene,
   search: LeftoverSearch,
   { incident, affected, message }: LedgerEntry,
+  { alerts }: AlertLedger,
 ): Promise<Texts | undefined> {
   if (incident) {
     const texts = await readAftermath(store, now, incident);
@@ -60,7 +62,15 @@ async function textsOf(
   const headline = shortened(first.replace(/\.$/, ""), HEADLINE_LENGTH_MAX);
   const left = await search.leftOf(affected);
   if (left.length > 0) return followedBy({ message: headline, advice: "" }, left);
-  return { message: affected.types ? `${headline}. ${NOTHING_LEFT}` : message, advice: "" };
+  const { types } = affected;
+  if (!types) return { message, advice: "" };
+  const hasOther = alerts.some(
+    (other) =>
+      (other.status === "warning" || other.status === "error") &&
+      other.gone === 0 &&
+      other.affected?.types?.some((name) => types.includes(name)),
+  );
+  return { message: `${headline}. ${hasOther ? OTHER_OPEN : NOTHING_LEFT}`, advice: "" };
 }
 
 function followedBy({ message, advice }: Texts, left: readonly Leftover[]): Texts {

@@ -8,6 +8,7 @@ import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { adviceOf, FACTS, type Finding, type Incident } from "../../diagnosis/finding.ts";
 import { type Affected, affectedBy, TYPES_MAX } from "../../diagnosis/leftovers.ts";
+import { withoutRoutine } from "../../task/failure-kind.ts";
 import { isId, isQueue } from "../../task/keys/names.ts";
 import { ROUND_MS } from "./alert-options.ts";
 
@@ -31,6 +32,8 @@ export interface LedgerEntry {
   /** Rounds since it was last found. */
   readonly gone: number;
   readonly hasReturned?: boolean;
+  /** It stays new until this time. */
+  readonly dueAt?: number | undefined;
   /** The id of the alert that it follows from. */
   readonly causedBy?: string | undefined;
   /** One of these is kept, so that the last post can say what is left. */
@@ -67,9 +70,16 @@ export function afterRound(
   ];
   // A cause does not wait for its second round if its consequences are posted now.
   const awaited = new Set(alerts.filter(isNews).map(({ causedBy }) => causedBy));
+  const open = new Set(alerts.flatMap(({ id, status }) => (status === "resolved" ? [] : id)));
   const withCauses = alerts.map((alert) => {
-    const cause = alert.status === "new" && awaited.has(alert.id) && found.get(alert.id);
-    return cause ? present(alert.id, cause, alert, idOf, now) : alert;
+    const { id, status, causedBy } = alert;
+    const finding = found.get(id);
+    if (!finding) return alert;
+    if (status === "new") return awaited.has(id) ? present(id, finding, alert, idOf, now) : alert;
+    // A consequence that outlasts its cause is posted again, now with its own advice.
+    if (!open.has(id) || !causedBy || finding.causedBy || open.has(causedBy)) return alert;
+    const { told: _told, causedBy: _cause, ...untold } = alert;
+    return present(id, finding, untold, idOf, now);
   });
   return aged(ledger, withCauses.slice(0, ALERTS_MAX));
 }
@@ -138,11 +148,17 @@ function present(
 ): LedgerEntry {
   const { check, code = check, level, message } = finding;
   const advice = adviceOf(finding);
-  const causedBy = finding.causedBy && idOf(finding.causedBy);
+  const toldCause = before?.told && before.status !== "resolved" ? before.causedBy : undefined;
+  const causedBy = finding.causedBy ? idOf(finding.causedBy) : toldCause;
   const texts = boundedTexts({ message, advice });
   const incident = joined(before?.incident, finding[FACTS]?.incident);
   const affected = incident ? undefined : extended(before, affectedBy(finding, now));
-  if (!before) return { id, code, ...texts, causedBy, incident, affected, status: "new", gone: 0 };
+  const { graceMs } = finding[FACTS] ?? {};
+  if (!before || (graceMs && before.status === "resolved" && !isNews(before))) {
+    const dueAt = graceMs && now + graceMs;
+    return { id, code, ...texts, causedBy, incident, affected, dueAt, status: "new", gone: 0 };
+  }
+  if (before.status === "new" && graceMs && now < (before.dueAt ?? 0)) return before;
   const isBack = before.status === "resolved";
   if (isBack && before.gone > 0) return { ...before, gone: 0 };
   const status = level === "error" || before.status === "error" ? "error" : "warning";
@@ -176,11 +192,17 @@ function wholeSentences(text: string, lengthMax: number): string {
   return end > lengthMax / 2 ? text.slice(0, end) : shortened(text, lengthMax);
 }
 
-/** The beginning of an incident never moves forward, and its tasks never become safe to retry. */
+/**
+ * The beginning of an incident never moves forward, its tasks never become safe to retry, and its
+ * filter never takes in the routine failures that it has left out.
+ */
 function joined(before: Incident | undefined, now: Incident | undefined): Incident | undefined {
   if (!before || !now) return now ?? before;
   const { since } = before.filter.since < now.filter.since ? before.filter : now.filter;
-  return { ...now, filter: { ...now.filter, since }, mayRetry: before.mayRetry && now.mayRetry };
+  const { error } = before.filter;
+  const isNarrower = now.filter.error !== undefined && error === withoutRoutine(now.filter.error);
+  const filter = { ...now.filter, since, ...(isNarrower && { error }) };
+  return { ...now, filter, mayRetry: before.mayRetry && now.mayRetry };
 }
 
 /** While an alert is open, it keeps its beginning and the types that it has had. */

@@ -117,3 +117,22 @@ test("the end of a missing Beat says which tasks have failed meanwhile", async (
   await world.clock.advance("2m");
   expect(posts.at(-1)).toMatch(/RESOLVED beat-missing.*1 mail task is still failed/);
 });
+
+test("a consequence that outlasts its cause is posted again, with its own advice", async () => {
+  await using world = createWorld();
+  const run = (n: number) => world.clock.sleep(n < 0 ? 600_000 : 1);
+  const sync = defineTask({ name: "sync", limit: { running: 1 }, run });
+  const { lines, posts } = await openCrowd(world, [sync]);
+  await world.drive(sync.delayMany(numbers(10)));
+  await world.clock.advance("1m");
+  const hung = await world.drive(sync.delay(-1));
+  await world.drive(sync.delayMany(numbers(5)));
+  await world.clock.advance("90s");
+  expect(lines(/↳ WARNING limit/)).toHaveLength(1);
+  await world.drive(hung.cancel());
+  await world.clock.advance("3m");
+  expect(lines(/RESOLVED/)).toEqual([expect.stringMatching(/too-long: .* is still open$/)]);
+  expect(posts.at(-1)?.text).toMatch(/^WARNING limit: 5 sync tasks .*restart that worker/m);
+  await world.clock.advance("7m");
+  expect(lines(/RESOLVED limit/)).toHaveLength(1);
+});

@@ -12,6 +12,7 @@ import {
 import { createMetrics } from "../../../src/metrics/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { RepeatedReads } from "../../../src/store/repeated-reads.ts";
+import { sampleBriefly } from "../../../src/store/sampling.ts";
 import { OutcomeUnknownError } from "../../../src/task/failure.ts";
 import { failedKey, failedRange } from "../../../src/task/keys/keyspace.ts";
 import { withoutPayloads } from "../../../src/task/read/without-payloads.ts";
@@ -61,6 +62,26 @@ async function setup(world: World, attempts = 1, options: Partial<AppOptions> = 
         await Promise.allSettled(steps);
         await Promise.all(steps);
       },
+    }),
+    ...(["steps", "children", "functions"] as const).map((form) =>
+      defineTask({
+        name: `unawaited-${form}`,
+        async run([awaited, other]: [Kind, Kind], ctx) {
+          const start = {
+            steps: () => ctx.step("other", () => pay(other), { retry }),
+            children: () => ctx.run(charge, other),
+            functions: async () => await ctx.run(charge, other),
+          };
+          const branch = start[form]();
+          await ctx.sleep("later", "1s");
+          await ctx.step("pay", () => pay(awaited), { retry });
+          await branch;
+        },
+      }),
+    ),
+    defineTask({
+      name: "translated",
+      run: (kind: Kind, ctx) => ctx.run(charge, kind).catch(() => pay("declined")),
     }),
     defineTask({
       name: "in-undo",
@@ -137,12 +158,38 @@ test.each<[string, Kind | Kind[], string]>([
   ["in-chunk", ["declined", "broken"], "failed"],
   ["in-map", ["declined", "cutOff"], "outcome-unknown"],
   ["in-branches", ["declined", "cutOff"], "failed"],
+  ["unawaited-steps", ["declined", "broken"], "failed"],
+  ["unawaited-children", ["declined", "broken"], "failed"],
+  ["unawaited-functions", ["declined", "broken"], "failed"],
 ])("routine errors: %s with %j remains a finding", async (name, input, code) => {
   await using world = createWorld();
   const { app, fail, findings } = await setup(world);
   const [id = ""] = await fail(name, input);
   expect((await findings()).map((each) => each.code)).toContain(code);
   expect((await app.tasks.why(id)).reasons[0].severity).toBe("high");
+});
+
+test.each<[string, Kind | Kind[]]>([
+  ["translated", "broken"],
+  ["unawaited-steps", ["declined", "declined"]],
+  ["unawaited-children", ["declined", "declined"]],
+  ["unawaited-functions", ["declined", "declined"]],
+])("routine errors: %s with %j is no finding", async (name, input) => {
+  await using world = createWorld();
+  const { app, fail, findings } = await setup(world);
+  const [id = ""] = await fail(name, input);
+  expect([(await app.tasks.get(id))?.state, await findings()]).toEqual(["failed", []]);
+});
+
+test("routine errors: the last post leaves them out, also after they have stopped", async () => {
+  await using world = createWorld();
+  const { posts, fail } = await setup(world);
+  await fail("charge", "down");
+  await fail("charge", "later", 5);
+  await world.clock.advance("2m");
+  await fail("charge", "down");
+  await world.clock.advance("20m");
+  expect(posts.at(-1)).toMatch(/2 tasks are still failed.*--error code:card_error/s);
 });
 
 test("routine errors: their retries hide no others, in the index or in a workflow", async () => {
@@ -208,4 +255,22 @@ test("routine errors: a stretch of them is read once, and again if it has change
   expect(view.receivedBytes).toBeLessThan(2_000);
   await write(5_001, false);
   expect(await read()).toEqual([keys, false]);
+});
+
+test("routine errors: a periodic check reads a burst of them in parts", async () => {
+  await using world = createWorld();
+  const letters = Array.from({ length: 3_001 }, (_, n) => {
+    const error = { name: "Error", message: "", noAlert: n < 3_000 };
+    const letter = encodeRecord({ name: "charge", reason: "error", attempt: 1, error });
+    return put(failedKey("q", n, "t"), letter);
+  });
+  for (const letter of letters) await world.store.commit([{ guards: [], writes: [letter] }]);
+  const view = new RepeatedReads(world.store);
+  const found: number[] = [];
+  for (let round = 0; round < 4; round += 1) {
+    view.beginRound();
+    sampleBriefly(view);
+    found.push((await readAlerting(view, failedRange("q"), 1_000)).entries.length);
+  }
+  expect(found).toEqual([0, 0, 0, 1]);
 });

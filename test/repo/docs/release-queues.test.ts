@@ -102,6 +102,11 @@ test("release queues: releases that share a queue are still an unfinished deploy
   await world.drive(old.createWorker({ queues: ["release-42"], release: "41" }).start());
   const findings = await checkDefinitions(old.store);
   expect(findings.map(({ code }) => code)).toEqual(["definition-differs"]);
+  const differing = () => posts.filter((text) => text.includes("definition-differs"));
+  await world.clock.advance("9m");
+  expect(differing()).toEqual([]);
+  await world.clock.advance("2m");
+  expect(differing()).toHaveLength(1);
 });
 
 test("release queues: a loop and a retry stay in their queue until they are moved", async () => {
