@@ -196,7 +196,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask",
     edits: [
       {
-        file: "src/broker/retry/deferral.ts",
+        file: "src/broker/moves/stopping-steps.ts",
         find: "    if (!stepEnded(below) &&",
         replace: "    if (below.task.spec.parent?.id === id && !stepEnded(below) &&",
       },

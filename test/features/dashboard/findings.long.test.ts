@@ -79,7 +79,7 @@ const INCIDENTS: readonly Incident[] = [
       const run = async () => {
         while (isHung) await world.clock.sleep(1_000);
       };
-      const task = defineTask({ name: "export", run });
+      const task = defineTask({ name: "export", warnAfter: "45s", run });
       await working(world, [task], 2);
       await task.delayMany(many(7).map(() => undefined));
       return () => {
@@ -93,7 +93,7 @@ const INCIDENTS: readonly Incident[] = [
     why: "limit",
     stage: async (world) => {
       const run = (ms: number) => world.clock.sleep(ms);
-      const task = defineTask({ name: "migrate", limit: { running: 1 }, run });
+      const task = defineTask({ name: "migrate", warnAfter: "45s", limit: { running: 1 }, run });
       await working(world, [task]);
       for (const ms of [70_000, 1, 1]) await task.delay(ms);
       return () => {};
@@ -272,11 +272,12 @@ test.each(INCIDENTS)("incident: $name", async ({ stage, says, why, isUnlogged })
   expect(
     concerns.map(({ level, check, text, advice }) => [level, check, text.toLowerCase(), advice]),
   ).toEqual(
-    findings.map(({ level, check, message, advice }) => [
+    findings.map(({ level, check, message, advice }, n) => [
       level,
       check,
       `${message.toLowerCase()}.`,
-      advice,
+      // The overview leaves the cancel of a hanging task to the finding about that task.
+      concerns[n]?.causedBy && advice?.includes("tasks cancel") ? undefined : advice,
     ]),
   );
   const [finding] = findings;
