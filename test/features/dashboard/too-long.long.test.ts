@@ -39,7 +39,6 @@ async function remedy(world: World, app: App, found: Finding[], code: string) {
   const commands: Record<string, () => Promise<unknown>> = {
     "tasks cancel": () => app.tasks.cancel(id),
     "tasks signal": () => app.tasks.signal(id, name, true),
-    "tasks edit": () => app.tasks.edit(id, { in: 0 }),
   };
   await world.drive(commands[`${noun} ${verb}`]?.() ?? Promise.reject(new Error(found[0]?.advice)));
   expect(await after(world, 15)).toEqual([]);
@@ -100,9 +99,11 @@ test("the hung holder of a mutex is cancelled, and the limit stays", async () =>
   const task = timed(world, { limit: { running: 1 } });
   const { app } = await working(world, [task]);
   for (const ms of [HOUR, 1, 1]) await task.delay(ms);
-  const found = await after(world, 50);
-  expect(found[0]?.reason?.limit).toEqual({ name: "call" });
-  await remedy(world, app, found, "limit");
+  // Without successes to compare with, a long run is no sign of a hang.
+  expect(await after(world, 50)).toEqual([]);
+  const [waiting, ...causes] = await after(world, 600);
+  expect(waiting?.reason?.limit).toEqual({ name: "call" });
+  await remedy(world, app, causes, "running-too-long");
 });
 
 test("a holder that ignores its cancel stays a finding, which names the restart", async () => {
@@ -143,16 +144,14 @@ test("a callback is overdue after its warnAfter", async () => {
 
 test("a task that snoozes for ever, and one that snoozes beyond its warnAfter", async () => {
   await using world = createWorld();
-  let isReady = false;
-  const run = (ms: number) => (ms === 0 || isReady ? undefined : snooze(ms));
+  const run = (ms: number) => (ms === 0 ? undefined : snooze(ms));
   const task = defineTask({ name: "poll", run });
   const { app } = await working(world, [task]);
   await task.delayMany([...times(6, 0), 4_000]);
   await remedy(world, app, await after(world, 70), "snoozing-too-long");
-  await task.delay(HOUR, { warnAfter: "10s" });
-  const found = await after(world, 15);
-  isReady = true;
-  await remedy(world, app, found, "task-late");
+  const { id } = await task.delay(HOUR, { warnAfter: "10s" });
+  const advice = expect.stringContaining(`etask tasks get ${id}`);
+  expect(await after(world, 15)).toMatchObject([{ code: "task-late", advice }]);
 });
 
 test("a slowdown stays a finding when it has outlasted the healthy time", async () => {
