@@ -8,6 +8,7 @@ import { limitSilence } from "../../base/time/silence.ts";
 import { isOlderVersion } from "../../base/version.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { sqlStateOf } from "./failure.ts";
+import { PINS } from "./sql/common.ts";
 
 /** A connection that owes an answer and is silent for this long may be dead. */
 export const OVERDUE_MS = 3_000;
@@ -19,10 +20,10 @@ const CLOSE_MS = 1_000;
  * reach other clients, so the SQL functions also set what they need, for their own transaction.
  */
 const SETTINGS = JSON.stringify({
+  ...PINS,
   statement_timeout: "0",
   transaction_timeout: "0",
   idle_session_timeout: "0",
-  lock_timeout: "2500ms",
   client_min_messages: "warning",
   default_transaction_isolation: "read committed",
   // So that the server ends a backend whose connection was dropped silently.

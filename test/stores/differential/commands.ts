@@ -63,9 +63,14 @@ const guard = fc.record({
   is: fc.constantFrom("absent", "present", "unchanged", "created"),
   at: moment,
 });
+const value = fc.oneof(
+  { weight: 12, arbitrary: fc.constantFrom("1", "2", "") },
+  // PostgreSQL stores a value of this size in another way.
+  { weight: 1, arbitrary: fc.constant("3".repeat(2_048)) },
+);
 const write = fc.record({
   key,
-  value: optional(3, fc.constantFrom("1", "2", "")),
+  value: optional(3, value),
   lease: optional(0.3, lease),
 });
 const part = fc.record({

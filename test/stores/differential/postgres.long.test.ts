@@ -1,19 +1,47 @@
+import { AssertionError } from "node:assert";
 import fc from "fast-check";
-import { test } from "vitest";
-import { openDriverAt } from "../../support/postgres-harness.ts";
-import { startPostgres } from "../../support/postgres-server.ts";
+import { describe, expect, test } from "vitest";
+import type { PostgresStore } from "../../../src/store/postgres/postgres-store.ts";
+import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgres-harness.ts";
+import { editRoutine, PADDING } from "../postgres/commit-paths.ts";
 import { sequences } from "./commands.ts";
 import { RUNS, TEST_MS_MAX, underLimits } from "./limits.ts";
 import { runSequence } from "./run-sequence.ts";
 import { serverWorld } from "./worlds.ts";
 
-test("differential: PostgreSQL answers as the model does", { timeout: TEST_MS_MAX }, async () => {
-  // What is compared here are answers; durability is not, and waiting for the disk takes time.
-  await using server = await startPostgres({ fsync: "off" });
-  await using store = await openDriverAt(server.url);
-  const world = serverWorld("PostgreSQL", store);
-  await fc.assert(
-    fc.asyncProperty(sequences, (commands) => runSequence(commands, [world])),
-    underLimits(RUNS),
-  );
+// What is compared here are answers; durability is not, and waiting for the disk takes time.
+const server = postgresForFile({ fsync: "off" });
+
+/** Each way to write a commit, with the routine and the expression that judge its guards. */
+const PATHS = [
+  { name: "small commits", added: [], in: "commit", kind: "guard_kinds[i]" },
+  { name: "large commits", added: [PADDING], in: "write_if", kind: "w.kind" },
+];
+/** In the order of their numbers in SQL. */
+const GUARD_KINDS = ["absent", "present", "unchanged", "created"];
+
+describe.each(PATHS)("differential: $name", { timeout: TEST_MS_MAX }, (path) => {
+  function answersAsModel(store: PostgresStore) {
+    const commit = store.commit.bind(store);
+    store.commit = async (parts) =>
+      (await commit([...parts, ...path.added])).slice(0, parts.length);
+    const world = serverWorld("PostgreSQL", store);
+    return fc.asyncProperty(sequences, (commands) => runSequence(commands, [world]));
+  }
+
+  test("PostgreSQL answers as the model does", async () => {
+    await using store = await openDriverAt(newStoreIn(server().url));
+    await fc.assert(answersAsModel(store), underLimits(RUNS));
+  });
+
+  test.each(GUARD_KINDS)("it does not if the guard %s always holds", async (kind) => {
+    const url = newStoreIn(server().url);
+    await using store = await openDriverAt(url);
+    const routine = `${new URL(url).searchParams.get("schema")}.${path.in}`;
+    const judge = `case ${path.kind}`;
+    const mutant = `${judge} when ${GUARD_KINDS.indexOf(kind)} then true`;
+    await editRoutine(server(), routine, judge, mutant);
+    const run = await fc.check(answersAsModel(store), { numRuns: RUNS, endOnFailure: true });
+    expect(run.errorInstance).toBeInstanceOf(AssertionError);
+  });
 });

@@ -13,12 +13,43 @@ export const RAISED = {
 } as const;
 
 /**
- * Settings of every function that a client or a procedure calls; the functions below inherit them.
  * Plans must not depend on statistics, which are always out of date for tables that grow and shrink
- * within seconds. A statement that meets a locked table ends by itself.
+ * within seconds. A statement that meets a locked table ends by itself. Each value is spelled as
+ * the server shows it.
  */
-export const PINNED = `set enable_seqscan = off set enable_bitmapscan = off set jit = off
-  set plan_cache_mode = force_generic_plan set lock_timeout = '2500ms'`;
+export const PINS = {
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+  jit: "off",
+  plan_cache_mode: "force_generic_plan",
+  lock_timeout: "2500ms",
+} as const;
+
+function eachPin(sql: (name: string, value: string) => string, separator: string): string {
+  return Object.entries(PINS)
+    .map(([name, value]) => sql(name, value))
+    .join(separator);
+}
+
+/** For every function that a client or a procedure calls; the functions below inherit them. */
+export const PINNED: string = eachPin((name, value) => `set ${name} = '${value}'`, " ");
+
+const LACKS_PIN = eachPin((name, value) => `current_setting('${name}') <> '${value}'`, " or ");
+const SET_PINS = eachPin((name, value) => `set_config('${name}', '${value}', true)`, " || ");
+
+/**
+ * PL/pgSQL that pins them until the transaction ends, for a procedure, which cannot be `PINNED`.
+ * A direct connection has them already, and a transaction that changes no setting is cheaper.
+ */
+export const PIN_TRANSACTION: string = `if ${LACKS_PIN} then unused := ${SET_PINS}; end if;`;
+
+/** The first half of our advisory locks: "etas" in ASCII. */
+export const LOCK_CLASS = 0x65746173;
+
+/** The arguments of the advisory lock of writers. */
+export function lockKey(s: string): string {
+  return `${LOCK_CLASS}, '${s}.log'::regclass::oid::int`;
+}
 
 /** The expression for the start of the server and the database. It needs no privilege. */
 export const PLACE_SQL =

@@ -17,10 +17,9 @@
  * once the store is open.
  */
 import { quoted } from "../url.ts";
-import { packed } from "./common.ts";
+import { lockKey, packed } from "./common.ts";
 import { KEYS_END } from "./large-values.ts";
 import { COPY_VERSION, MARKER_TABLE } from "./tables.ts";
-import { lockKey } from "./writing.ts";
 
 /** Most entries that one statement deletes. */
 const CLEARED_MAX = 1_000;

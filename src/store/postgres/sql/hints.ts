@@ -13,6 +13,9 @@ export const HINT_PART = -1;
 /** The number of the seal instead, if the hint has values and so needs their versions. */
 export const VERSIONS_PART = -3;
 
+/** The condition, in the procedure `commit`, that its hint needs versions. */
+export const WANTS_VERSIONS: string = `read_parts[2] = ${VERSIONS_PART}`;
+
 /**
  * The secret is a row above all valid keys, because older releases warn of an unknown table;
  * compat(data).
@@ -54,22 +57,38 @@ export function hintedPayloadSql(
       || ' ' || encode(${hint}, 'escape')`;
 }
 
-/** The function that makes the versions of `../hinted-entries.ts`. */
-export function hintedVersionsSql(s: string): string {
+/** The expressions for a revision, its entries, the keys of its writes, and its hint's seal. */
+interface VersionedSql {
+  readonly head: string;
+  readonly written: string;
+  readonly keys: string;
+  readonly seal: string;
+}
+
+/** PL/pgSQL that sets `into` to the versions of `../hinted-entries.ts`. It needs an entry `e`. */
+export function versionsSql(into: string, { head, written, keys, seal }: VersionedSql): string {
   const digest = (text: string) =>
-    `left(encode(sha256(seal || decode(head::text || ${text}, 'escape')), 'hex'), 32)`;
+    `left(encode(sha256(${seal} || decode(${head}::text || ${text}, 'escape')), 'hex'), 32)`;
+  return `${into} := '';
+  foreach e in array ${written} loop
+    continue when e.value is null or e.version <= 1;
+    ${into} := ${into} || encode(substr(varbit_send(
+      (e.created::bit(64) || e.version::bit(56) || array_position(${keys}, e.key)::bit(8))
+      # ('x' || ${digest(`' mask ' || (length(${into}) / 2)::text`)})::bit(128)), 5), 'hex');
+  end loop;
+  ${into} := ${into} || ${digest(`' sign ' || ${into}`)};`;
+}
+
+/** The function that makes the versions of a revision in the log. */
+export function hintedVersionsSql(s: string): string {
+  const written = `(select written from ${s}.log where revision = head)`;
   return `
 create or replace function ${s}.hinted_versions(head bigint, keys bytea[], seal bytea)
 returns text language plpgsql ${PINNED} as $$
-declare e ${s}.entries; blocks text := '';
+declare e ${s}.entries; versions text;
 begin
-  foreach e in array (select written from ${s}.log where revision = head) loop
-    continue when e.value is null or e.version <= 1;
-    blocks := blocks || encode(substr(varbit_send(
-      (e.created::bit(64) || e.version::bit(56) || array_position(keys, e.key)::bit(8))
-      # ('x' || ${digest("' mask ' || (length(blocks) / 2)::text")})::bit(128)), 5), 'hex');
-  end loop;
-  return blocks || ${digest("' sign ' || blocks")};
+  ${versionsSql("versions", { head: "head", written, keys: "keys", seal: "seal" })}
+  return versions;
 end $$;
 `;
 }

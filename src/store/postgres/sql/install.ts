@@ -22,15 +22,16 @@ import {
   namespaceSql,
   replaceRoutinesSql,
 } from "./additions.ts";
+import { LOCK_CLASS } from "./common.ts";
 import { createSecretSql } from "./hints.ts";
 import { readingSql } from "./reading.ts";
 import { hasOldRequestFunctionsSql } from "./request-functions.ts";
 import { ALL_TABLES, firstRowsSql, MARKER_TABLE, tablesSql } from "./tables.ts";
 import { replaceViewSql } from "./views.ts";
-import { LOCK_CLASS, writingSql } from "./writing.ts";
+import { writingSql } from "./writing.ts";
 
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
-export const FUNCTIONS_VERSION = 7;
+export const FUNCTIONS_VERSION = 8;
 
 /** From this version on, no setting of a role cuts the wait for a replica short. */
 export const UNTIMED_VERSION = 2;

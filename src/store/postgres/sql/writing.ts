@@ -24,15 +24,19 @@
  *    a small commit that meets no other writer does everything in one, and holds both locks for one
  *    flush. Writers that arrive meanwhile follow those rules, and share the next flush. With
  *    synchronous replicas all writers follow them, because that wait has no bound.
+ *
+ * A commit's rows are written by the block of `small-commit.ts`, or else by the function `apply`.
+ * Either way, the procedure `commit` then publishes them by these rules.
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
-import { newestIn, PINNED, PLACE_SQL, packed, RAISED, SERVER_PART } from "./common.ts";
+import { bytesOf, changes, entryAfter, holds, requireLeasesSql } from "./commit-rules.ts";
+import { lockKey, newestIn, PINNED, PLACE_SQL, packed, RAISED, SERVER_PART } from "./common.ts";
 import {
   HINT_PART,
   hintedPayloadSql,
   hintedVersionsSql,
   replaceSecretSql,
-  VERSIONS_PART,
+  WANTS_VERSIONS,
 } from "./hints.ts";
 import { inboxSql } from "./inbox.ts";
 import {
@@ -42,6 +46,7 @@ import {
   LARGE_BYTES,
   referenceTo,
 } from "./large-values.ts";
+import { SMALL_WRITES_MAX, smallCommitSql } from "./small-commit.ts";
 import { firstRowsSql, MARKER_TABLE } from "./tables.ts";
 
 /** A jump is at least this far, in case the clock of the new server is behind. */
@@ -50,8 +55,6 @@ export const JUMP_MIN = 1_000_000;
 /** The longest time between two ticks, while any process uses the store. */
 export const TICK_MS = 2_000;
 
-/** A commit with more writes is a batch: others are likely to follow while it is flushed. */
-const SMALL_WRITES_MAX = 16;
 /** For this long after meeting another writer, a connection expects to meet more. */
 const CONTENDED_MS = 30;
 
@@ -67,19 +70,14 @@ const READ_COMMITTED = `if current_setting('transaction_isolation') <> 'read com
     set transaction isolation level read committed;
   end if;`;
 
-/** The first half of our advisory locks: "etas" in ASCII. */
-export const LOCK_CLASS = 0x65746173;
+/** The condition that the current transaction will wait for the disk and the replicas. */
+const WAITS_FOR_FLUSH = "current_setting('synchronous_commit') in ('on', 'remote_apply')";
 
 /** The functions that write. `s` is the quoted schema; watches listen to `channel`. */
 export function writingSql(s: string, channel: string): string {
   const revisions = revisionSql(s) + writeSql(s) + durabilitySql(s, channel);
   const commits = applySql(s) + hintedVersionsSql(s) + commitSql(s, channel);
   return revisions + commits + inboxSql(s) + leasesSql(s) + tickSql(s, channel);
-}
-
-/** The arguments of the advisory lock of writers. */
-export function lockKey(s: string): string {
-  return `${LOCK_CLASS}, '${s}.log'::regclass::oid::int`;
 }
 
 function revisionSql(s: string): string {
@@ -111,13 +109,8 @@ end $$;
 `;
 }
 
-/** The condition that the guard `g` holds for the entry `e`. */
-function holds(g: string, e: string): string {
-  return `case ${g}.kind when 0 then ${e}.created is null when 1 then ${e}.created is not null
-      when 2 then ${e}.modified = ${g}.number else ${e}.created = ${g}.number end is true`;
-}
-
 function writeSql(s: string): string {
+  const write = { key: "w.key", value: "w.value", lease: "w.lease" };
   return `
 -- Writes one revision after "head", unless nothing changes; returns the newest revision, or null if
 -- a guard does not hold. A guard at the position of the write of its key shares its look-up.
@@ -129,19 +122,17 @@ declare written ${s}.entries[]; replaced ${s}.entries[]; places tid[]; bytes int
   archived bytea[]; has_large boolean; is_refused boolean;
 begin
   select
-    array_agg(row(w.key, w.value, coalesce(o.created, head + 1), head + 1,
-      coalesce(o.version, 0) + 1, w.lease)::${s}.entries)
-      filter (where w.value is not null or o.key is not null),
+    array_agg(${entryAfter(s, write, "o", "head")}) filter (where ${changes(write, "o")}),
     array_agg(row(o.key, o.value, o.created, o.modified, o.version, o.lease)::${s}.entries)
       filter (where o.is_small),
     array_agg(o.ctid) filter (where o.is_small),
-    sum(length(w.key) + coalesce(length(w.value), 0)),
+    sum(${bytesOf(write)}),
     array_agg(o.key) filter (where not o.is_small),
     bool_or(length(w.value) >= ${LARGE_BYTES}),
     bool_or(not case when w.guarded is null then true
-      when w.guarded = w.key then ${holds("w", "o")}
-      else coalesce((select ${holds("w", "e")} from ${s}.entries e where e.key = w.guarded),
-        w.kind = 0) end)
+      when w.guarded = w.key then ${holds("w.kind", "w.number", "o")}
+      else coalesce((select ${holds("w.kind", "w.number", "e")}
+        from ${s}.entries e where e.key = w.guarded), w.kind = 0) end)
   into written, replaced, places, bytes, archived, has_large, is_refused
   from (select unnest(keys) as key, unnest(vals) as value, unnest(leases) as lease,
       unnest(guard_keys) as guarded, unnest(guard_kinds) as kind, unnest(guard_revisions) as number
@@ -170,7 +161,31 @@ begin return ${s}.write_if(head, null, null, null, keys, vals, leases); end $$;
 `;
 }
 
+/** PL/pgSQL for `require_flush`, which a direct connection need not call. */
+function requireFlushSql(s: string): string {
+  return `if not (${WAITS_FOR_FLUSH} and current_setting('client_min_messages') = 'warning') then
+      unused := ${s}.require_flush();
+    end if;`;
+}
+
+/**
+ * PL/pgSQL that publishes `head` with the current transaction and then runs `then`, unless this
+ * connection has just met another writer. `isAlone`: the condition that it meets none now.
+ */
+function publishAloneSql(s: string, isAlone: string, head: string, then: string): string {
+  const nowMs = "(date_part('epoch', clock_timestamp()) * 1000)::bigint";
+  const contendedAt = "nullif(current_setting('etask.contended_at', true), '')::bigint";
+  return `if (${isAlone}) is not true then
+      unused := set_config('etask.contended_at', ${nowMs}::text, false);
+    elsif (abs(${nowMs} - ${contendedAt}) < ${CONTENDED_MS}) is not true then
+      ${requireFlushSql(s)}
+      insert into ${s}.durable values (${head});
+      ${then}
+    end if;`;
+}
+
 function durabilitySql(s: string, channel: string): string {
+  const isAlone = `is_free and ${newestIn(`${s}.durable`)} = previous`;
   return `
 -- A parameter of this type switches statement_timeout off for its statement, also behind a pooler.
 -- A procedure cannot do that, because its timer is running by then. But parameters are checked
@@ -189,24 +204,16 @@ begin return ${newestIn(`${s}.durable`)}; end $$;
 create or replace function ${s}.require_flush() returns text language plpgsql as $$
 begin
   return set_config('client_min_messages', 'warning', true) ||
-    case when current_setting('synchronous_commit') not in ('on', 'remote_apply')
-      then set_config('synchronous_commit', 'on', true) end;
+    case when not ${WAITS_FOR_FLUSH} then set_config('synchronous_commit', 'on', true) end;
 end $$;
 
--- Publishes "head" with the current transaction, unless this connection meets another writer or has
--- just met one. "is_free": the lock was free. "previous" may still wait for its flush.
--- The caller notifies.
+-- compat(live, 0.8): its procedure "commit" calls this, and may be running during the upgrade.
 create or replace function ${s}.publish_alone(is_free boolean, previous bigint, head bigint)
 returns boolean language plpgsql ${PINNED} as $$
-declare now_ms bigint := date_part('epoch', clock_timestamp()) * 1000; unused text;
+declare unused text;
 begin
-  if is_free then is_free := ${newestIn(`${s}.durable`)} = previous; end if;
-  if not is_free then unused := set_config('etask.contended_at', now_ms::text, false); end if;
-  if abs(now_ms - nullif(current_setting('etask.contended_at', true), '')::bigint) < ${CONTENDED_MS}
-    then return false; end if;
-  unused := ${s}.require_flush();
-  insert into ${s}.durable values (head);
-  return true;
+  ${publishAloneSql(s, isAlone, "head", "return true;")}
+  return false;
 end $$;
 
 -- Returns when "head" and the current transaction are durable, and tells the watches.
@@ -226,16 +233,17 @@ const COMMIT_PARAMETERS = `
   guard_parts int[], guard_keys bytea[], guard_kinds int[], guard_revisions bigint[],
   read_parts int[], read_keys bytea[],
   write_parts int[], write_keys bytea[], write_values bytea[], write_leases bigint[]`;
+const COMMIT_ARGUMENTS = `guard_parts, guard_keys, guard_kinds, guard_revisions,
+    read_parts, read_keys, write_parts, write_keys, write_values, write_leases`;
 
 function applySql(s: string): string {
   return `
--- Judges the parts of a commit, and writes those that hold. The kinds of guards are: absent,
--- present, unchanged, created. Deposits for the keys of guards come first: they are older.
+-- Takes the lock, and applies a commit. Deposits for the keys of guards come first: they are older.
 -- Guards with a subscript below 1 repeat others, so they matter only if a guard fails.
 create or replace function ${s}.apply(${COMMIT_PARAMETERS},
   out judged bigint, out revision bigint, out refused int[], out reads text, out took_in boolean
 ) language plpgsql ${PINNED} as $$
-declare lost bigint; deposited bytea; more boolean;
+declare deposited bytea; more boolean; outcome record;
 begin
   judged := ${s}.lock();
   select key into deposited from ${s}.inbox where key = any(guard_keys[1:]);
@@ -249,15 +257,32 @@ begin
       end loop;
     end loop;
   end if;
-  revision := ${s}.write_if(judged, guard_keys[1:], guard_kinds[1:], guard_revisions[1:],
-    write_keys, write_values, write_leases);
+  outcome := ${s}.apply_after(judged, null, ${COMMIT_ARGUMENTS});
+  revision := outcome.revision;
+  refused := outcome.refused;
+  reads := outcome.reads;
+end $$;
+
+-- Judges the parts of a commit at the newest revision, and writes those that hold. The caller has
+-- the lock. "all_hold" is null unless it has judged the guards already.
+create or replace function ${s}.apply_after(judged bigint, all_hold boolean, ${COMMIT_PARAMETERS},
+  out revision bigint, out refused int[], out reads text
+) language plpgsql as $$
+declare lost bigint;
+begin
+  if all_hold is null then
+    revision := ${s}.write_if(judged, guard_keys[1:], guard_kinds[1:], guard_revisions[1:],
+      write_keys, write_values, write_leases);
+  elsif all_hold then
+    revision := ${s}.write_if(judged, null, null, null, write_keys, write_values, write_leases);
+  end if;
   if revision is null then
     select array_agg(distinct g.part) into refused
     from (select unnest(guard_parts) as part, unnest(guard_keys) as key,
         unnest(guard_kinds) as kind, unnest(guard_revisions) as number) g
       left join lateral (select created, modified from ${s}.entries where key = g.key offset 0) e
         on true
-    where not ${holds("g", "e")};
+    where not ${holds("g.kind", "g.number", "e")};
     read_keys := array(
       select r.key from unnest(read_parts, read_keys) r(part, key) where r.part = any(refused));
     if write_parts[cardinality(write_parts)] >= ${COMMIT_PARTS_MAX} and ${READ_BYTES_MAX} <
@@ -272,65 +297,67 @@ begin
     where w.part <> all(refused);
     revision := ${s}.write(judged, write_keys, write_values, write_leases);
   end if;
-  if array_remove(write_leases, null) <> '{}' then
-    select w.lease into lost from unnest(array_remove(write_leases, null)) w(lease)
-    where (select l.id from ${s}.leases l where l.id = w.lease) is null limit 1;
-    if found then raise 'lease lost' using errcode = '${RAISED.leaseLost}', detail = lost; end if;
-  end if;
+  ${requireLeasesSql(s)}
 end $$;
 `;
 }
 
 function commitSql(s: string, channel: string): string {
+  // The previous revision may still wait for its flush, although its writer has released the lock.
+  const isAlone = `is_free and coalesce(published, ${s}.durable_revision()) = judged`;
+  const notify = `unused := pg_notify('${channel}', payload);`;
   return `
 create or replace procedure ${s}.commit(${COMMIT_PARAMETERS},
   out judged bigint, out revision bigint, out refused int[], out reads text
 ) language plpgsql as $$
-declare outcome record; may_be_alone boolean; is_free boolean; is_new boolean;
-  payload text; unused text;
+declare
+  expected_server bytea := case when read_parts[cardinality(read_parts)] = ${SERVER_PART}
+    then read_keys[cardinality(read_keys)] end;
+  is_free boolean; published bigint; all_hold boolean; outcome record; took_in boolean := false;
+  is_new boolean; payload text; unused text;
 begin
   ${READ_COMMITTED}
-  may_be_alone := cardinality(write_keys) <= ${SMALL_WRITES_MAX}
-    and current_setting('synchronous_standby_names') = '';
   is_free := pg_try_advisory_xact_lock(${lockKey(s)});
-  outcome := ${s}.apply(guard_parts, guard_keys, guard_kinds, guard_revisions,
-    read_parts, read_keys, write_parts, write_keys, write_values, write_leases);
-  -- After the writes, which it rolls back: a restored schema may take our name at any moment.
-  if read_parts[cardinality(read_parts)] = ${SERVER_PART}
-    and read_keys[cardinality(read_keys)] <> convert_to(${s}.server(), 'UTF8') then
-    raise 'other server' using errcode = '${RAISED.otherServer}';
-  end if;
-  judged := outcome.judged;
-  revision := outcome.revision;
-  refused := outcome.refused;
-  reads := outcome.reads;
-  -- Deposits that were taken in have revisions of their own, which the hint does not cover.
-  payload := case when read_parts[1] = ${HINT_PART} and revision > judged and not outcome.took_in
-    then ${hintedPayloadSql("revision", "refused", "read_keys[1]", "read_keys[2]")}
-    else revision::text end;
-  -- Without a refused part there are no reads, so their column is free for the versions.
-  if read_parts[2] = ${VERSIONS_PART} and refused is null and not outcome.took_in then
-    reads := ${s}.hinted_versions(revision, write_keys, read_keys[2]);
-    payload := payload || ' ' || reads;
-  end if;
-  if may_be_alone and revision > judged then
-    if ${s}.publish_alone(is_free, judged, revision) then
-      unused := pg_notify('${channel}', payload);
-      commit;
-      return;
+  ${smallCommitSql(s)}
+  if revision is null then
+    if judged is null then
+      outcome := ${s}.apply(${COMMIT_ARGUMENTS});
+      judged := outcome.judged;
+      took_in := outcome.took_in;
+    else outcome := ${s}.apply_after(judged, all_hold, ${COMMIT_ARGUMENTS});
+    end if;
+    revision := outcome.revision;
+    refused := outcome.refused;
+    reads := outcome.reads;
+    -- Without a refused part there are no reads, so their column is free for the versions.
+    if ${WANTS_VERSIONS} and refused is null and not took_in then
+      reads := ${s}.hinted_versions(revision, write_keys, read_keys[2]);
     end if;
   end if;
-  if not outcome.took_in then
+  -- After the writes, which it rolls back: a restored schema may take our name at any moment.
+  if expected_server <> convert_to(${s}.server(), 'UTF8') then
+    raise 'other server' using errcode = '${RAISED.otherServer}';
+  end if;
+  -- Deposits that were taken in have revisions of their own, which the hint does not cover.
+  payload := case when read_parts[1] = ${HINT_PART} and revision > judged and not took_in
+    then ${hintedPayloadSql("revision", "refused", "read_keys[1]", "read_keys[2]")}
+    else revision::text end;
+  if refused is null and reads is not null then payload := payload || ' ' || reads; end if;
+  if revision > judged and cardinality(write_keys) <= ${SMALL_WRITES_MAX}
+    and current_setting('synchronous_standby_names') = '' then
+    ${publishAloneSql(s, isAlone, "revision", `${notify} commit; return;`)}
+  end if;
+  if not took_in then
     unused := set_config('synchronous_commit', 'off', true);
     commit and chain;
   end if;
   is_new := revision > ${s}.durable_revision();
   if is_new or current_setting('synchronous_standby_names') <> '' then
-    unused := ${s}.require_flush();
+    ${requireFlushSql(s)}
     insert into ${s}.durable values (revision);
     commit;
   end if;
-  if is_new or revision > judged then unused := pg_notify('${channel}', payload); end if;
+  if is_new or revision > judged then ${notify} end if;
 end $$;
 `;
 }

@@ -1,0 +1,81 @@
+/**
+ * # How a small commit is written
+ *
+ * At an ordinary rate, a server process wakes up for one commit, with cold caches. Its cost then
+ * follows the number of queries and functions that it runs, not the number of rows. So the
+ * procedure `commit` begins with a block that has one query, and calls no function of ours.
+ *
+ * The block either writes the whole commit, or leaves before it writes anything. It keeps the lock
+ * and passes on what it has found, so that the functions of `writing.ts` need not look again:
+ *
+ * | it leaves if                                     | `judged` | `all_hold` | what follows  |
+ * |--------------------------------------------------|----------|------------|---------------|
+ * | the commit has many writes or guards             | null     | null       | `apply`       |
+ * | the server is new, or a guard's key has deposits | null     | null       | `apply`       |
+ * | a guard does not hold                            | the head | false      | `apply_after` |
+ * | a value is large, or nothing changes             | the head | true       | `apply_after` |
+ */
+import { bytesOf, changes, entryAfter, holds, requireLeasesSql } from "./commit-rules.ts";
+import { lockKey, newestIn, PIN_TRANSACTION } from "./common.ts";
+import { versionsSql, WANTS_VERSIONS } from "./hints.ts";
+import { LARGE_BYTES, referenceTo } from "./large-values.ts";
+import { MARKER_TABLE } from "./tables.ts";
+
+/** A commit with more writes is a batch: others are likely to follow while it is flushed. */
+export const SMALL_WRITES_MAX = 16;
+/** The block searches an array for each guard, which is slow for many. */
+const SMALL_GUARDS_MAX = 32;
+
+/**
+ * The block. If it writes, it sets `revision`, and `reads` to the versions that the hint needs.
+ * It trusts the client's name for the server, which `commit` checks after the writes.
+ */
+export function smallCommitSql(s: string): string {
+  const write = { key: "write_keys[i]", value: "write_values[i]", lease: "write_leases[i]" };
+  const hinted = { head: "revision", written: "written", keys: "write_keys", seal: "read_keys[2]" };
+  return `<<small>> declare
+    known ${s}.entries[]; known_keys bytea[]; e ${s}.entries;
+    written ${s}.entries[]; replaced ${s}.entries[]; bytes int; lost bigint;
+  begin
+    exit small when (cardinality(write_keys) <= ${SMALL_WRITES_MAX}
+      and cardinality(guard_keys) <= ${SMALL_GUARDS_MAX}) is not true;
+    ${PIN_TRANSACTION}
+    if not is_free then unused := pg_advisory_xact_lock(${lockKey(s)}); end if;
+
+    -- A large value is not read: its entry is known as a reference, with a negated version.
+    select array_agg(o.key),
+      array_agg(case when length(o.value) < ${LARGE_BYTES} then o else ${referenceTo(s, "o")} end),
+      (select ${newestIn(`${s}.log`)} from ${s}.${MARKER_TABLE} m
+        where m.server = convert_from(expected_server, 'UTF8')
+          and not exists (select from ${s}.inbox where key = any(guard_keys))),
+      ${newestIn(`${s}.durable`)}
+    into known_keys, known, judged, published
+    from ${s}.entries o where o.key = any(guard_keys || write_keys);
+    exit small when judged is null;
+
+    all_hold := true;
+    for i in 1..coalesce(array_upper(guard_keys, 1), 0) loop
+      e := known[array_position(known_keys, guard_keys[i])];
+      continue when ${holds("guard_kinds[i]", "guard_revisions[i]", "e")};
+      all_hold := false;
+      exit small;
+    end loop;
+
+    for i in 1..cardinality(write_keys) loop
+      e := known[array_position(known_keys, write_keys[i])];
+      exit small when e.version < 0 or length(write_values[i]) >= ${LARGE_BYTES};
+      bytes := coalesce(bytes, 0) + ${bytesOf(write)};
+      continue when not ${changes(write, "e")};
+      written := written || ${entryAfter(s, write, "e", "judged")};
+      if e.key is not null then replaced := replaced || e; end if;
+    end loop;
+    exit small when written is null;
+
+    revision := judged + 1;
+    if replaced is not null then delete from ${s}.entries where key = any(write_keys); end if;
+    insert into ${s}.entries select * from unnest(written) w where w.value is not null;
+    insert into ${s}.log values (revision, bytes, written, coalesce(replaced, '{}'));
+    ${requireLeasesSql(s)}
+    if ${WANTS_VERSIONS} then ${versionsSql("reads", hinted)} end if;
+  end;`;
+}
