@@ -65,8 +65,9 @@ export function arrivalsOf(
   { durationsMs }: Load,
   rate: number,
   seconds: number,
+  seed = 1,
 ): readonly Arrival[] {
-  const random = createSeededRandom(1);
+  const random = createSeededRandom(seed);
   const arrivals = Array.from({ length: Math.round(rate * seconds) }, (_, index) => ({
     atMs: random.next() * seconds * 1_000,
     lastsMs: durationsMs[index % durationsMs.length] ?? 0,

@@ -6,6 +6,7 @@ import { nodeProgram } from "./node-program.ts";
 
 /**
  * Follows each contender of etask by the same one from the checkout in `folder`, if there is one.
+ * Only the client is that checkout's; the program around it is ours, so both are measured alike.
  *
  * @throws Refusal unless that checkout is built.
  */
@@ -19,11 +20,12 @@ export function withBase<Each extends Contender>(
     throw new Refusal(`--base needs a built checkout. Run npm ci && npm run build in ${checkout}.`);
   }
   const { version } = JSON.parse(readFileSync(join(checkout, "package.json"), "utf8"));
+  const program = nodeProgram("etask");
   const baseOf = (own: Each): Each => ({
     ...own,
     name: `${own.name}-base`,
     title: `${own.title} (base, ${version})`,
-    program: nodeProgram("etask", join(checkout, "bench/peers/program.ts")),
+    program: { ...program, args: [...program.args, checkout] },
     checkout,
   });
   return contenders.flatMap((each) =>

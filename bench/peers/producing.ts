@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Destination, Job } from "./contender.ts";
 import {
   type AwaitReply,
@@ -155,6 +156,34 @@ export async function enqueueFlow(
   await within(LAST_MS_MAX, Promise.all(underWay), () => `${underWay.size} tasks are missing`);
   if (failure !== undefined) throw failure;
   return { sent, skipped, ...(call && { results: latencyOf(results) }) };
+}
+
+/** Enqueues each task when it is due, and sleeps in between. Its clock starts with its call. */
+export async function enqueueArrivals(
+  client: Client,
+  { queue, atMs, inFlightMax, workflow, bytes }: Commands["arrivals"],
+): Promise<Replies["arrivals"]> {
+  const send = (job: Job) => {
+    if (workflow === undefined) return client.enqueue(job, { queue });
+    if (client.begin === undefined) throw new Error("This client has no workflows.");
+    return client.begin(workflow, job, 1);
+  };
+  const arrivals = atMs.map((ms) => ({ ms, job: randomJobOf(bytes) }));
+  const underWay = new Set<Promise<unknown>>();
+  const failures: unknown[] = [];
+  const at = nowMs();
+  for (const { ms, job } of arrivals) {
+    const earlyMs = Math.round(at + ms - nowMs());
+    if (earlyMs > 0) await sleep(earlyMs);
+    if (underWay.size >= inFlightMax) await Promise.race(underWay);
+    const call: Promise<unknown> = send({ ...job, at: nowMs() })
+      .catch((error: unknown) => failures.push(error))
+      .finally(() => underWay.delete(call));
+    underWay.add(call);
+  }
+  await Promise.all(underWay);
+  if (failures.length > 0) throw failures[0];
+  return { at };
 }
 
 /** What enqueues a job and waits for its result, if the client can. */

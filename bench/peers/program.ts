@@ -1,12 +1,15 @@
 /**
  * The program that produces and works for every contender that has a client for Node:
- * `program.ts MODULE` opens `contenders/MODULE.ts` and does what `protocol.ts` says. It ends when
- * its input ends, so nothing is left when the process that measures dies.
+ * `program.ts MODULE [CHECKOUT]` opens `contenders/MODULE.ts`, of that checkout if one is given,
+ * and does what `protocol.ts` says. It ends when its input ends, so nothing is left when the
+ * process that measures dies.
  */
+import { pathToFileURL } from "node:url";
 import type { Client, Connection } from "./contender.ts";
 import {
   awaitResults,
   beginWorkflows,
+  enqueueArrivals,
   enqueueBulk,
   enqueueFlow,
   enqueueSingles,
@@ -15,14 +18,15 @@ import type { Request } from "./protocol.ts";
 import { say, serve } from "./serving.ts";
 import { startWorking, type Working } from "./working.ts";
 
-const [module = ""] = process.argv.slice(2);
+const [module = "", checkout] = process.argv.slice(2);
+const peers = checkout === undefined ? "." : pathToFileURL(`${checkout}/bench/peers`).href;
 const clients: Client[] = [];
 let connection: Connection = {};
 let working: Working | undefined;
 
 /** The first `count` clients; opens those that are missing. */
 async function openClients(count = 1): Promise<readonly Client[]> {
-  const contender = (await import(`./contenders/${module}.ts`)) as {
+  const contender = (await import(`${peers}/contenders/${module}.ts`)) as {
     open(connection: Connection): Promise<Client>;
   };
   while (clients.length < count) {
@@ -63,6 +67,8 @@ async function obey(request: Request): Promise<unknown> {
       return enqueueBulk(opened(), request);
     case "flow":
       return enqueueFlow(opened(), request);
+    case "arrivals":
+      return enqueueArrivals(opened(), request);
     case "await":
       return awaitResults(opened(), request);
     case "begin":
@@ -70,6 +76,8 @@ async function obey(request: Request): Promise<unknown> {
     case "work":
       working = await startWorking(opened(), request, say);
       return null;
+    case "tally":
+      return working?.tally();
     case "stop":
       return stopWorking();
     case "close":

@@ -44,6 +44,17 @@ export interface Commands {
     readonly awaited?: boolean;
     readonly bytes: number;
   };
+  /** Enqueues tasks with new random inputs, and awaits no results. */
+  arrivals: {
+    readonly queue: string;
+    /** When each is due, in ms after the command, in ascending order. */
+    readonly atMs: readonly number[];
+    /** A task that is due waits while so many calls are unanswered. */
+    readonly inFlightMax: number;
+    /** Each task is this workflow. */
+    readonly workflow?: Workflow;
+    readonly bytes: number;
+  };
   await: Limited & {
     readonly queue: string;
     readonly callers: number;
@@ -58,7 +69,11 @@ export interface Commands {
     readonly limit?: Limit;
     /** It is to tell when each task started. */
     readonly timed?: true;
+    /** It says nothing on its own, which would cost CPU time; see `tally`. */
+    readonly silent?: true;
   };
+  /** Asks a worker what it has done since the last `tally`. */
+  tally: Record<never, never>;
   stop: Record<never, never>;
   /** Ends what `open` began; the next command is `open`. */
   close: Record<never, never>;
@@ -85,12 +100,23 @@ export interface Replies {
   enqueue: Sent;
   bulk: Sent;
   flow: FlowReply;
+  arrivals: Begun;
   await: AwaitReply;
-  /** When the first call began, by the machine's clock. */
-  begin: { readonly at: number };
+  begin: Begun;
   work: null;
+  tally: Tally;
   stop: WorkReply;
   close: null;
+}
+
+/** When a producer began to obey a command, by the machine's clock. */
+export interface Begun {
+  readonly at: number;
+}
+
+/** The tasks that have ended, and how long those that have started had waited. */
+export interface Tally extends Ended {
+  readonly waitedMs: readonly number[];
 }
 
 export interface Sent {

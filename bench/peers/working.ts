@@ -1,6 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Job } from "./contender.ts";
-import { type Commands, type Ended, latencyOf, nowMs, type WorkReply } from "./protocol.ts";
+import {
+  type Commands,
+  type Ended,
+  latencyOf,
+  nowMs,
+  type Tally,
+  type WorkReply,
+} from "./protocol.ts";
 
 const REPORT_MS = 50;
 
@@ -9,13 +16,14 @@ const SAMPLES_MAX = 1_000_000;
 
 /** A client that works until it is stopped. */
 export interface Working {
+  tally(): Tally;
   stop(): Promise<WorkReply>;
 }
 
 /** Starts working and says at most every 50 ms how many tasks have ended, while that changes. */
 export async function startWorking(
   client: Client,
-  { queue, concurrency, limit, timed }: Commands["work"],
+  { queue, concurrency, limit, timed, silent }: Commands["work"],
   say: (ended: Ended) => void,
 ): Promise<Working> {
   const starts: number[] = [];
@@ -45,8 +53,14 @@ export async function startWorking(
     if (seen.finished !== said) say({ finished: seen.finished, at: seen.lastAt });
     said = seen.finished;
   };
-  const timer = setInterval(tell, REPORT_MS);
+  const timer = silent ? undefined : setInterval(tell, REPORT_MS);
+  let tallied = 0;
   return {
+    tally: () => {
+      const finished = seen.finished - tallied;
+      tallied = seen.finished;
+      return { finished, at: seen.lastAt, waitedMs: starts.splice(0) };
+    },
     stop: async () => {
       await stopClient();
       clearInterval(timer);

@@ -167,7 +167,9 @@ export async function startPgBouncer(
   server: Pick<PostgresServer, "port">,
   given: Settings = {},
   passwords: Readonly<Record<string, string>> = {},
-): Promise<AsyncDisposable & { readonly url: string; readonly port: number }> {
+): Promise<
+  AsyncDisposable & { readonly url: string; readonly port: number; readonly pid: number }
+> {
   const { file, options } = findPostgres("pgbouncer");
   const [directory, port] = [await ownDirectory(), await freePort()];
   const [settings, users] = [join(directory, "pgbouncer.ini"), join(directory, "users")];
@@ -197,6 +199,7 @@ export async function startPgBouncer(
   return {
     url: `postgres://${ADMIN}@127.0.0.1:${port}/postgres`,
     port,
+    pid: running.pid,
     async [Symbol.asyncDispose]() {
       await running.stop("SIGKILL");
       await rm(directory, { recursive: true, force: true });

@@ -19,6 +19,8 @@ const run = promisify(execFile);
 const WAL_FILE_BYTES = 16 * 1024 ** 2;
 /** As many as `min_wal_size` keeps. */
 const WAL_FILES = 64;
+/** For a cluster that starts beside another one. Such runs write little. */
+const OWN_WAL_FILES = 24;
 const SPARE_WAL = "spare-wal";
 const MAINTAIN_MS_MAX = 60_000;
 
@@ -72,6 +74,8 @@ async function programOf(name: string): Promise<string | undefined> {
 }
 
 let template: Promise<string> | undefined;
+/** A running cluster writes to the template's spare WAL files. */
+let spareWalInUse = false;
 
 /** Starts a PostgreSQL with a new cluster on a free port; `args` go to the server. */
 export async function startPostgres(args: readonly string[] = []): Promise<Servers> {
@@ -80,7 +84,10 @@ export async function startPostgres(args: readonly string[] = []): Promise<Serve
   const directory = await ownDirectory(user);
   const data = join(directory, "data");
   await run("cp", ["-a", await template, data]);
-  await linkSpareWal(await template, data);
+  const usesSpareWal = !spareWalInUse;
+  spareWalInUse = true;
+  if (usesSpareWal) await linkSpareWal(await template, data);
+  else await writeWalFiles(data, join(data, "pg_wal"), OWN_WAL_FILES, user);
   const port = await freePort();
   const server = await startServer({
     file: (await programOf("postgres")) ?? "postgres",
@@ -112,6 +119,7 @@ export async function startPostgres(args: readonly string[] = []): Promise<Serve
     async [Symbol.asyncDispose]() {
       // Immediate shutdown: nobody wants its data.
       await server.stop("SIGQUIT");
+      if (usesSpareWal) spareWalInUse = false;
       await rm(directory, { recursive: true, force: true });
     },
   };
@@ -133,7 +141,9 @@ async function makeTemplate(user: User | undefined): Promise<string> {
   await run(initdb, args, { ...user, cwd: directory, timeout: 120_000 });
   const settings = Object.entries(POSTGRES_SETTINGS).map(([name, value]) => `${name} = '${value}'`);
   await writeFile(join(data, "postgresql.auto.conf"), `${settings.join("\n")}\n`);
-  await makeSpareWal(data, user);
+  const spare = join(directory, SPARE_WAL);
+  await mkdir(spare);
+  await writeWalFiles(data, spare, WAL_FILES, user);
   return data;
 }
 
@@ -141,20 +151,23 @@ async function makeTemplate(user: User | undefined): Promise<string> {
  * A server that has run for a while reuses its WAL files, while a new one must create each and fill
  * it with zeros as commits wait. So this writes the files that follow the cluster's first one.
  */
-async function makeSpareWal(data: string, user: User | undefined): Promise<void> {
+async function writeWalFiles(
+  data: string,
+  folder: string,
+  count: number,
+  user: User | undefined,
+): Promise<void> {
   const names = await readdir(join(data, "pg_wal"));
   const first = BigInt(`0x${names.find((name) => /^[0-9A-F]{24}$/.test(name))}`);
-  const spare = join(data, "..", SPARE_WAL);
-  await mkdir(spare);
   const zeros = Buffer.alloc(WAL_FILE_BYTES);
-  for (let next = first + 1n; next <= first + BigInt(WAL_FILES); next += 1n) {
-    const file = join(spare, next.toString(16).toUpperCase().padStart(24, "0"));
+  for (let next = first + 1n; next <= first + BigInt(count); next += 1n) {
+    const file = join(folder, next.toString(16).toUpperCase().padStart(24, "0"));
     await writeFile(file, zeros, { mode: 0o600 });
     if (user) await chown(file, user.uid, user.gid);
   }
 }
 
-/** Clusters can share these files: they run one at a time, and none recovers from its WAL. */
+/** Clusters can use these files one after the other, because none recovers from its WAL. */
 async function linkSpareWal(template: string, data: string): Promise<void> {
   const spare = join(template, "..", SPARE_WAL);
   for (const name of await readdir(spare)) {
