@@ -13,21 +13,26 @@ import type { Part } from "./part.ts";
  * {@link CallTurns} directly. It holds a {@link KeyTurn} once somebody else names the key, or if
  * the key is only read.
  *
+ * An owner that arrives while there is no other has all keys at once. They enter the map only if a
+ * second owner arrives before it leaves, which is rare at an ordinary rate.
+ *
  * The map never refers to an owner that has all its keys. A growing map keeps replacing its table,
  * and old tables keep their contents alive until the next full garbage collection: each minor
  * collection would copy parts that were committed long ago.
  */
 export class KeyTurns<Owner> {
   readonly #keys = new Map<string, CallTurns<Owner> | KeyTurn<Owner>>();
+  /** The only owner, whose keys are not in the map. */
+  #only: { readonly turns: CallTurns<Owner>; readonly parts: readonly Part[] } | undefined;
 
   /** Requests every key of `parts`; the owner has all of them once `awaited` is 0. */
   lock(owner: Owner, parts: readonly Part[]): CallTurns<Owner> {
     const turns = new CallTurns<Owner>();
-    for (const { writes } of parts) for (const { key } of writes) this.#lockWrite(turns, key);
-    for (const { guards, otherwise } of parts) {
-      for (const { key } of guards) this.#lockRead(turns, key);
-      if (otherwise) for (const key of otherwise) this.#lockRead(turns, key);
-    }
+    if (this.#only) this.#lockAll(this.#only.turns, this.#only.parts);
+    const isOnly = !this.#only && this.#keys.size === 0;
+    this.#only = isOnly ? { turns, parts } : undefined;
+    if (isOnly) return turns;
+    this.#lockAll(turns, parts);
     if (turns.awaited > 0) turns.waiting = owner;
     return turns;
   }
@@ -37,6 +42,10 @@ export class KeyTurns<Owner> {
    * its keys.
    */
   release(turns: CallTurns<Owner>, parts: readonly Part[], granted: (next: Owner) => void): void {
+    if (this.#only?.turns === turns) {
+      this.#only = undefined;
+      return;
+    }
     for (const { writes } of parts) {
       for (const { key } of writes) {
         const turn = this.#keys.get(key);
@@ -50,6 +59,14 @@ export class KeyTurns<Owner> {
     for (const turn of turns.reads ?? []) {
       turn.readers -= 1;
       this.#advance(turn, granted);
+    }
+  }
+
+  #lockAll(turns: CallTurns<Owner>, parts: readonly Part[]): void {
+    for (const { writes } of parts) for (const { key } of writes) this.#lockWrite(turns, key);
+    for (const { guards, otherwise } of parts) {
+      for (const { key } of guards) this.#lockRead(turns, key);
+      if (otherwise) for (const key of otherwise) this.#lockRead(turns, key);
     }
   }
 

@@ -10,6 +10,7 @@ export interface Random {
 
 const POOL_BYTES = 4096;
 const pool = Buffer.alloc(POOL_BYTES);
+const view = new DataView(pool.buffer, pool.byteOffset, POOL_BYTES);
 let used = POOL_BYTES;
 
 /** Where in the pool the next unused bytes are. */
@@ -24,7 +25,10 @@ function take(length: number): number {
 
 /** The operating system's randomness, read in blocks because a system call per number is slow. */
 export const systemRandom: Random = {
-  next: () => pool.readUIntBE(take(6), 6) / 2 ** 48,
+  next: () => {
+    const start = take(6);
+    return (view.getUint32(start) * 2 ** 16 + view.getUint16(start + 4)) / 2 ** 48;
+  },
   hex: (length) => {
     const start = take(length);
     return pool.toString("hex", start, start + length);
@@ -35,4 +39,10 @@ export const systemRandom: Random = {
 export function secureBytes(length: number): Buffer {
   const start = take(length);
   return Buffer.from(pool.subarray(start, start + length));
+}
+
+/** The same, as the first bytes of `target`. */
+export function fillSecurely(target: Uint8Array, length: number): void {
+  const start = take(length);
+  for (let at = 0; at < length; at += 1) target[at] = pool[start + at] as number;
 }
