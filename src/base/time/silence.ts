@@ -14,6 +14,8 @@ export interface SilenceLimit {
   readonly heardAt?: () => number;
   /** Upper bound of the whole wait, whatever is heard. Default: none. */
   readonly mostMs?: number;
+  /** When the wait began, on the monotonic clock. Default: now. */
+  readonly since?: number;
 }
 
 /**
@@ -24,14 +26,15 @@ export interface SilenceLimit {
  * data be read first, and waits once more if the loop was blocked.
  */
 export function limitSilence(clock: Clock, limit: SilenceLimit, over: () => void): CancelTimer {
-  const { ms, heardAt, mostMs = Number.POSITIVE_INFINITY } = limit;
-  const endsAt = clock.monotonic() + mostMs;
+  const calledAt = clock.monotonic();
+  const { ms, heardAt, mostMs = Number.POSITIVE_INFINITY, since = calledAt } = limit;
+  const endsAt = since + mostMs;
   let restarts = 0;
   let cancelled = false;
   let cancelTimer: CancelTimer = () => {};
   const wait = (waitMs: number) => {
     const dueAt = clock.monotonic() + waitMs;
-    cancelTimer = clock.after(waitMs, () => {
+    cancelTimer = clock.after(Math.max(0, waitMs), () => {
       if (clock.monotonic() - dueAt > BLOCKED_MS && restarts < RESTARTS_MAX) {
         restarts += 1;
         clock.nextTurn(() => look(ms));
@@ -46,7 +49,7 @@ export function limitSilence(clock: Clock, limit: SilenceLimit, over: () => void
     if (leftMs > 0) wait(leftMs);
     else over();
   };
-  wait(Math.min(ms, mostMs));
+  wait(Math.min(ms, mostMs) - (calledAt - since));
   return () => {
     cancelled = true;
     cancelTimer();

@@ -2,11 +2,10 @@
 import { REQUEST_PREFIX } from "../inbox.ts";
 import { type Guard, guardRevision, keyAbsent, type Part } from "../part.ts";
 import type { LeaseId, PartResult } from "../store.ts";
-import type { Row } from "./connection.ts";
-import type { ProcedureCall } from "./database.ts";
+import type { Procedure } from "./database.ts";
+import type { Parameter, Row } from "./execution.ts";
 import { arrangeGuards } from "./guard-order.ts";
-import type { HintedVersions } from "./hinted-entries.ts";
-import type { SealedHint } from "./hints.ts";
+import { type Hint, hintedKeys, type SealedHint } from "./hints.ts";
 import { SERVER_PART } from "./sql/common.ts";
 import { HINT_PART, VERSIONS_PART } from "./sql/hints.ts";
 import { isUsedSql } from "./sql/waiting-requests.ts";
@@ -24,6 +23,21 @@ const NO_REQUESTS = 4;
 const PROBE = 1_000;
 const NONE: readonly never[] = [];
 
+const PLAIN: Procedure = {
+  name: "commit",
+  parameters: 10,
+  columns: ["integer", "integer", "integers?", "hex?"],
+  isCommit: true,
+};
+/** By whether a guard asks for requests, and whether the first value stands for two. */
+const PROCEDURES = {
+  plain: { once: PLAIN, twice: { ...PLAIN, computed: { 8: withFirstTwice } } },
+  asking: {
+    once: { ...PLAIN, computed: { 2: withRequests } },
+    twice: { ...PLAIN, computed: { 2: withRequests, 8: withFirstTwice } },
+  },
+};
+
 /** The number of a lease; for text that cannot be one of ours, a number that no lease has. */
 export function leaseNumber(lease: LeaseId): number {
   return /^[1-9]\d{0,14}$/.test(lease) ? Number(lease) : -1;
@@ -32,9 +46,9 @@ export function leaseNumber(lease: LeaseId): number {
 /** The call that commits `parts`, unless it reaches another server than `server`. */
 export function commitCall(
   parts: readonly Part[],
-  { s, server }: { readonly s: string; readonly server: string },
+  server: string,
   sealed?: SealedHint,
-): ProcedureCall {
+): { readonly procedure: Procedure; readonly values: Parameter[] } {
   const readParts = sealed ? [HINT_PART, sealed.hasValues ? VERSIONS_PART : HINT_PART] : [];
   const readKeys = sealed ? [sealed.hint, sealed.seal] : [];
   const writeParts: number[] = [];
@@ -59,22 +73,24 @@ export function commitCall(
   const { repeats, distinct } = arrangeGuards(parts);
   const asks = distinct.some(({ guard }) => guard?.key === REQUEST_PREFIX);
   if (asks) distinct.push({ part: PROBE, guard: keyAbsent(REQUEST_PREFIX) });
-  const guards = [...repeats, ...distinct];
-  const keys = guards.map(({ guard }) => guard?.key);
-  const kinds = guards.map(({ guard }) => kindOf(guard));
-  const revisions = guards.map(({ guard }) => guard && guardRevision(guard));
+  const guardParts: number[] = [];
+  const keys: (string | undefined)[] = [];
+  const kinds: number[] = [];
+  const revisions: (number | undefined)[] = [];
+  for (const { part, guard } of repeats.length > 0 ? repeats.concat(distinct) : distinct) {
+    guardParts.push(part);
+    keys.push(guard?.key);
+    kinds.push(kindOf(guard));
+    revisions.push(guard && guardRevision(guard));
+  }
   const first = 1 - repeats.length;
-  const withRequests = (given: string) =>
-    `array_replace(${given}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
   // An enqueue writes its spec twice, but sends it once.
   const isTwice = parts.length === 1 && values[0] !== undefined && values[0] === values[1];
+  const { once, twice } = asks ? PROCEDURES.asking : PROCEDURES.plain;
   return {
-    procedure: "commit",
-    computed: { ...(asks && { 2: withRequests }), ...(isTwice && { 8: withFirstTwice }) },
-    columns: ["integer", "integer", "integers?", "hex?"],
-    isCommit: true,
+    procedure: isTwice ? twice : once,
     values: [
-      ints(guards.map(({ part }) => part)),
+      ints(guardParts),
       keyArray(keys, first),
       ints(kinds, first),
       bigints(revisions, first),
@@ -86,6 +102,10 @@ export function commitCall(
       bigints(leases),
     ],
   };
+}
+
+function withRequests(kinds: string, s: string): string {
+  return `array_replace(${kinds}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
 }
 
 function withFirstTwice(values: string): string {
@@ -101,9 +121,10 @@ export function resultsIn(
   [judged, revision, refused, reads]: Row,
   parts: readonly Part[],
 ): PartResult[] {
-  const failed = new Set(membersIn(refused).map(Number));
-  const entries = new Map(entriesIn(refused && reads).map((entry) => [entry.key, entry]));
   const applied: PartResult = { applied: true, revision: Number(revision), reads: NONE };
+  if (!refused) return parts.map(() => applied);
+  const failed = new Set(membersIn(refused).map(Number));
+  const entries = new Map(entriesIn(reads).map((entry) => [entry.key, entry]));
   return parts.map(({ otherwise = NONE }, index) => {
     if (!failed.has(index)) return applied;
     const found = otherwise.map((key) => entries.get(key));
@@ -111,16 +132,21 @@ export function resultsIn(
   });
 }
 
-/** The versions for the hint (`hinted-entries.ts`), if the answer has them. */
-export function versionsIn(
+/** What the notification of a commit tells others, unless the applied parts are too large. */
+export function ownHintIn(
   [, revision, refused, versions]: Row,
+  applied: readonly Part[],
   sealed: SealedHint | undefined,
-): HintedVersions | undefined {
-  if (!sealed || refused || !versions) return undefined;
-  return { seal: sealed.seal, revision: Number(revision), versions };
+): Hint | undefined {
+  if (!sealed || refused) {
+    const keys = hintedKeys(applied);
+    return keys && { keys, versions: undefined };
+  }
+  const { keys, seal } = sealed;
+  return { keys, versions: versions ? { seal, revision: Number(revision), versions } : undefined };
 }
 
 /** Whether the answer to {@link commitCall} says that the store has had a request. */
 export function showsRequests([, , refused]: Row): boolean {
-  return membersIn(refused).includes(String(PROBE));
+  return refused !== null && membersIn(refused).includes(String(PROBE));
 }

@@ -7,8 +7,11 @@ import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { isOlderVersion } from "../../base/version.ts";
 import { StoreRefusedError } from "../store-errors.ts";
+import { Execution, type Parameter, type PreparedStatement, type Row } from "./execution.ts";
 import { sqlStateOf } from "./failure.ts";
 import { PINS } from "./sql/common.ts";
+
+export type { Row };
 
 /** A connection that owes an answer and is silent for this long may be dead. */
 export const OVERDUE_MS = 3_000;
@@ -59,10 +62,13 @@ const RESET_TRIES = 1_000;
 /** A prepared statement is missing, or exists already. Either way, nothing was executed. */
 const OTHER_SESSION: readonly unknown[] = ["26000", "42P05"];
 
-/** A statement with its parameters. Buffers are sent as they are, in the binary format. */
+/** The server shows 1,024 bytes of a statement by default. */
+const SHOWN_LENGTH = 900;
+
+/** A statement with its parameters. */
 export interface Statement {
   readonly text: string;
-  readonly values?: (string | number | boolean | Buffer | null)[];
+  readonly values?: Parameter[];
   /** For frequent statements: the text that a direct connection prepares, instead of `text`. */
   readonly prepared?: string | undefined;
 }
@@ -76,8 +82,8 @@ export interface Greeting {
   answer?: string | null | undefined;
 }
 
-/** The columns of a row, as text. */
-export type Row = readonly (string | null)[];
+/** `hasRun`: it has succeeded once, so the server has parsed it. */
+type Prepared = PreparedStatement & { hasRun: boolean };
 
 /** Everything stays text, whatever parsers the application has set for `pg`. */
 const AS_TEXT = { getTypeParser: () => (text: string) => text } as Pg.CustomTypesConfig;
@@ -87,6 +93,7 @@ type Client = Pg.Client & {
   readonly processID: number;
   readonly connectionParameters: Record<string, unknown>;
   binary: boolean;
+  pipeline: boolean;
   ref(): void;
   unref(): void;
 };
@@ -146,8 +153,8 @@ export class Connection {
   isReadOnly = false;
   readonly #client: Client;
   readonly #clock: Clock;
-  /** The names of the prepared statements, by their text. */
-  readonly #names = new Map<string, string>();
+  /** By their text without the tag. */
+  readonly #prepared = new Map<string, Prepared>();
   /** Rejects the call under way. */
   #reject: ((error: Error) => void) | undefined;
   #closed: Promise<void> | undefined;
@@ -166,6 +173,7 @@ export class Connection {
     }) as Client;
     // A configuration cannot switch these off if `pg.defaults` has them.
     client.binary = false;
+    client.pipeline = false;
     for (const name of PG_TIMEOUTS) client.connectionParameters[`${name}_timeout`] = 0;
     client.on("error", (error) => {
       if (!this.isOpen) return;
@@ -222,39 +230,44 @@ export class Connection {
     return this.#within(ms, this.open());
   }
 
-  /** Runs a statement. Text without values may have several, of which the last one answers. */
-  run(statement: Statement): Promise<Row[]> {
-    if (!this.isDirect) return this.#runPooled(statement);
+  /**
+   * Runs a statement. Text without values may have several, of which the last one answers.
+   * `probe.ts` finds the statement by its `tag`, which must be the same for each of a connection.
+   */
+  run(statement: Statement, tag?: string): Promise<Row[]> {
+    if (!this.isDirect) return this.#runPooled(statement, tag);
     const { text, prepared, values } = statement;
-    const name = prepared === undefined ? "" : this.#nameOf(prepared);
-    return this.#send(prepared ?? text, values, name).catch((error: unknown) => {
+    const sent = prepared === undefined ? tagged(text, tag) : this.#prepare(prepared, tag);
+    return this.#send(sent, values).catch((error: unknown) => {
       if (!OTHER_SESSION.includes(sqlStateOf(error))) throw error;
       this.isDirect = false;
       this.#resetTries = RESET_TRIES;
-      return this.#runPooled(statement);
+      return this.#runPooled(statement, tag);
     });
   }
 
-  async #runPooled({ text, values }: Statement): Promise<Row[]> {
+  async #runPooled({ text, values }: Statement, tag: string | undefined): Promise<Row[]> {
     if (this.#resetTries > 0) {
       const reset = await this.#send(RESET_IF_SAME, [this.#client.processID]);
       this.#resetTries = reset.length > 0 ? 0 : this.#resetTries - 1;
     }
-    return this.#send(text, values);
+    return this.#send(tagged(text, tag), values);
   }
 
-  #send(text: string, values: Statement["values"] = [], name = ""): Promise<Row[]> {
+  #send(statement: string | Prepared, values: Parameter[] = []): Promise<Row[]> {
     const client = this.#client;
+    const prepared = typeof statement === "string" ? undefined : statement;
     this.skippedReplicas = false;
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       client.ref();
-      // pg 8.11 applies the types of a client only to the first of several statements.
-      client.query({ name, text, values, rowMode: "array", types: AS_TEXT }, (error, result) => {
+      const query = prepared?.hasRun ? new Execution(prepared, values) : queryOf(statement, values);
+      client.query(query as Pg.QueryArrayConfig, (error, result) => {
         this.#reject = undefined;
         client.unref();
-        if (error) reject(error);
-        else resolve((Array.isArray(result) ? result.at(-1) : result).rows);
+        if (error) return reject(error);
+        if (prepared) prepared.hasRun = true;
+        resolve((Array.isArray(result) ? result.at(-1) : result).rows);
       });
     });
   }
@@ -298,16 +311,32 @@ export class Connection {
     return this.#closed;
   }
 
-  /** A hash, so that on a pooler's backend the name never means another client's statement. */
-  #nameOf(text: string): string {
-    const name =
-      this.#names.get(text) ?? `etask_${createHash("sha224").update(text).digest("hex")}`;
-    this.#names.set(text, name);
-    return name;
+  /** Its name is a hash, so that on a pooler's backend it never means another client's statement. */
+  #prepare(untagged: string, tag: string | undefined): Prepared {
+    const known = this.#prepared.get(untagged);
+    if (known) return known;
+    const text = tagged(untagged, tag);
+    const name = `etask_${createHash("sha224").update(text).digest("hex")}`;
+    const prepared = { name, text, hasRun: false };
+    this.#prepared.set(untagged, prepared);
+    return prepared;
   }
 
   #within<T>(ms: number, call: Promise<T>): Promise<T> {
     const late = () => void this.close(new Error(`no answer within ${ms} ms`));
     return call.finally(limitSilence(this.#clock, { ms, heardAt: () => this.heardAt }, late));
   }
+}
+
+function queryOf(statement: string | Prepared, values: Parameter[]): Pg.QueryArrayConfig {
+  const { name, text } = typeof statement === "string" ? { name: "", text: statement } : statement;
+  // pg 8.11 applies the types of a client only to the first of several statements.
+  return { name, text, values, rowMode: "array", types: AS_TEXT };
+}
+
+/** The text of a statement with its tag. After the semicolon, `pg_stat_statements` ignores it. */
+function tagged(text: string, tag: string | undefined): string {
+  if (tag === undefined) return text;
+  const comment = `/* etask ${tag} */`;
+  return text.length < SHOWN_LENGTH ? `${text}; ${comment}` : `${comment} ${text}`;
 }

@@ -4,8 +4,9 @@ import type { AllLimits } from "../limits.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
-import type { Row } from "./connection.ts";
+import type { Shape } from "./answer.ts";
 import { Continuity } from "./continuity.ts";
+import type { Parameter, Row } from "./execution.ts";
 import { sqlStateOf } from "./failure.ts";
 import { HintSecret } from "./hint-secret.ts";
 import type { Installed } from "./install.ts";
@@ -21,12 +22,22 @@ const NOWHERE: KeyRange = { start: "", end: "" };
 
 const UNKNOWN_TYPE = "42704";
 
-/** A call of a procedure that writes. Its last parameter or first column must be a `bigint`. */
-export interface ProcedureCall extends Omit<SqlRequest, "text" | "purpose"> {
-  readonly procedure: "commit" | "tend" | "revoke";
-  /** The SQL of an argument, given that of its parameter, by index. */
-  readonly computed?: Readonly<Record<number, (parameter: string) => string>>;
+/** A way to call a procedure that writes. Its last parameter or first column must be a `bigint`. */
+export interface Procedure extends Shape {
+  readonly name: "commit" | "tend" | "revoke";
+  readonly parameters: number;
+  readonly isCommit?: boolean;
+  /** The SQL of an argument, given that of its parameter and the schema, by index. */
+  readonly computed?: Readonly<Record<number, (parameter: string, s: string) => string>>;
 }
+
+const TEND: Procedure = {
+  name: "tend",
+  parameters: 3,
+  columns: ["integer", "boolean", "integers", "text", "integer?"],
+};
+
+type Tries = Pick<SqlRequest, "isOnce" | "budgetMs">;
 
 /** The answer of the procedure `tend`. */
 export interface Tended {
@@ -63,6 +74,7 @@ export class Database {
   /** Called when another server has been proven. */
   onServer: () => void = () => {};
   readonly #isReader: boolean;
+  readonly #texts = new Map<Procedure, CallTexts>();
   #isUpgraded: boolean;
   /** Another schema may have been renamed to ours. Nothing is read or committed until we know. */
   #mayBeRenamed = false;
@@ -125,29 +137,36 @@ export class Database {
   }
 
   /** Calls a procedure, without the role's time limit; see `untimed` in `sql/writing.ts`. */
-  async call(call: ProcedureCall): Promise<Row> {
+  async call(procedure: Procedure, given: Parameter[], tries?: Tries): Promise<Row> {
     if (this.#mayBeRenamed) await this.requireOwnName();
-    const { procedure, columns, values: given = [] } = call;
+    const { columns, isCommit = false } = procedure;
     const isUpgraded = this.#isUpgraded;
-    // Each column is an argument too, whose value is ignored.
-    const values = columns.length > 0 ? [...given, null] : given;
-    const parameters = values
-      .map((_, index) => call.computed?.[index]?.(`$${index + 1}`) ?? `$${index + 1}`)
-      .join(", ");
-    const others = ", null".repeat(Math.max(0, columns.length - 1));
-    const textWith = (type: string) =>
-      `call ${this.s}.${procedure}(${parameters}::${type}${others})`;
-    // A direct connection has no time limit.
-    const prepared = textWith("bigint");
-    const text = isUpgraded ? textWith(`${this.s}.untimed`) : prepared;
+    const { timed, untimed } = this.#textsOf(procedure);
+    const request: SqlRequest = {
+      text: isUpgraded ? untimed : timed,
+      // A direct connection has no time limit.
+      prepared: timed,
+      values: columns.length > 0 ? [...given, null] : given,
+      columns,
+      purpose: "write",
+      isCommit,
+    };
     try {
-      return await this.statements.row({ ...call, text, prepared, values, purpose: "write" });
+      return (await this.statements.rows(tries ? { ...request, ...tries } : request))[0] ?? [];
     } catch (error) {
       if (!isUpgraded || sqlStateOf((error as Error).cause) !== UNKNOWN_TYPE) throw error;
       // A backup from before the upgrade was restored.
       this.#isUpgraded = false;
-      return this.call(call);
+      return this.call(procedure, given, tries);
     }
+  }
+
+  #textsOf(procedure: Procedure): CallTexts {
+    const known = this.#texts.get(procedure);
+    if (known) return known;
+    const texts = callTexts(this.s, procedure);
+    this.#texts.set(procedure, texts);
+    return texts;
   }
 
   /**
@@ -182,16 +201,11 @@ export class Database {
   async tend(
     range: KeyRange = NOWHERE,
     asked: readonly string[] = [],
-    tries: Pick<SqlRequest, "isOnce" | "budgetMs"> = {},
+    tries: Tries = {},
   ): Promise<Tended> {
     const before = this.seen;
-    const call: ProcedureCall = {
-      procedure: "tend",
-      columns: ["integer", "boolean", "integers", "text", "integer?"],
-      values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
-      ...tries,
-    };
-    const row = await (this.#isReader ? this.#look(call) : this.call(call));
+    const values = [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`];
+    const row = await (this.#isReader ? this.#look(tries) : this.call(TEND, values, tries));
     const [revision, more, open, server, expiry] = row;
     if (this.server === "") this.server = String(server);
     if (this.server !== server || Number(revision) < before) await this.#prove();
@@ -201,10 +215,10 @@ export class Database {
   }
 
   /** The answer of `tend`, without its writes. */
-  async #look(call: ProcedureCall): Promise<Row> {
+  async #look(tries: Tries): Promise<Row> {
     const text = `select ${this.s}.readable(null), false, '{}', ${this.s}.server(), null`;
     try {
-      return await this.statements.row({ ...call, text, values: [] });
+      return await this.statements.row({ ...tries, text, columns: TEND.columns });
     } catch (error) {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       throw new StoreUnavailableError(
@@ -251,4 +265,22 @@ export class Database {
     if (formerName) throw new StoreUnavailableError(renamedText(schema, formerName), "no");
     this.#mayBeRenamed = false;
   }
+}
+
+/** The statement that calls a procedure, with and without the role's time limit. */
+interface CallTexts {
+  readonly timed: string;
+  readonly untimed: string;
+}
+
+function callTexts(s: string, { name, parameters, columns, computed }: Procedure): CallTexts {
+  // Each column is an argument too, whose value is ignored.
+  const length = parameters + Math.min(1, columns.length);
+  const list = Array.from({ length }, (_, index) => {
+    const parameter = `$${index + 1}`;
+    return computed?.[index]?.(parameter, s) ?? parameter;
+  });
+  const others = ", null".repeat(Math.max(0, columns.length - 1));
+  const textWith = (type: string) => `call ${s}.${name}(${list.join(", ")}::${type}${others})`;
+  return { timed: textWith("bigint"), untimed: textWith(`${s}.untimed`) };
 }

@@ -13,14 +13,14 @@ test("each hint can be read alone, whatever its length", () => {
   const [writer, reader] = [new HintCipher("secret"), new HintCipher("secret")];
   for (let n = 1; n <= 1_000; n += 1) {
     const keys = ["a", "b", " "].map((letter) => letter.repeat(n));
-    expect(reader.read(announce(writer, keys, n))?.map(({ key }) => key)).toEqual(keys);
+    expect(reader.read(announce(writer, keys, n))?.keys.map(({ key }) => key)).toEqual(keys);
   }
 });
 
 test("a signature holds only for its secret, revision and hint", () => {
   const cipher = new HintCipher("secret");
   const announced = announce(cipher, ["a"], 7);
-  expect(cipher.read(announced)).toEqual([{ key: "a", isDeleted: false }]);
+  expect(cipher.read(announced)?.keys).toEqual([{ key: "a", isDeleted: false }]);
   expect(new HintCipher("other").read(announced)).toBeUndefined();
   expect(cipher.read({ ...announced, revision: 8 })).toBeUndefined();
   expect(cipher.read({ ...announced, hint: announce(cipher, ["b"], 7).hint })).toBeUndefined();

@@ -18,11 +18,16 @@
  *
  * A hint with a wrong signature counts as absent. So an outdated secret costs only reads.
  */
-import { createCipheriv, createHmac, hash, timingSafeEqual } from "node:crypto";
-import { secureBytes } from "../../base/values/random.ts";
+import { createCipheriv, createHmac, hash } from "node:crypto";
+import { fillSecurely } from "../../base/values/random.ts";
 import type { Part } from "../part.ts";
 import type { Revision } from "../store.ts";
-import { addEntries, awaitedValue, type HintedKey } from "./hinted-entries.ts";
+import {
+  awaitedValue,
+  type HintedKey,
+  type HintedVersions,
+  isSameSignature,
+} from "./hinted-entries.ts";
 
 /** A larger commit concerns most processes anyway. A notification holds less than 8,000 bytes. */
 const LIST_MAX = { keys: 32, bytes: 4_096 };
@@ -45,6 +50,15 @@ export interface SealedHint {
   readonly hint: string;
   readonly seal: string;
   readonly hasValues: boolean;
+  /** What the hint lists. */
+  readonly keys: readonly HintedKey[];
+}
+
+/** What is known of a revision without a read. */
+export interface Hint {
+  /** The keys that it may have changed. */
+  readonly keys: readonly HintedKey[];
+  readonly versions: HintedVersions | undefined;
 }
 
 /** What a notification claims. Nothing in it is verified. */
@@ -67,39 +81,50 @@ export function announcementIn(payload: string): Announcement {
 
 /** The keys that `parts` write; `undefined` if they are too many or too long for a hint. */
 export function hintedKeys(parts: readonly Part[]): HintedKey[] | undefined {
-  const keys: HintedKey[] = [];
+  let count = 0;
   let bytes = 0;
+  for (const { writes } of parts) {
+    count += writes.length;
+    for (const { key } of writes) bytes += key.length + SEPARATOR.length;
+    if (count > LIST_MAX.keys || bytes > LIST_MAX.bytes) return undefined;
+  }
+  const keys: HintedKey[] = [];
   for (const { guards, writes } of parts) {
-    for (const { op, key } of writes) {
+    for (const write of writes) {
+      const { op, key } = write;
       const isDeleted =
         op === "delete" && guards.some((it) => it.key === key && it.is !== "absent");
-      keys.push({ key, isDeleted });
-      bytes += key.length + SEPARATOR.length;
-      if (keys.length > LIST_MAX.keys || bytes > LIST_MAX.bytes) return undefined;
+      const value = awaitedValue(write);
+      if (value !== undefined) bytes += VALUE.length + value.length + SEPARATOR.length;
+      keys.push({ key, isDeleted, value: bytes <= LIST_MAX.bytes ? value : undefined });
     }
-  }
-  for (const [index, write] of parts.flatMap(({ writes }) => writes).entries()) {
-    const value = awaitedValue(write);
-    if (!value) continue;
-    bytes += VALUE.length + value.length + SEPARATOR.length;
-    if (bytes <= LIST_MAX.bytes) (keys[index] as HintedKey).value = value;
   }
   return keys;
 }
 
-function linesOf({ key, isDeleted, value }: HintedKey): string {
-  if (value) return key + SEPARATOR + VALUE + value.toString("latin1");
-  return isDeleted ? DELETED + key : key;
+function listOf(keys: readonly HintedKey[]): string {
+  let list = "";
+  for (const { key, isDeleted, value } of keys) {
+    if (list !== "") list += SEPARATOR;
+    list += isDeleted ? DELETED + key : key;
+    if (value !== undefined) list += SEPARATOR + VALUE + value;
+  }
+  return list;
 }
 
 /** `isWhole`: no part of the commit was refused. */
 function keysIn(list: string, isWhole: boolean): HintedKey[] {
   const keys: HintedKey[] = [];
-  for (const line of list.match(/[^\n]+/g) ?? []) {
+  // The padding begins with the first empty line.
+  for (let at = 0; at < list.length && list[at] !== SEPARATOR; ) {
+    const found = list.indexOf(SEPARATOR, at);
+    const end = found === -1 ? list.length : found;
     const last = keys.at(-1);
-    if (last && line.startsWith(VALUE)) last.value = Buffer.from(line.slice(1), "latin1");
-    else if (line.startsWith(DELETED)) keys.push({ key: line.slice(1), isDeleted: isWhole });
-    else keys.push({ key: line, isDeleted: false });
+    if (last && list[at] === VALUE) last.value = list.slice(at + 1, end);
+    else if (list[at] === DELETED) {
+      keys.push({ key: list.slice(at + 1, end), isDeleted: isWhole, value: undefined });
+    } else keys.push({ key: list.slice(at, end), isDeleted: false, value: undefined });
+    at = end + 1;
   }
   return keys;
 }
@@ -118,30 +143,30 @@ export class HintCipher {
 
   /** The hint for a commit, unless it is large or writes nothing. */
   write(parts: readonly Part[]): SealedHint | undefined {
-    const keys = hintedKeys(parts) ?? [];
-    const list = keys.map(linesOf).join(SEPARATOR);
-    if (!list) return undefined;
-    const padded = list.padEnd(Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES, SEPARATOR);
-    const iv = secureBytes(IV_BYTES).fill(0, NONCE_BYTES);
-    const hint = this.#crypt(Buffer.concat([iv, Buffer.from(padded, "latin1")])).toString("base64");
-    return { hint, seal: this.#sealOf(hint), hasValues: keys.some(({ value }) => value) };
+    const keys = hintedKeys(parts);
+    if (!keys?.length) return undefined;
+    const list = listOf(keys);
+    const padded = Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES;
+    const bytes = Buffer.allocUnsafe(IV_BYTES + padded);
+    fillSecurely(bytes, NONCE_BYTES);
+    for (let at = NONCE_BYTES; at < IV_BYTES; at += 1) bytes[at] = 0;
+    const end = IV_BYTES + bytes.write(list, IV_BYTES, "latin1");
+    for (let at = end; at < bytes.length; at += 1) bytes[at] = SEPARATOR.charCodeAt(0);
+    const hint = this.#crypt(bytes).toString("base64");
+    const hasValues = keys.some(({ value }) => value !== undefined);
+    return { hint, seal: this.#sealOf(hint), hasValues, keys };
   }
 
-  /** The keys that the revision may have changed; `undefined` unless the signature is right. */
-  read({ revision, signature, hint, versions }: Announcement): HintedKey[] | undefined {
+  /** `undefined` unless the signature is right. */
+  read({ revision, signature, hint, versions }: Announcement): Hint | undefined {
     const bytes = Buffer.from(hint, "base64");
     if (bytes.length <= IV_BYTES || bytes.length % BLOCK_BYTES !== 0) return undefined;
-    const given = Buffer.from(signature, "hex");
     const seal = this.#sealOf(hint);
-    const signs = (text: string) => {
-      const right = hash("sha256", seal + text, "buffer");
-      return given.length === right.length && timingSafeEqual(given, right);
-    };
+    const signs = (text: string) => isSameSignature(signature, hash("sha256", seal + text));
     const isWhole = signs(`${revision}`);
     if (!isWhole && !signs(`${revision}?`)) return undefined;
     const keys = keysIn(this.#crypt(bytes).toString("latin1", IV_BYTES), isWhole);
-    if (versions) addEntries(keys, { seal, revision, versions });
-    return keys;
+    return { keys, versions: versions ? { seal, revision, versions } : undefined };
   }
 
   /** The signature of a tick's number. It reveals no seal, because no hint has a space. */
@@ -151,9 +176,11 @@ export class HintCipher {
 
   /** Encrypts or decrypts, in place, the whole blocks that follow the IV. */
   #crypt(bytes: Buffer): Buffer {
-    const counters = Buffer.allocUnsafe(bytes.length - IV_BYTES).fill(bytes.subarray(0, IV_BYTES));
-    for (let at = 0; at < counters.length; at += BLOCK_BYTES) {
-      counters.writeUInt16BE(at / BLOCK_BYTES, at + NONCE_BYTES);
+    const counters = Buffer.allocUnsafe(bytes.length - IV_BYTES);
+    for (let at = 0, block = 0; at < counters.length; at += BLOCK_BYTES, block += 1) {
+      for (let byte = 0; byte < NONCE_BYTES; byte += 1) counters[at + byte] = bytes[byte] as number;
+      counters[at + NONCE_BYTES] = block >> 8;
+      counters[at + NONCE_BYTES + 1] = block;
     }
     const stream = this.#blocks.update(counters);
     for (let at = 0; at < stream.length; at += 1) {

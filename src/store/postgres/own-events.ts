@@ -1,19 +1,25 @@
 import type { Part, Write } from "../part.ts";
+import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent } from "../store.ts";
 
+/** A revision that this process has written, with the parts that were applied. */
+export interface OwnCommit {
+  readonly revision: Revision;
+  readonly parts: readonly Part[];
+}
+
 /**
- * The events of a revision that consists of these applied parts, for the keys that are watched.
- * `undefined` unless their guards prove each event, because only the log knows what a key held.
+ * The events of a commit in `range`. `undefined` unless its guards prove each event, because only
+ * the log knows what a key held.
  */
 export function ownEvents(
-  parts: readonly Part[],
-  revision: Revision,
-  isWatched: (key: string) => boolean,
+  { parts, revision }: OwnCommit,
+  range: KeyRange,
 ): WatchEvent[] | undefined {
   const events: WatchEvent[] = [];
   for (const { guards, writes } of parts) {
     for (const write of writes) {
-      if (!isWatched(write.key)) continue;
+      if (!inRange(range, write.key)) continue;
       const guard = guards.find(({ key }) => key === write.key);
       const event = guard && provenEvent(write, guard.is !== "absent", revision);
       if (!event) return undefined;

@@ -27,9 +27,9 @@ import type {
 } from "../store.ts";
 import { asUnknown, LeaseLostError, StoreClosedError } from "../store-errors.ts";
 import type { StoreUpkeep } from "../upkeep.ts";
-import { commitCall, leaseNumber, resultsIn, showsRequests, versionsIn } from "./commit.ts";
+import { commitCall, leaseNumber, ownHintIn, resultsIn, showsRequests } from "./commit.ts";
 import { loadPg, type Row } from "./connection.ts";
-import type { Database } from "./database.ts";
+import type { Database, Procedure } from "./database.ts";
 import { logDeletion, renewWithKey } from "./deleted-keys.ts";
 import { sqlStateOf } from "./failure.ts";
 import { TickingInbox } from "./inbox.ts";
@@ -47,6 +47,8 @@ import { Watches } from "./watches.ts";
 const LEASE_POOL = { min: 1, max: 2 };
 /** A store counts as in use for this long after a call, so that a tick follows every call. */
 const IN_USE_MS = 2_500;
+
+const REVOKE: Procedure = { name: "revoke", parameters: 1, columns: [] };
 
 /** Options of {@link openPostgresStore}. */
 export interface PostgresStoreOptions extends Partial<Runtime> {
@@ -158,9 +160,10 @@ export class PostgresStore implements Store, StoreUpkeep {
     const { current: epoch } = epochs;
     const { uncoveredRows: stepRows, doubts } = continuity;
     const sealed = database.secret.cipher()?.write(parts);
+    const { procedure, values } = commitCall(parts, server, sealed);
     let row: Row;
     try {
-      row = await database.call(commitCall(parts, database, sealed));
+      row = await database.call(procedure, values);
     } catch (error) {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       await epochs.prove();
@@ -170,9 +173,9 @@ export class PostgresStore implements Store, StoreUpkeep {
       return this.commit(parts);
     }
     if (showsRequests(row)) database.hasHadRequests = true;
-    const [judged, revision] = [Number(row[0]), Number(row[1])];
+    const judged = Number(row[0]);
+    const revision = Number(row[1]);
     const results = resultsIn(row, parts);
-    const applied = parts.filter((_, index) => results[index]?.applied);
     if (revision === judged) await database.awaitReplicas(judged);
     if (database.server !== server) {
       if (!epoch.ended.aborted) await database.admitLate(server, revision).catch(unsure);
@@ -180,7 +183,10 @@ export class PostgresStore implements Store, StoreUpkeep {
       // Outdated SQL functions let a commit reach another server.
       await database.admit(revision, 0)?.catch(unsure);
     } else {
-      if (revision !== judged) this.#watches.committed(applied, revision, versionsIn(row, sealed));
+      if (revision !== judged && this.#watches.hasListener) {
+        const applied = parts.filter((_, index) => results[index]?.applied);
+        this.#watches.committed(applied, revision, ownHintIn(row, applied, sealed));
+      }
       if (revision !== judged && stepRows) continuity.covered(stepRows);
       database.note(revision);
     }
@@ -219,7 +225,7 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   async revoke(lease: LeaseId, lostKey?: string): Promise<void> {
     if (lostKey) await logDeletion(this.#use(), lease, lostKey);
-    await this.#use().call({ procedure: "revoke", values: [leaseNumber(lease)], columns: [] });
+    await this.#use().call(REVOKE, [leaseNumber(lease)]);
   }
 
   async compact(revision: Revision): Promise<void> {

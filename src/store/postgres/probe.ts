@@ -4,9 +4,6 @@
  */
 import { type Connection, OVERDUE_MS } from "./connection.ts";
 
-/** The server shows 1,024 bytes of a statement by default. */
-const SHOWN_LENGTH = 900;
-
 /**
  * A backend that cannot send to us ends when we close its connection, and so does one that is
  * receiving. Without `track_activities` there is no text, so any blocked backend may be ours.
@@ -19,12 +16,6 @@ const ACTIVE = `set local role none;
 
 /** What the server does with a statement. It is also `absent` if it was sent to another server. */
 export type Activity = "running" | "receiving" | "absent";
-
-/** The text of a statement with its tag. After the semicolon, `pg_stat_statements` ignores it. */
-export function tagged(text: string, tag: string): string {
-  const comment = `/* etask ${tag} */`;
-  return text.length < SHOWN_LENGTH ? `${text}; ${comment}` : `${comment} ${text}`;
-}
 
 /** Returns the activity of each tag. It takes no lock, and so never waits. */
 export async function probe(connection: Connection): Promise<(tag: string) => Activity> {

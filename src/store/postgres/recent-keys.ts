@@ -1,26 +1,38 @@
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent } from "../store.ts";
-import type { HintedKey } from "./hinted-entries.ts";
+import type { HintTrust } from "./hint-trust.ts";
+import { addEntries, type HintedKey, type HintedVersions } from "./hinted-entries.ts";
+import type { Hint } from "./hints.ts";
 
 /** So many revisions are remembered, for watches that start in the recent past. */
 const REVISIONS_MAX = 1_000;
 
+const NO_EVENTS: readonly WatchEvent[] = [];
+
 interface Slot {
   readonly revision: Revision;
   readonly keys: readonly HintedKey[];
+  /** Until a watch needs the entries. Most revisions concern no watch of this process. */
+  unchecked: HintedVersions | undefined;
 }
 
 /** The keys that recent revisions may have changed, from hints and this process's own commits. */
 export class RecentKeys {
+  readonly #trust: Pick<HintTrust, "holds">;
   /** A ring, by revision. */
   #slots: (Slot | undefined)[] = [];
 
-  add(revision: Revision, keys: readonly HintedKey[]): void {
-    this.#slots[revision % REVISIONS_MAX] = { revision, keys };
+  /** Puts are known only while `trust` holds. */
+  constructor(trust: Pick<HintTrust, "holds">) {
+    this.#trust = trust;
+  }
+
+  add(revision: Revision, { keys, versions }: Hint): void {
+    this.#slots[revision % REVISIONS_MAX] = { revision, keys, unchecked: versions };
   }
 
   has(revision: Revision): boolean {
-    return this.#keysOf(revision) !== undefined;
+    return this.#slotOf(revision) !== undefined;
   }
 
   clear(): void {
@@ -31,32 +43,40 @@ export class RecentKeys {
     this.#slots = this.#slots.map((slot) => (slot && slot.revision > compacted ? slot : undefined));
   }
 
-  /** The last revision up to which `range` is known to be as it was at `after`. */
-  unchangedUntil(range: KeyRange, after: Revision): Revision {
-    let until = after;
-    while (this.#keysOf(until + 1)?.every(({ key }) => !inRange(range, key))) until += 1;
-    return until;
-  }
-
-  /** The events of `range` at a revision, if all are known. Puts are only `withEntries`. */
-  eventsAt(range: KeyRange, modRevision: Revision, withEntries: boolean): WatchEvent[] | undefined {
-    const keys = this.#keysOf(modRevision)?.filter(({ key }) => inRange(range, key));
-    if (!keys?.every(({ isDeleted, entry }) => isDeleted || (entry && withEntries))) return;
-    return keys.map(({ key, entry }) =>
-      entry ? { type: "put", key, modRevision, entry } : { type: "delete", key, modRevision },
-    );
+  /** The events of `range` at a revision, if all are known. */
+  eventsAt(range: KeyRange, revision: Revision): readonly WatchEvent[] | undefined {
+    const slot = this.#slotOf(revision);
+    if (!slot) return undefined;
+    let events = NO_EVENTS;
+    for (const hinted of slot.keys) {
+      if (!inRange(range, hinted.key)) continue;
+      const event = this.#eventOf(hinted, slot);
+      if (!event) return undefined;
+      events = [...events, event];
+    }
+    return events;
   }
 
   /** Whether a known revision above `after`, up to `until`, has an unknown event in `range`. */
-  needsRead(range: KeyRange, after: Revision, until: Revision, withEntries: boolean): boolean {
+  needsRead(range: KeyRange, after: Revision, until: Revision): boolean {
     for (let revision = after + 1; revision <= until; revision += 1) {
-      if (this.has(revision) && !this.eventsAt(range, revision, withEntries)) return true;
+      if (this.has(revision) && !this.eventsAt(range, revision)) return true;
     }
     return false;
   }
 
-  #keysOf(revision: Revision): readonly HintedKey[] | undefined {
+  #eventOf(hinted: HintedKey, slot: Slot): WatchEvent | undefined {
+    const { key } = hinted;
+    const modRevision = slot.revision;
+    if (hinted.isDeleted) return { type: "delete", key, modRevision };
+    if (hinted.value === undefined || !this.#trust.holds) return undefined;
+    if (slot.unchecked) addEntries(slot.keys, slot.unchecked);
+    slot.unchecked = undefined;
+    return hinted.entry && { type: "put", key, modRevision, entry: hinted.entry };
+  }
+
+  #slotOf(revision: Revision): Slot | undefined {
     const slot = this.#slots[revision % REVISIONS_MAX];
-    return slot?.revision === revision ? slot.keys : undefined;
+    return slot?.revision === revision ? slot : undefined;
   }
 }

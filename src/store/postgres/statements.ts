@@ -29,7 +29,7 @@ import {
   sqlStateOf,
 } from "./failure.ts";
 import { CONNECTION_IDLE_MS, Pool, type PoolPurpose, type PoolSize } from "./pool.ts";
-import { probe, tagged } from "./probe.ts";
+import { probe } from "./probe.ts";
 import type { PostgresLocation } from "./url.ts";
 
 /** No try starts later than this after the first one; see `resolving-store.ts`. */
@@ -68,6 +68,11 @@ interface Sent {
   readonly purpose: PoolPurpose;
   readonly isCommit: boolean;
   readonly connection: Connection;
+  readonly request: SqlRequest;
+  /** When it was sent, on the monotonic clock, and for how long it may be silent. */
+  readonly at: number;
+  readonly ms: number;
+  cancelTimers: CancelTimer | undefined;
   state: "awaited" | "overdue" | "abandoned";
   /** Since when all probes have missed it, on the monotonic clock. */
   absentSince?: number | undefined;
@@ -102,6 +107,7 @@ export class Statements {
   /** After this process was idle, the server may be asleep, and has until then to wake up. */
   #wakesUntil = 0;
   #isProbing = false;
+  #cancelSharedTimer: CancelTimer | undefined;
   #readOnlyAt = Number.NEGATIVE_INFINITY;
 
   constructor(location: PostgresLocation, size: PoolSize, runtime: Runtime) {
@@ -199,6 +205,7 @@ export class Statements {
     this.#pool.clear(error);
     for (const { connection } of this.#sent) void connection.close(error);
     await ended;
+    this.#cancelSharedTimer?.();
   }
 
   async #repeat(request: SqlRequest): Promise<Row[]> {
@@ -220,7 +227,7 @@ export class Statements {
   }
 
   async #try(request: SqlRequest, ms: number): Promise<Row[]> {
-    const { purpose = "read", isCommit = false, values = [] } = request;
+    const { purpose = "read", isCommit = false } = request;
     let connection: Connection;
     try {
       const wakeMs = this.#wakesUntil - this.#runtime.clock.monotonic();
@@ -234,21 +241,28 @@ export class Statements {
       this.#pool.release(purpose, connection);
       return [];
     }
-    const tag = this.#tags.get(connection) ?? this.#runtime.random.hex(8);
-    this.#tags.set(connection, tag);
-    const text = tagged(request.text, tag);
-    const prepared = request.prepared && tagged(request.prepared, tag);
-    const sent: Sent = { tag, purpose, isCommit, connection, state: "awaited" };
+    const { clock } = this.#runtime;
+    const sent: Sent = {
+      tag: this.#tagOf(connection),
+      purpose,
+      isCommit,
+      connection,
+      request,
+      at: clock.monotonic(),
+      ms,
+      cancelTimers: undefined,
+      state: "awaited",
+    };
     this.#sent.add(sent);
-    const cancel = this.#limit(sent, request, ms);
+    this.#cancelSharedTimer ??= clock.after(OVERDUE_MS, this.#limitAwaited);
     let rows: Row[];
     try {
-      rows = await connection.run({ text, values, prepared });
+      rows = await connection.run(request, sent.tag);
     } catch (error) {
       this.#failed(sent, error);
       throw postgresError(this.#address, error, isCommit);
     } finally {
-      cancel();
+      sent.cancelTimers?.();
     }
     const isUnreplicated = isCommit && connection.skippedReplicas;
     this.#ended(sent, true);
@@ -258,6 +272,14 @@ export class Statements {
         "failover may lose the write.",
       "unknown",
     );
+  }
+
+  #tagOf(connection: Connection): string {
+    const known = this.#tags.get(connection);
+    if (known) return known;
+    const tag = this.#runtime.random.hex(8);
+    this.#tags.set(connection, tag);
+    return tag;
   }
 
   /**
@@ -270,10 +292,19 @@ export class Statements {
     return mayPass ? new StoreUnavailableError(error.message, "no", error) : error;
   }
 
+  /** Statements share one timer. Only those that it finds under way get timers of their own. */
+  readonly #limitAwaited = (): void => {
+    this.#cancelSharedTimer = undefined;
+    for (const sent of this.#sent) {
+      if (sent.state === "awaited") sent.cancelTimers ??= this.#limit(sent);
+    }
+  };
+
   /** Marks the statement as overdue after a short silence, and gives it up after a long one. */
-  #limit(sent: Sent, { isSlow, values = [] }: SqlRequest, ms: number): CancelTimer {
+  #limit(sent: Sent): CancelTimer {
     const { clock } = this.#runtime;
-    const { connection } = sent;
+    const { connection, ms } = sent;
+    const { isSlow, values = [] } = sent.request;
     let bytes = 0;
     for (const value of values) if (value instanceof Buffer) bytes += value.length;
     const overdueMs = OVERDUE_MS + bytes / BYTES_PER_MS.untilProbed;
@@ -281,7 +312,8 @@ export class Statements {
     const giveUp = () => {
       void connection.close(new Error(`no answer within ${Math.round(totalMs / 1_000)} s`));
     };
-    let cancel = limitSilence(clock, { ms: overdueMs, heardAt: () => connection.heardAt }, () => {
+    const untilOverdue = { ms: overdueMs, heardAt: () => connection.heardAt, since: sent.at };
+    let cancel = limitSilence(clock, untilOverdue, () => {
       const heardAt = () => connection.heardAt + overdueMs;
       cancel = limitSilence(clock, { ms: totalMs - overdueMs, heardAt }, giveUp);
       sent.state = "overdue";

@@ -13,11 +13,10 @@ import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
 import { HintTrust } from "./hint-trust.ts";
-import { addEntries, type HintedKey, type HintedVersions } from "./hinted-entries.ts";
-import { announcementIn, hintedKeys } from "./hints.ts";
+import { announcementIn, type Hint } from "./hints.ts";
 import { Listener, type Notification } from "./listener.ts";
 import { type Behind, type LogRead, logReadsFor } from "./log-reads.ts";
-import { ownEvents } from "./own-events.ts";
+import { type OwnCommit, ownEvents } from "./own-events.ts";
 import { RecentKeys } from "./recent-keys.ts";
 import { RAISED } from "./sql/common.ts";
 import { secretReadersSql } from "./sql/hints.ts";
@@ -34,12 +33,13 @@ const KEEP_IDLE_MS = 10_000;
 const LATE_MAX = { ms: 100, revisions: 32 };
 /** Stands for the server's newest revision, whichever that is. */
 const NEWEST = Number.POSITIVE_INFINITY;
+const NO_EVENTS: readonly WatchEvent[] = [];
 
 interface Place {
   /** Everything up to here is in the watch's buffer. */
   position: Revision;
   /** It is catching up, and its consumer has not asked for the next batch yet. */
-  awaitsConsumer?: boolean;
+  awaitsConsumer: boolean;
   readonly holdsProcess: boolean;
 }
 
@@ -74,8 +74,10 @@ export class Watches implements SubscriptionOwner {
   readonly #location: PostgresLocation;
   readonly #clock: Clock;
   readonly #places = new Map<Subscription, Place>();
-  readonly #recent = new RecentKeys();
   readonly #trust: HintTrust;
+  readonly #recent: RecentKeys;
+  /** The last commit of this process, until the watches have had a round to follow it. */
+  #own: OwnCommit | undefined;
   #listener: Listener | undefined;
   #cancelIdleTimer: CancelTimer = () => {};
   #cancelLateTimer: CancelTimer | undefined;
@@ -94,6 +96,7 @@ export class Watches implements SubscriptionOwner {
     this.#location = location;
     this.#clock = clock;
     this.#trust = new HintTrust(clock);
+    this.#recent = new RecentKeys(this.#trust);
     database.statements.onLost = () => this.#listener?.renew();
     database.epochs.onLoss(({ error }) => {
       for (const watch of [...this.#places.keys()]) watch.fail(error);
@@ -101,6 +104,7 @@ export class Watches implements SubscriptionOwner {
     database.onServer = () => {
       this.#listener?.renew();
       this.#recent.clear();
+      this.#own = undefined;
       this.#read(NEWEST);
     };
     database.onRevision = (revision) => {
@@ -113,6 +117,11 @@ export class Watches implements SubscriptionOwner {
     return this.#places.size;
   }
 
+  /** Whether there are watches, or there have just been some. */
+  get hasListener(): boolean {
+    return this.#listener !== undefined;
+  }
+
   get isListening(): boolean {
     return this.#listener?.isListening === true;
   }
@@ -121,7 +130,7 @@ export class Watches implements SubscriptionOwner {
     const watch = new Subscription(range, after, signal, this);
     if (this.#isClosed) watch.close(new StoreClosedError());
     if (watch.over || this.#isClosed) return watch;
-    this.#places.set(watch, { position: after, holdsProcess: !background });
+    this.#places.set(watch, { position: after, awaitsConsumer: false, holdsProcess: !background });
     if (!background) holdProcess();
     this.#cancelIdleTimer();
     this.#listener ??= new Listener(this.#location, this.#clock, (notification) => {
@@ -135,13 +144,9 @@ export class Watches implements SubscriptionOwner {
   }
 
   /** Saves reading a durable revision that this process has written, where possible. */
-  committed(applied: readonly Part[], revision: Revision, versions?: HintedVersions): void {
-    if (!this.#listener) return;
-    this.#deliverOwn(applied, revision);
-    const keys = hintedKeys(applied);
-    if (keys && versions) addEntries(keys, versions);
-    if (keys) this.#addHint(revision, keys);
-    this.#read(keys ? 0 : revision);
+  committed(applied: readonly Part[], revision: Revision, hint: Hint | undefined): void {
+    if (this.#places.size > 0) this.#own = { revision, parts: applied };
+    this.#noteRevision(revision, hint);
   }
 
   /** History that this process has compacted is gone from its hints too. */
@@ -191,24 +196,16 @@ export class Watches implements SubscriptionOwner {
     }
     if (hint === "" && revision >= this.#database.seen) this.onTick(signature);
     if (hint !== "" && this.#recent.has(revision)) return;
-    const keys = this.#database.secret.cipher()?.read(announced);
+    const verified = this.#database.secret.cipher()?.read(announced);
     // Only the proven server can sign a hint.
-    if (keys) this.#database.note(revision);
-    if (keys) this.#addHint(revision, keys);
-    this.#read(keys ? 0 : revision);
+    if (verified) this.#database.note(revision);
+    this.#noteRevision(revision, verified);
   }
 
-  /** Delivers the events of an own commit, if no watch is behind. */
-  #deliverOwn(applied: readonly Part[], revision: Revision): void {
-    const watches = [...this.#places.keys()];
-    if (watches.length === 0 || this.#isReading) return;
-    for (const [watch, { position, awaitsConsumer }] of this.#places) {
-      if (position < revision - 1 || watch.paused || awaitsConsumer) return;
-    }
-    const isWatched = (key: string) => watches.some(({ range }) => inRange(range, key));
-    const events = ownEvents(applied, revision, isWatched);
-    if (!events) return;
-    for (const watch of watches) this.#deliver(watch, events, revision, revision);
+  #noteRevision(revision: Revision, hint: Hint | undefined): void {
+    if (hint) this.#recent.add(revision, hint);
+    if (this.#isAsking) this.#followDuringRead(this.#places.keys());
+    this.#read(hint ? 0 : revision);
   }
 
   /** Moves the watches on, at least to `wanted`, after what the current turn adds. */
@@ -216,7 +213,7 @@ export class Watches implements SubscriptionOwner {
     this.#wanted = Math.max(this.#wanted, wanted);
     if (this.#isReading || this.#places.size === 0) return;
     this.#isReading = true;
-    queueMicrotask(this.#catchUp);
+    void Promise.resolve().then(this.#catchUp);
   }
 
   readonly #catchUp = async (): Promise<void> => {
@@ -245,17 +242,14 @@ export class Watches implements SubscriptionOwner {
       this.#wanted = 0;
       if (position < Math.max(seen, wanted)) behind.push({ watch, position });
     }
+    this.#own = undefined;
+    if (behind.length === 0) return [];
     const isDue = ({ watch, position }: Behind) =>
       position < Math.max(wanted, seen - LATE_MAX.revisions) ||
-      this.#recent.needsRead(watch.range, position, seen, this.#trust.holds);
+      this.#recent.needsRead(watch.range, position, seen);
     if (behind.some(isDue)) return logReadsFor(behind, seen);
-    if (behind.length > 0) this.#awaitNotifications(seen);
+    this.#awaitNotifications(seen);
     return [];
-  }
-
-  #addHint(revision: Revision, keys: readonly HintedKey[]): void {
-    this.#recent.add(revision, keys);
-    this.#followDuringRead(this.#places.keys());
   }
 
   /** A watch that needs no read does not wait for the read of another. */
@@ -268,13 +262,20 @@ export class Watches implements SubscriptionOwner {
   }
 
   #followHints(watch: Subscription, place: Place): void {
-    while (!watch.paused && this.#places.has(watch)) {
-      const position = this.#recent.unchangedUntil(watch.range, place.position);
-      const events = this.#recent.eventsAt(watch.range, position + 1, this.#trust.holds);
-      const reached = events ? position + 1 : position;
-      this.#deliver(watch, events ?? [], reached, reached);
-      if (!events) return;
+    let { position } = place;
+    while (!watch.paused) {
+      const events = this.#knownEvents(watch.range, position + 1);
+      if (!events) break;
+      position += 1;
+      if (events.length > 0) moveTo(position, watch, place, events);
     }
+    if (position > place.position) moveTo(position, watch, place, NO_EVENTS);
+  }
+
+  #knownEvents(range: KeyRange, revision: Revision): readonly WatchEvent[] | undefined {
+    const own = this.#own;
+    const hinted = this.#recent.eventsAt(range, revision);
+    return hinted ?? (own?.revision === revision ? ownEvents(own, range) : undefined);
   }
 
   #awaitNotifications(until: Revision): void {
@@ -318,18 +319,11 @@ export class Watches implements SubscriptionOwner {
   ): void {
     const place = this.#places.get(watch);
     if (!place || reached <= place.position) return;
-    const { feed, range } = watch;
-    const events =
-      all.length === 0
-        ? all
-        : all.filter(({ key, modRevision }) => modRevision > place.position && inRange(range, key));
-    place.position = reached;
-    if (events.length > 0) feed.accept({ events, fragment: false });
-    else if (reached - feed.position >= SILENT_REVISIONS_MAX) feed.progress(reached);
-    else return;
-    place.awaitsConsumer = events.length > 0 && reached < newest;
-    watch.paused = feed.full;
-    watch.wake();
+    const events = all.filter(
+      ({ key, modRevision }) => modRevision > place.position && inRange(watch.range, key),
+    );
+    moveTo(reached, watch, place, events);
+    if (events.length > 0) place.awaitsConsumer = reached < newest;
   }
 
   /** Ends the watches with a final error, and throws any other. */
@@ -339,4 +333,20 @@ export class Watches implements SubscriptionOwner {
     const final = isAhead ? new HistoryLostError(`${error.message} Was it restored?`, 0) : error;
     for (const watch of watches) watch.fail(final);
   }
+}
+
+/** Moves a watch to `position`. `events` are all of its range on the way. */
+function moveTo(
+  position: Revision,
+  watch: Subscription,
+  place: Place,
+  events: readonly WatchEvent[],
+): void {
+  const { feed } = watch;
+  place.position = position;
+  if (events.length > 0) feed.accept({ events, fragment: false });
+  else if (position - feed.position >= SILENT_REVISIONS_MAX) feed.progress(position);
+  else return;
+  watch.paused = feed.full;
+  watch.wake();
 }

@@ -19,92 +19,70 @@ const LENGTH_TEXTS = Array.from({ length: KEY_BYTES_MAX + 1 }, (_, length) =>
 export function byteArrays(items: readonly (string | Uint8Array | undefined)[], first = 1): Buffer {
   let bytes = 0;
   for (const item of items) {
-    if (item !== undefined)
-      bytes += typeof item === "string" ? Buffer.byteLength(item) : item.length;
+    bytes += typeof item === "string" ? Buffer.byteLength(item) : (item?.length ?? 0);
   }
-  const array = new ArrayWriter(OID.bytea, items.length, first, bytes);
+  const array = newArray(OID.bytea, items.length, first, bytes);
+  let at = HEAD_BYTES;
   for (const item of items) {
-    if (item === undefined) array.int(NULL);
-    else array.bytes(item);
+    let length = item?.length ?? NULL;
+    if (typeof item === "string") length = array.write(item, at + 4);
+    else if (item) array.set(item, at + 4);
+    at = writeInt(array, at, length) + Math.max(0, length);
   }
-  return array.written;
+  return array;
 }
 
 /** The same for valid keys. They are ASCII, so all can be copied at once, with their lengths. */
 export function keyArray(keys: readonly (string | undefined)[], first = 1): Buffer {
-  const pieces: string[] = [];
-  for (const key of keys) {
-    if (key === undefined) pieces.push(NULL_TEXT);
-    else pieces.push(LENGTH_TEXTS[key.length] as string, key);
-  }
-  const text = pieces.join("");
-  const array = new ArrayWriter(OID.bytea, keys.length, first, text.length);
-  array.latin1(text);
-  return array.written;
+  let text = "";
+  for (const key of keys) text += key === undefined ? NULL_TEXT : LENGTH_TEXTS[key.length] + key;
+  const array = newArray(OID.bytea, keys.length, first, text.length - 4 * keys.length);
+  array.write(text, HEAD_BYTES, "latin1");
+  return array;
 }
 
 /** An `int[]`. */
 export function ints(items: readonly number[], first = 1): Buffer {
-  const array = new ArrayWriter(OID.int, items.length, first, 4 * items.length);
-  for (const item of items) {
-    array.int(4);
-    array.int(item);
-  }
-  return array.written;
+  const array = newArray(OID.int, items.length, first, 4 * items.length);
+  let at = HEAD_BYTES;
+  for (const item of items) at = writeInt(array, writeInt(array, at, 4), item);
+  return array;
 }
 
 /** A `bigint[]` of safe integers; `undefined` is NULL. */
 export function bigints(items: readonly (number | undefined)[], first = 1): Buffer {
-  const array = new ArrayWriter(OID.bigint, items.length, first, 8 * items.length);
+  let bytes = 0;
+  for (const item of items) if (item !== undefined) bytes += 8;
+  const array = newArray(OID.bigint, items.length, first, bytes);
+  let at = HEAD_BYTES;
   for (const item of items) {
-    array.int(item === undefined ? NULL : 8);
+    at = writeInt(array, at, item === undefined ? NULL : 8);
     if (item === undefined) continue;
-    array.int(Math.floor(item / HIGH));
-    array.int(item | 0);
+    at = writeInt(array, at, Math.floor(item / HIGH));
+    at = writeInt(array, at, item | 0);
   }
-  return array.written;
+  return array;
 }
 
-/** Writes an array, whose items have `bytesMax` in all. Each is preceded by its length. */
-class ArrayWriter {
-  readonly #buffer: Buffer;
-  #at = 0;
+/** An array with its head. Its items have `bytes` in all, and each is preceded by its length. */
+function newArray(oid: number, count: number, first: number, bytes: number): Buffer {
+  const array = Buffer.allocUnsafe(HEAD_BYTES + 4 * count + bytes);
+  // Dimensions, and whether there may be nulls.
+  writeInt(array, 0, 1);
+  writeInt(array, 4, 1);
+  writeInt(array, 8, oid);
+  writeInt(array, 12, count);
+  writeInt(array, 16, first);
+  return array;
+}
 
-  constructor(oid: number, count: number, first: number, bytesMax: number) {
-    this.#buffer = Buffer.allocUnsafe(HEAD_BYTES + 4 * count + bytesMax);
-    // Dimensions, and whether there may be nulls.
-    this.int(1);
-    this.int(1);
-    this.int(oid);
-    this.int(count);
-    this.int(first);
-  }
-
-  get written(): Buffer {
-    return this.#buffer.subarray(0, this.#at);
-  }
-
-  int(value: number): void {
-    const buffer = this.#buffer;
-    const at = this.#at;
-    buffer[at] = value >> 24;
-    buffer[at + 1] = value >> 16;
-    buffer[at + 2] = value >> 8;
-    buffer[at + 3] = value;
-    this.#at = at + 4;
-  }
-
-  bytes(item: string | Uint8Array): void {
-    const at = this.#at + 4;
-    const length = typeof item === "string" ? this.#buffer.write(item, at) : item.length;
-    if (typeof item !== "string") this.#buffer.set(item, at);
-    this.int(length);
-    this.#at += length;
-  }
-
-  latin1(text: string): void {
-    this.#at += this.#buffer.write(text, this.#at, "latin1");
-  }
+/** Returns the position after it. */
+function writeInt(buffer: Buffer, at: number, value: number): number {
+  buffer[at] = value >> 24;
+  buffer[at + 1] = value >> 16;
+  buffer[at + 2] = value >> 8;
+  buffer[at + 3] = value;
+  return at + 4;
 }
 
 /** The sorted starts and ends of the union of ranges. */

@@ -175,10 +175,10 @@ test("a notification shows neither a value nor its versions", async () => {
 });
 
 test("a value that is written twice is sent once", async () => {
-  const { s, writer } = await openPair();
+  const { writer } = await openPair();
   const [spec, state] = [Buffer.alloc(3_000, "s"), Buffer.from("1")];
   const parts = [{ guards: [], writes: [put("a", spec), put("b", spec), put("c", state)] }];
-  expect(commitCall(parts, { s, server: "" }).values?.join("").length).toBeLessThan(4_000);
+  expect(commitCall(parts, "").values.join("").length).toBeLessThan(4_000);
   await writer.commit(parts);
   const { entries } = await writer.range({ start: "a", end: "d" });
   expect(entries.map(({ value }) => value)).toEqual([spec, spec, state]);
@@ -216,5 +216,6 @@ test("a watch that begins during a read causes no work for the others", async ()
   await using _held = await holdRead(url, s, writer);
   using lookUps = vi.spyOn(RecentKeys.prototype, "eventsAt");
   for (let n = 0; n < 200; n += 1) follow(reader, keyRange(`task/${n}#state`), after);
-  expect(lookUps.mock.calls.length).toBeLessThanOrEqual(200);
+  // Each looks at the revision of the mark, and at the one that follows.
+  expect(lookUps.mock.calls.length).toBeLessThanOrEqual(2 * 200);
 });
