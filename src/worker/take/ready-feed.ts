@@ -103,10 +103,12 @@ export class ReadyFeed {
     this.#putBeyond = undefined;
     const wanted = Math.max(capacity - size, this.#reach);
     this.#scan ??= new ReadyScan(this.#deps.store, this.window.range);
-    const page = await this.#scan.next(horizon, wanted, this.#since);
+    const page = await this.#scan.next(horizon, wanted, this.#since, this.window.beyond);
     // The page is useless if the window was restarted or had to drop its end meanwhile.
     if (this.#round === round && this.window.horizon === horizon) {
-      this.window.extend(firstOf(page.horizon, this.#putBeyond));
+      const left = (this.window.beyond ?? 0) - page.entries.length;
+      // An estimate that is used up before the end was wrong.
+      this.window.extend(firstOf(page.horizon, this.#putBeyond), left > 0 ? left : undefined);
       for (const entry of page.entries) this.insert(entry);
       const passedAll = page.entries.length > 0 && this.window.size === size;
       this.#reach = passedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
@@ -115,6 +117,7 @@ export class ReadyFeed {
   }
 
   #noteBeyond({ key, modRevision }: Entry): void {
+    this.window.countBeyond();
     this.#since = Math.max(this.#since, modRevision);
     if (this.#putBeyond === undefined || key < this.#putBeyond) this.#putBeyond = key;
   }

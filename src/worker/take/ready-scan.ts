@@ -1,6 +1,7 @@
 import { afterKey, type KeyRange } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
+import { isLineKey } from "../../task/keys/limit-keys.ts";
 import {
   idlePrefix,
   SEQUENCE_LENGTH,
@@ -11,6 +12,8 @@ import {
 const TIME_LENGTH = 10;
 const STEP_MS_FIRST = 64;
 const STEP_MS_MAX = 3_600_000;
+/** Visiting so many keys again costs less than one more read. */
+const SHORT_REST_MAX = 64;
 
 /** The result of one scan. */
 export interface ScanPage {
@@ -29,6 +32,10 @@ export interface ScanPage {
  * covers the whole rest of a priority only if it is the first one there, when no time is known yet,
  * or if a period of hours contained next to nothing. The first step among idle tasks covers all of
  * them, because most shards have none.
+ *
+ * The lines of limits are read in the same way. But they are many and mostly short, and finding the
+ * end in steps takes 15 reads. So a line is read to its end if little is known to be left of it,
+ * and the first step from its start covers all priorities.
  */
 export class ReadyScan {
   readonly #store: Store;
@@ -42,15 +49,17 @@ export class ReadyScan {
 
   /**
    * Reads from `cursor` on, but not before the shard's start, until it has `limit` entries or has
-   * reached the shard's end.
+   * reached the shard's end. `rest` is the expected number of entries from `cursor` on, if known. It
+   * affects only the cost.
    *
    * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
    */
-  async next(cursor: string, limit: number, since: Revision = 0): Promise<ScanPage> {
+  async next(cursor: string, limit: number, since: Revision = 0, rest?: number): Promise<ScanPage> {
+    const isShort = rest !== undefined && rest <= SHORT_REST_MAX && isLineKey(this.#shard.start);
     const entries: Entry[] = [];
     let start = cursor < this.#shard.start ? this.#shard.start : cursor;
     while (entries.length < limit && start < this.#shard.end) {
-      const end = this.#stepEnd(start);
+      const end = isShort ? this.#shard.end : this.#stepEnd(start);
       const page = await this.#store.range({ start, end }, { limit: limit - entries.length });
       requireSince(since, page.revision);
       entries.push(...page.entries);
@@ -63,6 +72,7 @@ export class ReadyScan {
 
   #stepEnd(start: string): string {
     const idle = idlePrefix(this.#shard.start);
+    if (start === this.#shard.start && isLineKey(start)) return idle;
     const prefix = start >= idle ? idle : this.#shard.start;
     if (!start.startsWith(prefix)) return this.#shard.end;
     const digit = start[prefix.length];

@@ -30,6 +30,7 @@ export class ReadyWindow implements TakingWindow {
   #capacity: number;
   #entries: ReadyEntry[] = [];
   #horizon = "";
+  #beyond: number | undefined;
   /** Both orders are kept, because each pick compares those of all windows. */
   #horizonOrder = "";
   #headOrder: string | undefined;
@@ -70,6 +71,19 @@ export class ReadyWindow implements TakingWindow {
     return this.#horizon;
   }
 
+  /**
+   * Estimated number of entries beyond the horizon; `undefined` if unknown. Deletions there are not
+   * counted.
+   */
+  get beyond(): number | undefined {
+    return this.#beyond;
+  }
+
+  /** Notes an entry that was put beyond the horizon. */
+  countBeyond(): void {
+    if (this.#beyond !== undefined) this.#beyond += 1;
+  }
+
   /** Whether nothing lies beyond the horizon, as far as is known. */
   get complete(): boolean {
     return this.#horizon >= this.range.end;
@@ -101,6 +115,7 @@ export class ReadyWindow implements TakingWindow {
   /** Starts afresh: the next scan begins at the shard's start. Taken entries stay taken. */
   restart(): void {
     this.#entries = [];
+    this.#beyond = undefined;
     this.#moveHorizon(this.range.start);
   }
 
@@ -134,7 +149,9 @@ export class ReadyWindow implements TakingWindow {
     else if (same.modRevision < entry.modRevision) this.#entries[at] = entry;
     if (this.#entries.length <= this.#capacity) return;
     const dropped = this.#entries.pop();
-    if (dropped) this.#moveHorizon(dropped.key);
+    if (!dropped) return;
+    this.#moveHorizon(dropped.key);
+    this.countBeyond();
   }
 
   /** Applies a deletion at `revision`. Returns the entry if it was in the window. */
@@ -166,9 +183,11 @@ export class ReadyWindow implements TakingWindow {
     return entry;
   }
 
-  /** Notes that a scan has seen everything below `horizon`. */
-  extend(horizon: string): void {
-    if (horizon > this.#horizon) this.#moveHorizon(horizon);
+  /** Notes that a scan has seen everything below `horizon`, and how many entries are left. */
+  extend(horizon: string, beyond?: number): void {
+    if (horizon <= this.#horizon) return;
+    this.#moveHorizon(horizon);
+    this.#beyond = this.complete ? 0 : beyond;
   }
 
   #moveHorizon(key: string): void {

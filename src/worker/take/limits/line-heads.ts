@@ -15,7 +15,7 @@ import { nextTurn } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
-import type { Entry, RangePage } from "../../../store/store.ts";
+import type { Entry, RangeOptions, RangePage } from "../../../store/store.ts";
 import {
   isInKeylessLine,
   LINE_BUCKETS,
@@ -30,13 +30,18 @@ import { type StubTemplate, stubsOf, templateOf } from "./stubs.ts";
 export const LINES_PAGE = 256;
 /** Tasks kept of each line at first. */
 const HEAD = 8;
+/**
+ * Extra entries in a read of a bucket, so that it shows the end of a short line that begins within
+ * its limit. A line of unknown length would be read in steps, as a long one (`ready-scan.ts`).
+ */
+const OVERLAP = 16;
 const READS_AT_ONCE = 16;
 
 /** The first tasks of a line. */
 export interface LineHead {
   readonly entries: readonly Entry[];
-  /** Nothing else waits in the line. */
-  readonly isWhole: boolean;
+  /** Number of further tasks in the line; `undefined` if the page ended before the line did. */
+  readonly rest: number | undefined;
   /** One for each entry, if these have no values. */
   readonly stubs?: readonly ReadyEntry[];
   /** With stubs: the keys of all lines of its page, if they are short enough to read together. */
@@ -47,6 +52,12 @@ interface Read {
   readonly range: KeyRange;
   readonly limit: number;
   readonly template: StubTemplate | undefined;
+}
+
+/** A page of a bucket; `more` says whether its last line may go on. */
+interface BucketPage extends RangePage {
+  /** Where the next page begins, if there is one. */
+  readonly next?: string;
 }
 
 /** Yields the head of each line once, given the `first` page. Throws what the store throws. */
@@ -118,13 +129,12 @@ async function* readBuckets(
     // Reads of the embedded store block this thread, so each gets its own turn of the event loop.
     turn = turn.then(() => nextTurn(clock));
     await turn;
-    const keys = template && (await source.range(range, { limit, keysOnly: true }));
+    const keys = template && (await readPage(source, range, { limit, keysOnly: true }));
     const stubbed = template && keys && stubbedHeadsIn(keys, template);
-    const page = keys && stubbed ? keys : await source.range(range, { limit });
+    const page = keys && stubbed ? keys : await readPage(source, range, { limit });
     const heads = stubbed ?? headsIn(page);
-    const last = page.entries.at(-1);
-    if (page.more && last) {
-      const rest = { start: lineRange(last.key).end, end: range.end };
+    if (page.next !== undefined) {
+      const rest = { start: page.next, end: range.end };
       reads.push({ range: rest, limit: limitAfter(heads), template });
     }
     return heads;
@@ -133,6 +143,21 @@ async function* readBuckets(
     const pages = await Promise.all(reads.splice(0, READS_AT_ONCE).map(read));
     yield pages.flat();
   }
+}
+
+/** Reads a page of a bucket. A last line that begins in the overlap is left to the next page. */
+async function readPage(
+  source: RangeSource,
+  range: KeyRange,
+  options: RangeOptions & { readonly limit: number },
+): Promise<BucketPage> {
+  const page = await source.range(range, { ...options, limit: options.limit + OVERLAP });
+  const last = page.entries.at(-1);
+  if (!page.more || !last) return page;
+  const line = lineRange(last.key);
+  const at = page.entries.findIndex(({ key }) => key >= line.start);
+  if (at < options.limit) return { ...page, next: line.end };
+  return { ...page, entries: page.entries.slice(0, at), more: false, next: line.start };
 }
 
 function headsIn({ entries, more }: RangePage): LineHead[] {
@@ -145,7 +170,8 @@ function headsIn({ entries, more }: RangePage): LineHead[] {
   }
   return Array.from(lines.values(), (line, at) => {
     const mayGoOn = more && at === lines.size - 1;
-    return { entries: line.slice(0, HEAD), isWhole: line.length <= HEAD && !mayGoOn };
+    const head = line.slice(0, HEAD);
+    return { entries: head, rest: mayGoOn ? undefined : line.length - head.length };
   });
 }
 

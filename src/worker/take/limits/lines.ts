@@ -366,7 +366,7 @@ export class Lines implements TakingWindow {
     this.#isReading = false;
     this.#servedUnread.clear();
     if (this.#outdated.size === 0) return;
-    for (const line of this.#outdated.keys()) this.#renew(line, { entries: [], isWhole: true });
+    for (const line of this.#outdated.keys()) this.#renew(line, { entries: [], rest: 0 });
     this.#deps.changed();
   }
 
@@ -383,7 +383,7 @@ export class Lines implements TakingWindow {
     const line = known ?? this.#lineOf(first.key, head);
     if (!line) {
       // A damaged entry must not hide the tasks behind it.
-      this.read({ entries: read.entries.slice(1), isWhole: read.isWhole });
+      this.read({ entries: read.entries.slice(1), rest: read.rest });
       return;
     }
     if (head) this.#turns.found(line, head.position.sequence, read.entries.length);
@@ -698,10 +698,10 @@ export class Lines implements TakingWindow {
   }
 
   /** Fills an empty line. `first` is the first entry, if that was decoded already. */
-  #fill(line: Line, { entries, isWhole, stubs, neighbours }: LineHead, first?: ReadyEntry): void {
+  #fill(line: Line, { entries, rest, stubs, neighbours }: LineHead, first?: ReadyEntry): void {
     const { feed } = line;
     const last = entries.at(-1);
-    feed.window.extend(isWhole || !last ? feed.window.range.end : afterKey(last.key));
+    feed.window.extend(rest === 0 || !last ? feed.window.range.end : afterKey(last.key), rest);
     if (stubs) {
       for (const stub of stubs) feed.window.insert(stub);
       this.#stubs.add(line, neighbours);
