@@ -18,11 +18,11 @@ await compare({
   contenders: CONTENDERS.filter(({ name }) => NAMES.includes(name)),
   scenarios: [idleLimits, bitingLimits, longLine],
   full: {
-    ...{ ...FULL, rounds: 3, minutesMax: 8.4, fillMsMax: 60_000 },
+    ...{ ...FULL, rounds: 3, minutesMax: 18, fillMsMax: 60_000 },
     warmUp: { enqueueMs: 1_000, workMs: 3_000, limit: WIDE },
   },
   quick: {
-    ...{ ...QUICK, rounds: 1, sideRounds: 1, minutesMax: 2.5 },
+    ...{ ...QUICK, rounds: 1, sideRounds: 1, minutesMax: 6 },
     warmUp: { ...QUICK.warmUp, limit: WIDE },
   },
   mark: "limits",

@@ -5,6 +5,7 @@ export const FIGURES = {
   rate: { title: "tasks/s", better: "more" },
   workflows: { title: "workflows/s", better: "more" },
   took: { title: "took [ms]", better: "less" },
+  firstThird: { title: "first third [ms]", better: "less" },
   share: { title: "of what is possible", better: "more" },
   mostStarts: { title: "most starts in a second", better: "less" },
   calls: { title: "calls of the parent", better: "less" },

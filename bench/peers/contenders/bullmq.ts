@@ -79,7 +79,12 @@ export const bullMqContenders: readonly Contender[] = [
     ...common,
     name: "bullmq-aof",
     title: "BullMQ, Redis, AOF always",
-    cannot: { "limit-keys": BY_KEY, "limit-line": BY_KEY, steps: "it has no function steps" },
+    cannot: {
+      "limit-keys": BY_KEY,
+      "limit-keys-12": BY_KEY,
+      "limit-line": BY_KEY,
+      steps: "it has no function steps",
+    },
     configuration: `${CONFIGURATION}Redis: appendonly yes, appendfsync always, save "".`,
     start: () => startRedis("always"),
   },

@@ -3,14 +3,17 @@ import type { Limit } from "../contender.ts";
 import { type Figures, spreadOf } from "../figures.ts";
 import type { Sizes } from "../sizes.ts";
 import { endedBy, SLACK_MS, type Stage } from "../stage.ts";
-import { drainMs, type Filling, makeBacklog, makeWholeBacklog } from "./backlog.ts";
-import { BYTES, type Scenario } from "./scenario.ts";
+import { type Filling, makeBacklog, makeWholeBacklog } from "./backlog.ts";
+import { BYTES, type Scenario, type Variant } from "./scenario.ts";
 
 /** More at once than a worker runs. */
 export const WIDE: Limit = { kind: "running", count: 1_000 };
 
 const EACH: Limit = { kind: "running", count: 3, byCustomer: true };
-const CUSTOMERS = Array.from({ length: 10_000 }, (_, at) => `customer-${at}`);
+
+/** Tasks of a backlog whose limit keeps nobody waiting, and about how long it takes. */
+const BACKLOG = 30_000;
+const BACKLOG_MS = 20_000;
 
 const PLACES: Limit = { kind: "running", count: 10 };
 const LASTS_MS = 100;
@@ -30,13 +33,14 @@ const SPARE_MS = 3_000;
 export const idleLimits: Scenario = {
   name: "idle-limits",
   about:
-    "One worker process processes a backlog with an empty handler, 100 tasks at once, as in all " +
-    "that follows. What is possible is the rate without a limit, in the same round.",
-  variants: (sizes) => [
+    "One worker process processes a backlog of 30,000 tasks with an empty handler, 100 at once, as " +
+    "in all that follows. The first third includes the worker's start; rate and costs are those of " +
+    "the rest. What is possible is the rate without a limit, in the same round.",
+  variants: () => [
     {
       key: "limit-none",
       title: "Process, without a limit",
-      forMs: drainMs(sizes),
+      forMs: BACKLOG_MS,
       run: async (stage) => {
         const figures = await drainWith(stage, {});
         stage.rates.unlimited = figures.rate ?? Number.NaN;
@@ -46,18 +50,11 @@ export const idleLimits: Scenario = {
     {
       key: "limit-wide",
       title: "Process, with a limit of 1,000 at once",
-      forMs: drainMs(sizes),
+      forMs: BACKLOG_MS,
       run: async (stage) => besideNone(stage, await drainWith(stage, { limit: WIDE })),
     },
-    {
-      key: "limit-keys",
-      title: "Process, with 3 at once for each of 10,000 customers",
-      forMs: drainMs(sizes),
-      run: async (stage) => {
-        const figures = await drainWith(stage, { limit: EACH, customers: CUSTOMERS });
-        return besideNone(stage, figures);
-      },
-    },
+    forEachCustomer("limit-keys", 3),
+    forEachCustomer("limit-keys-12", 12),
   ],
 };
 
@@ -117,16 +114,44 @@ export const longLine: Scenario = {
   ],
 };
 
+/** A backlog under a limit for each customer, who has so many `tasks` in it. */
+function forEachCustomer(key: string, tasks: number): Variant {
+  const customers = Array.from({ length: BACKLOG / tasks }, (_, at) => `customer-${at}`);
+  const count = customers.length.toLocaleString("en-US");
+  return {
+    key,
+    title: `Process, with 3 at once for each of ${count} customers with ${tasks} tasks`,
+    forMs: BACKLOG_MS,
+    run: async (stage) => besideNone(stage, await drainWith(stage, { limit: EACH, customers })),
+  };
+}
+
+/** Processes a whole backlog, so that each line is read to its end. */
 async function drainWith(
   stage: Stage,
   given: Pick<Filling, "limit" | "customers">,
 ): Promise<Figures> {
-  const { drain } = stage.sizes;
-  const { queue, count } = await makeBacklog(stage, "limits", { ...drain, ...given });
+  const filling = { count: BACKLOG, fillMs: stage.sizes.fillMsMax, ...given };
+  const { queue } = await makeWholeBacklog(stage, "limits", filling);
+  const workers = await stage.workers();
+  await stage.settle();
   const { limit } = given;
-  const work = { queue, count, forMs: drain.forMs, ...(limit && { limit }) };
-  const { replies: _, ...figures } = await stage.drain(work);
-  return figures;
+  const work = { queue, concurrency: stage.contender.concurrency, ...(limit && { limit }) };
+  const began = performance.now();
+  await Promise.all(workers.map((worker) => worker.ask("work", work, SLACK_MS)));
+  await stage.finished(workers, BACKLOG / 3, SLACK_MS);
+  const firstThird = performance.now() - began;
+  let rate = Number.NaN;
+  const costs = await stage.measure(workers, async () => {
+    const before = endedBy(workers);
+    await stage.finished(workers, BACKLOG, SLACK_MS);
+    const { finished, at } = endedBy(workers);
+    if (finished < BACKLOG) throw new Error(`${BACKLOG - finished} have not ended.`);
+    rate = ((finished - before.finished) * 1_000) / (at - before.at);
+    return finished - before.finished;
+  });
+  await stage.stop(workers);
+  return { rate, firstThird, ...costs };
 }
 
 /** Adds how many times the rate without a limit it is, where that was measured. */
