@@ -49,8 +49,8 @@ export class ReadyScan {
 
   /**
    * Reads from `cursor` on, but not before the shard's start, until it has `limit` entries or has
-   * reached the shard's end. `rest` is the expected number of entries from `cursor` on, if known. It
-   * affects only the cost.
+   * reached the shard's end. `rest` is the expected number of entries from `cursor` on. It affects
+   * only the cost.
    *
    * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
    */
