@@ -269,7 +269,9 @@ export class PostgresStore implements Store, StoreUpkeep {
       where nspname = 'etask_transactions' and has_schema_privilege(oid, 'usage')))::text`;
     if (!(await ask(exists))) return [];
     if (await ask(mayHaveCopySql(this.#schema, identityKey))) return [];
-    return ask(`with changed as (${update} returning task)
+    // No index finds a task's rows, so the plans that our sessions pin would be slow.
+    return ask(`set local enable_seqscan = on; set local enable_bitmapscan = on;
+      with changed as (${update} returning task)
       select coalesce(json_agg(distinct task), '[]')::text from changed`);
   }
 

@@ -33,7 +33,9 @@ test("tasks, steps and heartbeats are written by the block", async () => {
   const others = () =>
     server().sql(`select key from ${s}.others where key ~ '^(task|step|worker)/'`);
 
-  expect(await (await job.delay("small")).result()).toBe(5);
+  for (const size of [5, LARGE_BYTES, 4 * LARGE_BYTES]) {
+    expect(await (await job.delay("x".repeat(size))).result()).toBe(size);
+  }
   const { id: lease } = await store.grant(60_000);
   await store.commit([
     { guards: [keyAbsent("task/a")], writes: [put("task/a", Buffer.from("1"))] },
@@ -41,8 +43,8 @@ test("tasks, steps and heartbeats are written by the block", async () => {
   ]);
   expect(await others()).toEqual([]);
 
-  await putText(store, "task/large", "x".repeat(LARGE_BYTES));
-  expect(await others()).toEqual([{ key: "task/large" }]);
+  await store.commit([{ guards: [], writes: [del("task/a")] }, PADDING]);
+  expect(await others()).toEqual([{ key: "task/a" }]);
 });
 
 test("the block and the functions write the same log", async () => {
@@ -53,7 +55,7 @@ test("the block and the functions write the same log", async () => {
     { guards: [keyPresent("c")], writes: [put("a", small), put("b", small)] },
     { guards: [keyAbsent("c")], writes: [del("a")] },
     { guards: [], writes: [del("never")] },
-    { guards: [], writes: [put("c", small), del("a")] },
+    { guards: [], writes: [del("a"), put("c", small)] },
   ];
   const logOf = async (added: Part[]) => {
     const { url, s } = await install();

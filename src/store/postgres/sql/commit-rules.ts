@@ -1,5 +1,6 @@
 /** The rules that both ways to write a commit follow: `small-commit.ts` and `writing.ts`. */
 import { RAISED } from "./common.ts";
+import { loggedAs } from "./large-values.ts";
 
 /**
  * The condition that a guard holds for the entry `e`, whose fields are null if it is absent. The
@@ -22,15 +23,25 @@ export function changes({ value }: WriteSql, e: string): string {
   return `(${value} is not null or ${e}.key is not null)`;
 }
 
-/** The expression for what a write makes of the entry `e`, in the revision after `head`. */
+/** The expression for what a write makes of the entry or reference `e`, after `head`. */
 export function entryAfter(s: string, write: WriteSql, e: string, head: string): string {
   return `row(${write.key}, ${write.value}, coalesce(${e}.created, ${head} + 1), ${head} + 1,
-      coalesce(${e}.version, 0) + 1, ${write.lease})::${s}.entries`;
+      coalesce(abs(${e}.version), 0) + 1, ${write.lease})::${s}.entries`;
 }
 
 /** The expression for what a write adds to the `bytes` of its revision. */
 export function bytesOf({ key, value }: WriteSql): string {
   return `length(${key}) + coalesce(length(${value}), 0)`;
+}
+
+/**
+ * PL/pgSQL that inserts the entries of the revision after `head`, and its row of the log. It needs
+ * the variables `written`, `replaced`, `bytes` and `has_large`.
+ */
+export function insertRevisionSql(s: string, head: string): string {
+  return `insert into ${s}.entries select * from unnest(written) w where w.value is not null;
+  if has_large then written := array(select ${loggedAs(s, "w")} from unnest(written) w); end if;
+  insert into ${s}.log values (${head} + 1, bytes, written, coalesce(replaced, '{}'));`;
 }
 
 /** PL/pgSQL that fails unless all of `write_leases` exist. It needs the variable `lost`. */

@@ -18,6 +18,11 @@ export function referenceTo(s: string, e: string): string {
   return `row(${e}.key, '', ${e}.created, ${e}.modified, -${e}.version, ${e}.lease)::${s}.entries`;
 }
 
+/** The expression for the entry `e` as the log holds it. */
+export function loggedAs(s: string, e: string): string {
+  return `case when length(${e}.value) >= ${LARGE_BYTES} then ${referenceTo(s, e)} else ${e} end`;
+}
+
 /** The columns of the entry `e` of the log, with its value even if `e` is a reference. */
 export function resolvedColumns(s: string, e: string): string {
   const value = `case when ${e}.version >= 0 then ${e}.value else (
@@ -35,8 +40,8 @@ export function columnsWith(value: string, e: string): string {
 
 /** Archives the rows at `keys`. The negated revision goes into `lease`, which has an index. */
 export function archiveSql(s: string, keys: string, revision: string): string {
-  return `update ${s}.entries e set key = ${archivedKey("e")}, lease = -(${revision})
-    where e.key = any(${keys});`;
+  return `update ${s}.entries a set key = ${archivedKey("a")}, lease = -(${revision})
+    where a.key = any(${keys});`;
 }
 
 /** Deletes the rows that were archived up to `revision`. */

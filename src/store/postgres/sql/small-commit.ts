@@ -13,12 +13,19 @@
  * | the commit has many writes or guards             | null     | null       | `apply`       |
  * | the server is new, or a guard's key has deposits | null     | null       | `apply`       |
  * | a guard does not hold                            | the head | false      | `apply_after` |
- * | a value is large, or nothing changes             | the head | true       | `apply_after` |
+ * | nothing changes                                  | the head | true       | `apply_after` |
  */
-import { bytesOf, changes, entryAfter, holds, requireLeasesSql } from "./commit-rules.ts";
+import {
+  bytesOf,
+  changes,
+  entryAfter,
+  holds,
+  insertRevisionSql,
+  requireLeasesSql,
+} from "./commit-rules.ts";
 import { lockKey, newestIn, PIN_TRANSACTION } from "./common.ts";
 import { versionsSql, WANTS_VERSIONS } from "./hints.ts";
-import { LARGE_BYTES, referenceTo } from "./large-values.ts";
+import { archiveSql, LARGE_BYTES, loggedAs } from "./large-values.ts";
 import { MARKER_TABLE } from "./tables.ts";
 
 /** A commit with more writes is a batch: others are likely to follow while it is flushed. */
@@ -35,7 +42,8 @@ export function smallCommitSql(s: string): string {
   const hinted = { head: "revision", written: "written", keys: "write_keys", seal: "read_keys[2]" };
   return `<<small>> declare
     known ${s}.entries[]; known_keys bytea[]; e ${s}.entries;
-    written ${s}.entries[]; replaced ${s}.entries[]; bytes int; lost bigint;
+    written ${s}.entries[]; replaced ${s}.entries[]; bytes int;
+    archived bytea[]; has_large boolean; lost bigint;
   begin
     exit small when (cardinality(write_keys) <= ${SMALL_WRITES_MAX}
       and cardinality(guard_keys) <= ${SMALL_GUARDS_MAX}) is not true;
@@ -43,8 +51,7 @@ export function smallCommitSql(s: string): string {
     if not is_free then unused := pg_advisory_xact_lock(${lockKey(s)}); end if;
 
     -- A large value is not read: its entry is known as a reference, with a negated version.
-    select array_agg(o.key),
-      array_agg(case when length(o.value) < ${LARGE_BYTES} then o else ${referenceTo(s, "o")} end),
+    select array_agg(o.key), array_agg(${loggedAs(s, "o")}),
       (select ${newestIn(`${s}.log`)} from ${s}.${MARKER_TABLE} m
         where m.server = convert_from(expected_server, 'UTF8')
           and not exists (select from ${s}.inbox where key = any(guard_keys))),
@@ -63,18 +70,20 @@ export function smallCommitSql(s: string): string {
 
     for i in 1..cardinality(write_keys) loop
       e := known[array_position(known_keys, write_keys[i])];
-      exit small when e.version < 0 or length(write_values[i]) >= ${LARGE_BYTES};
       bytes := coalesce(bytes, 0) + ${bytesOf(write)};
       continue when not ${changes(write, "e")};
       written := written || ${entryAfter(s, write, "e", "judged")};
-      if e.key is not null then replaced := replaced || e; end if;
+      if length(write_values[i]) >= ${LARGE_BYTES} then has_large := true; end if;
+      continue when e.key is null;
+      replaced := replaced || e;
+      if e.version < 0 then archived := archived || e.key; end if;
     end loop;
     exit small when written is null;
 
     revision := judged + 1;
+    if archived is not null then ${archiveSql(s, "archived", "revision")} end if;
     if replaced is not null then delete from ${s}.entries where key = any(write_keys); end if;
-    insert into ${s}.entries select * from unnest(written) w where w.value is not null;
-    insert into ${s}.log values (revision, bytes, written, coalesce(replaced, '{}'));
+    ${insertRevisionSql(s, "judged")}
     ${requireLeasesSql(s)}
     if ${WANTS_VERSIONS} then ${versionsSql("reads", hinted)} end if;
   end;`;

@@ -29,7 +29,14 @@
  * Either way, the procedure `commit` then publishes them by these rules.
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
-import { bytesOf, changes, entryAfter, holds, requireLeasesSql } from "./commit-rules.ts";
+import {
+  bytesOf,
+  changes,
+  entryAfter,
+  holds,
+  insertRevisionSql,
+  requireLeasesSql,
+} from "./commit-rules.ts";
 import { lockKey, newestIn, PINNED, PLACE_SQL, packed, RAISED, SERVER_PART } from "./common.ts";
 import {
   HINT_PART,
@@ -146,12 +153,7 @@ begin
       || array(select ${referenceTo(s, "e")} from ${s}.entries e where e.key = any(archived));
     ${archiveSql(s, "archived", "head + 1")}
   end if;
-  insert into ${s}.entries select * from unnest(written) w where w.value is not null;
-  if has_large then
-    written := array(select case when length(w.value) >= ${LARGE_BYTES}
-      then ${referenceTo(s, "w")} else w end from unnest(written) w);
-  end if;
-  insert into ${s}.log values (head + 1, bytes, written, coalesce(replaced, '{}'));
+  ${insertRevisionSql(s, "head")}
   return head + 1;
 end $$;
 
