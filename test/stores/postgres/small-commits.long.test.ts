@@ -19,10 +19,8 @@ async function install() {
 test("tasks, steps and heartbeats are written by the block", async () => {
   const { url, s } = await install();
   await server().sql(`create table ${s}.others (key text)`);
-  // Every other way to write a commit leads through this function. A refused one may be a race.
-  const note = `insert into ${s}.others
-    select encode(unnest(write_keys), 'escape') where all_hold is not false;`;
-  await editRoutine(server(), `${s}.apply_after`, "\nbegin\n", `\nbegin ${note}\n`);
+  const note = `insert into ${s}.others select encode(unnest(write_keys), 'escape');`;
+  await editRoutine(server(), `${s}.apply`, "\nbegin\n", `\nbegin ${note}\n`);
   const define = () =>
     defineTask({ name: "job", run: (text: string, ctx) => ctx.step("size", () => text.length) });
   const job = define();
@@ -85,7 +83,7 @@ test.each([
   const pairs = Object.keys(PINS).map((pin) => `'${pin}', current_setting('${pin}')`);
   const settings = `json_build_object(${pairs})`;
   await server().sql(`alter table ${s}.log add settings json default ${settings}`);
-  await editRoutine(server(), `${s}.apply_after`, "\nbegin\n", "\nbegin raise 'left the block';\n");
+  await editRoutine(server(), `${s}.apply`, "\nbegin\n", "\nbegin raise 'left the block';\n");
   await using session = await connect(url);
   const own = { ...PINS, [name]: value };
   await session.query("select set_config(key, value, false) from json_each_text($1)", [own]);

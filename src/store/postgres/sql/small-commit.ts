@@ -5,15 +5,13 @@
  * follows the number of queries and functions that it runs, not the number of rows. So the
  * procedure `commit` begins with a block that has one query, and calls no function of ours.
  *
- * The block either writes the whole commit, or leaves before it writes anything. It keeps the lock
- * and passes on what it has found, so that the functions of `writing.ts` need not look again:
+ * The block either sets `revision`, or leaves before it writes anything, and keeps the lock:
  *
- * | it leaves if                                     | `judged` | `all_hold` | what follows  |
- * |--------------------------------------------------|----------|------------|---------------|
- * | the commit has many writes or guards             | null     | null       | `apply`       |
- * | the server is new, or a guard's key has deposits | null     | null       | `apply`       |
- * | a guard does not hold                            | the head | false      | `apply_after` |
- * | nothing changes                                  | the head | true       | `apply_after` |
+ * | it leaves if                                     | `judged` | `writing.ts` continues with |
+ * |--------------------------------------------------|----------|-----------------------------|
+ * | the commit has many writes or guards             | null     | `apply`                     |
+ * | the server is new, or a guard's key has deposits | null     | `apply`                     |
+ * | a guard does not hold                            | the head | `apply_refused`             |
  */
 import {
   bytesOf,
@@ -34,7 +32,7 @@ export const SMALL_WRITES_MAX = 16;
 const SMALL_GUARDS_MAX = 32;
 
 /**
- * The block. If it writes, it sets `revision`, and `reads` to the versions that the hint needs.
+ * The block. If it writes, it also sets `reads` to the versions that the hint needs.
  * It trusts the client's name for the server, which `commit` checks after the writes.
  */
 export function smallCommitSql(s: string): string {
@@ -60,12 +58,9 @@ export function smallCommitSql(s: string): string {
     from ${s}.entries o where o.key = any(guard_keys || write_keys);
     exit small when judged is null;
 
-    all_hold := true;
     for i in 1..coalesce(array_upper(guard_keys, 1), 0) loop
       e := known[array_position(known_keys, guard_keys[i])];
-      continue when ${holds("guard_kinds[i]", "guard_revisions[i]", "e")};
-      all_hold := false;
-      exit small;
+      exit small when not ${holds("guard_kinds[i]", "guard_revisions[i]", "e")};
     end loop;
 
     for i in 1..cardinality(write_keys) loop
@@ -78,9 +73,9 @@ export function smallCommitSql(s: string): string {
       replaced := replaced || e;
       if e.version < 0 then archived := archived || e.key; end if;
     end loop;
+    revision := case when written is null then judged else judged + 1 end;
     exit small when written is null;
 
-    revision := judged + 1;
     if archived is not null then ${archiveSql(s, "archived", "revision")} end if;
     if replaced is not null then delete from ${s}.entries where key = any(write_keys); end if;
     ${insertRevisionSql(s, "judged")}

@@ -25,7 +25,7 @@
  *    flush. Writers that arrive meanwhile follow those rules, and share the next flush. With
  *    synchronous replicas all writers follow them, because that wait has no bound.
  *
- * A commit's rows are written by the block of `small-commit.ts`, or else by the function `apply`.
+ * A commit's rows are written by the block of `small-commit.ts`, or else by functions here.
  * Either way, the procedure `commit` then publishes them by these rules.
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
@@ -238,47 +238,9 @@ const COMMIT_PARAMETERS = `
 const COMMIT_ARGUMENTS = `guard_parts, guard_keys, guard_kinds, guard_revisions,
     read_parts, read_keys, write_parts, write_keys, write_values, write_leases`;
 
-function applySql(s: string): string {
+/** PL/pgSQL that finds the refused parts of a commit, reads for them, and writes the others. */
+function writeUnrefusedSql(s: string): string {
   return `
--- Takes the lock, and applies a commit. Deposits for the keys of guards come first: they are older.
--- Guards with a subscript below 1 repeat others, so they matter only if a guard fails.
-create or replace function ${s}.apply(${COMMIT_PARAMETERS},
-  out judged bigint, out revision bigint, out refused int[], out reads text, out took_in boolean
-) language plpgsql ${PINNED} as $$
-declare deposited bytea; more boolean; outcome record;
-begin
-  judged := ${s}.lock();
-  select key into deposited from ${s}.inbox where key = any(guard_keys[1:]);
-  took_in := found;
-  if took_in then
-    for deposited in select key from ${s}.inbox where key = any(guard_keys) loop
-      loop
-        select * into judged, more
-        from ${s}.take_in(judged, deposited, deposited || decode('00', 'hex'));
-        exit when not more;
-      end loop;
-    end loop;
-  end if;
-  outcome := ${s}.apply_after(judged, null, ${COMMIT_ARGUMENTS});
-  revision := outcome.revision;
-  refused := outcome.refused;
-  reads := outcome.reads;
-end $$;
-
--- Judges the parts of a commit at the newest revision, and writes those that hold. The caller has
--- the lock. "all_hold" is null unless it has judged the guards already.
-create or replace function ${s}.apply_after(judged bigint, all_hold boolean, ${COMMIT_PARAMETERS},
-  out revision bigint, out refused int[], out reads text
-) language plpgsql as $$
-declare lost bigint;
-begin
-  if all_hold is null then
-    revision := ${s}.write_if(judged, guard_keys[1:], guard_kinds[1:], guard_revisions[1:],
-      write_keys, write_values, write_leases);
-  elsif all_hold then
-    revision := ${s}.write_if(judged, null, null, null, write_keys, write_values, write_leases);
-  end if;
-  if revision is null then
     select array_agg(distinct g.part) into refused
     from (select unnest(guard_parts) as part, unnest(guard_keys) as key,
         unnest(guard_kinds) as kind, unnest(guard_revisions) as number) g
@@ -297,8 +259,43 @@ begin
     into write_keys, write_values, write_leases
     from unnest(write_parts, write_keys, write_values, write_leases) w(part, key, value, lease)
     where w.part <> all(refused);
-    revision := ${s}.write(judged, write_keys, write_values, write_leases);
+    revision := ${s}.write(judged, write_keys, write_values, write_leases);`;
+}
+
+function applySql(s: string): string {
+  return `
+-- Takes the lock, and applies a commit. Deposits for the keys of guards come first: they are older.
+-- Guards with a subscript below 1 repeat others, so they matter only if a guard fails.
+create or replace function ${s}.apply(${COMMIT_PARAMETERS},
+  out judged bigint, out revision bigint, out refused int[], out reads text, out took_in boolean
+) language plpgsql ${PINNED} as $$
+declare lost bigint; deposited bytea; more boolean;
+begin
+  judged := ${s}.lock();
+  select key into deposited from ${s}.inbox where key = any(guard_keys[1:]);
+  took_in := found;
+  if took_in then
+    for deposited in select key from ${s}.inbox where key = any(guard_keys) loop
+      loop
+        select * into judged, more
+        from ${s}.take_in(judged, deposited, deposited || decode('00', 'hex'));
+        exit when not more;
+      end loop;
+    end loop;
   end if;
+  revision := ${s}.write_if(judged, guard_keys[1:], guard_kinds[1:], guard_revisions[1:],
+    write_keys, write_values, write_leases);
+  if revision is null then ${writeUnrefusedSql(s)} end if;
+  ${requireLeasesSql(s)}
+end $$;
+
+-- The same for a caller that has the lock and the newest revision, and knows that a guard fails.
+create or replace function ${s}.apply_refused(judged bigint, ${COMMIT_PARAMETERS},
+  out revision bigint, out refused int[], out reads text
+) language plpgsql as $$
+declare lost bigint;
+begin
+  ${writeUnrefusedSql(s)}
   ${requireLeasesSql(s)}
 end $$;
 `;
@@ -315,7 +312,7 @@ create or replace procedure ${s}.commit(${COMMIT_PARAMETERS},
 declare
   expected_server bytea := case when read_parts[cardinality(read_parts)] = ${SERVER_PART}
     then read_keys[cardinality(read_keys)] end;
-  is_free boolean; published bigint; all_hold boolean; outcome record; took_in boolean := false;
+  is_free boolean; published bigint; outcome record; took_in boolean := false;
   is_new boolean; payload text; unused text;
 begin
   ${READ_COMMITTED}
@@ -326,7 +323,7 @@ begin
       outcome := ${s}.apply(${COMMIT_ARGUMENTS});
       judged := outcome.judged;
       took_in := outcome.took_in;
-    else outcome := ${s}.apply_after(judged, all_hold, ${COMMIT_ARGUMENTS});
+    else outcome := ${s}.apply_refused(judged, ${COMMIT_ARGUMENTS});
     end if;
     revision := outcome.revision;
     refused := outcome.refused;
