@@ -30,7 +30,7 @@ export function entryAfter(s: string, write: WriteSql, e: string, head: string):
 }
 
 /** The expression for what a write adds to the `bytes` of its revision. */
-export function bytesOf({ key, value }: WriteSql): string {
+export function loggedBytes({ key, value }: WriteSql): string {
   return `length(${key}) + coalesce(length(${value}), 0)`;
 }
 

@@ -14,11 +14,11 @@
  * | a guard does not hold                            | the head | `apply_refused`             |
  */
 import {
-  bytesOf,
   changes,
   entryAfter,
   holds,
   insertRevisionSql,
+  loggedBytes,
   requireLeasesSql,
 } from "./commit-rules.ts";
 import { lockKey, newestIn, PIN_TRANSACTION } from "./common.ts";
@@ -65,7 +65,7 @@ export function smallCommitSql(s: string): string {
 
     for i in 1..cardinality(write_keys) loop
       e := known[array_position(known_keys, write_keys[i])];
-      bytes := coalesce(bytes, 0) + ${bytesOf(write)};
+      bytes := coalesce(bytes, 0) + ${loggedBytes(write)};
       continue when not ${changes(write, "e")};
       written := written || ${entryAfter(s, write, "e", "judged")};
       if length(write_values[i]) >= ${LARGE_BYTES} then has_large := true; end if;

@@ -30,11 +30,11 @@
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
 import {
-  bytesOf,
   changes,
   entryAfter,
   holds,
   insertRevisionSql,
+  loggedBytes,
   requireLeasesSql,
 } from "./commit-rules.ts";
 import { lockKey, newestIn, PINNED, PLACE_SQL, packed, RAISED, SERVER_PART } from "./common.ts";
@@ -133,7 +133,7 @@ begin
     array_agg(row(o.key, o.value, o.created, o.modified, o.version, o.lease)::${s}.entries)
       filter (where o.is_small),
     array_agg(o.ctid) filter (where o.is_small),
-    sum(${bytesOf(write)}),
+    sum(${loggedBytes(write)}),
     array_agg(o.key) filter (where not o.is_small),
     bool_or(length(w.value) >= ${LARGE_BYTES}),
     bool_or(not case when w.guarded is null then true
