@@ -37,12 +37,21 @@ export function cpuSecondsOf(roots: readonly number[]): number {
   }
 }
 
-/** The scheduler counts nanoseconds, but only for threads that live. Ticks are rounded down. */
+/** By process: the seconds of its threads that have ended, as far as the readings have shown. */
+const endedSeconds = new Map<number, number>();
+
+/**
+ * The scheduler counts nanoseconds, but only for threads that live. Ticks include the others, but
+ * are rounded down, so the largest difference that was seen is the best estimate of those.
+ */
 function secondsOf({ pid, ticks, childTicks }: Process): number {
   const nanoseconds = idsIn(`/proc/${pid}/task`).map((thread) =>
     Number(textOf(`/proc/${pid}/task/${thread}/schedstat`).split(" ")[0]),
   );
-  return Math.max(sum(nanoseconds) / 1e9, ticks / TICKS_PER_SECOND) + childTicks / TICKS_PER_SECOND;
+  const living = sum(nanoseconds) / 1e9;
+  const ended = Math.max(endedSeconds.get(pid) ?? 0, ticks / TICKS_PER_SECOND - living);
+  endedSeconds.set(pid, ended);
+  return living + ended + childTicks / TICKS_PER_SECOND;
 }
 
 /**

@@ -24,3 +24,10 @@ export function currentMicrotasks(): MicrotaskRun {
   current = run;
   return run;
 }
+
+const RESOLVED = Promise.resolve();
+
+/** Calls `action` in a microtask. `queueMicrotask` costs more, as it creates an async resource. */
+export function inMicrotask(action: () => unknown): void {
+  void RESOLVED.then(action);
+}

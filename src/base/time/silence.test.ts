@@ -1,9 +1,9 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { VirtualClock } from "../../testing/virtual-clock.ts";
 import { systemClock } from "./clock.ts";
-import { limitSilence } from "./silence.ts";
+import { limitSilence, SilenceLimits } from "./silence.ts";
 
 test("silence: an answer that keeps arriving is awaited, up to the overall limit", async () => {
   const clock = new VirtualClock();
@@ -57,4 +57,38 @@ test("silence: a process that is always busy notices it, too", { tags: "long" },
     for (const end = performance.now() + 300; performance.now() < end; );
     await new Promise((resolve) => setImmediate(resolve));
   }
+});
+
+test("silence: waits that share a timer end when each would alone", async () => {
+  const clock = new VirtualClock();
+  const limits = new SilenceLimits(clock);
+  const began = clock.monotonic();
+  const over: Record<string, number> = {};
+  const noting = (name: string) => () => {
+    over[name] = clock.monotonic() - began;
+  };
+  limits.limit({ ms: 100 }, noting("first"));
+  await clock.advance(10);
+  limits.limit({ ms: 100 }, noting("later"));
+  limits.limit({ ms: 100 }, noting("answered"))();
+  const answer = limits.limit({ ms: 200 }, noting("answered late"));
+  limits.limit({ ms: 100, mostMs: 20 }, noting("shorter"));
+  limits.limit({ ms: 100, heardAt: () => began + 50 }, noting("heard"));
+  await clock.advance(150);
+  answer();
+  await clock.advance(1_000);
+  expect(over).toEqual({ shorter: 30, first: 100, later: 110, heard: 150 });
+});
+
+test("silence: a shared timer that was lost is replaced", async () => {
+  const clock = new VirtualClock();
+  const limits = new SilenceLimits(clock);
+  const after = vi.spyOn(clock, "after").mockReturnValueOnce(() => {});
+  limits.limit({ ms: 100 }, () => {})();
+  after.mockRestore();
+  await clock.advance(100);
+  const over = vi.fn();
+  limits.limit({ ms: 100 }, over);
+  await clock.advance(101);
+  expect(over).toHaveBeenCalledOnce();
 });

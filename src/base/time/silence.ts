@@ -14,8 +14,6 @@ export interface SilenceLimit {
   readonly heardAt?: () => number;
   /** Upper bound of the whole wait, whatever is heard. Default: none. */
   readonly mostMs?: number;
-  /** When the wait began, on the monotonic clock. Default: now. */
-  readonly since?: number;
 }
 
 /**
@@ -26,8 +24,59 @@ export interface SilenceLimit {
  * data be read first, and waits once more if the loop was blocked.
  */
 export function limitSilence(clock: Clock, limit: SilenceLimit, over: () => void): CancelTimer {
-  const calledAt = clock.monotonic();
-  const { ms, heardAt, mostMs = Number.POSITIVE_INFINITY, since = calledAt } = limit;
+  return limitSince(clock, { limit, over, since: clock.monotonic() });
+}
+
+interface Wait {
+  readonly limit: SilenceLimit;
+  readonly over: () => void;
+  /** When it began, on the monotonic clock. */
+  readonly since: number;
+  cancel?: CancelTimer;
+}
+
+/**
+ * {@link limitSilence} for the requests of a connection, most of which are answered within
+ * milliseconds. They share one timer, and only those that it finds under way get their own.
+ */
+export class SilenceLimits {
+  readonly #clock: Clock;
+  readonly #sharing = new Set<Wait>();
+  /** When the shared timer fires: no later than any of those waits can be over. */
+  #dueAt = Number.NEGATIVE_INFINITY;
+  #cancelShared: CancelTimer | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  limit(limit: SilenceLimit, over: () => void): CancelTimer {
+    const since = this.#clock.monotonic();
+    const ms = Math.min(limit.ms, limit.mostMs ?? limit.ms);
+    // A timer that is overdue may never fire: the user's test may have reset its fake timers.
+    if (since >= this.#dueAt || since + ms < this.#dueAt) {
+      this.#stopSharing();
+      this.#dueAt = since + ms;
+      this.#cancelShared = this.#clock.after(ms, this.#stopSharing);
+    }
+    const wait: Wait = { limit, over, since };
+    this.#sharing.add(wait);
+    return () => {
+      this.#sharing.delete(wait);
+      wait.cancel?.();
+    };
+  }
+
+  readonly #stopSharing = (): void => {
+    this.#cancelShared?.();
+    this.#dueAt = Number.NEGATIVE_INFINITY;
+    for (const wait of this.#sharing) wait.cancel = limitSince(this.#clock, wait);
+    this.#sharing.clear();
+  };
+}
+
+function limitSince(clock: Clock, { limit, over, since }: Wait): CancelTimer {
+  const { ms, heardAt, mostMs = Number.POSITIVE_INFINITY } = limit;
   const endsAt = since + mostMs;
   let restarts = 0;
   let cancelled = false;
@@ -49,7 +98,7 @@ export function limitSilence(clock: Clock, limit: SilenceLimit, over: () => void
     if (leftMs > 0) wait(leftMs);
     else over();
   };
-  wait(Math.min(ms, mostMs) - (calledAt - since));
+  wait(Math.min(ms, mostMs) - (clock.monotonic() - since));
   return () => {
     cancelled = true;
     cancelTimer();

@@ -1,7 +1,8 @@
+import { outsideClock } from "../../base/events/outside.ts";
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import { addressText } from "../../base/text/address-text.ts";
 import { type CancelTimer, systemClock } from "../../base/time/clock.ts";
-import { limitSilence } from "../../base/time/silence.ts";
+import { SilenceLimits } from "../../base/time/silence.ts";
 import type { EtcdAddress } from "./etcd-options.ts";
 import { Http2Connection } from "./http2/connection.ts";
 import { encodeFields, type Fields } from "./http2/hpack.ts";
@@ -37,6 +38,7 @@ const BY_HTTP_STATUS: Readonly<Record<string, number>> = {
 export class GrpcTransport implements Transport {
   readonly #address: EtcdAddress;
   readonly #tls: TlsFiles | undefined;
+  readonly #silences = new SilenceLimits(outsideClock(systemClock));
   #connection: Http2Connection | undefined;
   /** Encoded request headers by method; all of them carry {@link #headers}. */
   #blocks = new Map<string, Buffer>();
@@ -79,7 +81,7 @@ export class GrpcTransport implements Transport {
       if (!call.staysOnConnection) reply.send = send;
       send();
       const heardAt = () => reply.stream?.movedAt ?? 0;
-      cancelTimer = limitSilence(systemClock, { ms: timeoutMs, heardAt, mostMs }, () => {
+      cancelTimer = this.#silences.limit({ ms: timeoutMs, heardAt, mostMs }, () => {
         const slow = systemClock.monotonic() < heardAt() + timeoutMs;
         reply.giveUp(slow ? tooSlow(mostMs) : unanswered(timeoutMs, reply.stream?.begun));
       });

@@ -86,6 +86,8 @@ export class WatchStream {
   /** Probes since the last sign of life. */
   #probes = 0;
   #cancelTimer: () => void;
+  /** When the timer checks for silence, unless it waits for the first frame or for a probe. */
+  #checksAt = Number.NEGATIVE_INFINITY;
 
   constructor(endpoint: Endpoint, headers: Headers, options: WatchStreamOptions) {
     this.endpoint = endpoint;
@@ -171,8 +173,7 @@ export class WatchStream {
     if (!this.#open) return;
     this.#heardAt = this.#clock.monotonic();
     this.#probes = 0;
-    this.#cancelTimer();
-    this.#cancelTimer = this.#clock.after(PROBE_MS, () => this.#probe());
+    if (this.#heardAt >= this.#checksAt) this.#probeWhenSilent();
     if (message.created) this.#onCreated(message);
     else if (message.watchId >= 0) this.#onLiveMessage(message);
   }
@@ -203,6 +204,18 @@ export class WatchStream {
     } else {
       this.#listener.received(watch, message);
     }
+  }
+
+  /** A message does not move the timer, which would cost more than the rest of its handling. */
+  #probeWhenSilent(): void {
+    this.#cancelTimer();
+    const heardAt = this.#heardAt;
+    this.#checksAt = heardAt + PROBE_MS;
+    this.#cancelTimer = this.#clock.after(this.#checksAt - this.#clock.monotonic(), () => {
+      this.#checksAt = Number.NEGATIVE_INFINITY;
+      if (this.#heardAt > heardAt) this.#probeWhenSilent();
+      else this.#probe();
+    });
   }
 
   #probe(): void {

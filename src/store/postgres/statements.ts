@@ -4,7 +4,7 @@ import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
-import { limitSilence } from "../../base/time/silence.ts";
+import { limitSilence, SilenceLimits } from "../../base/time/silence.ts";
 import {
   StoreClosedError,
   StoreDeniedError,
@@ -68,11 +68,6 @@ interface Sent {
   readonly purpose: PoolPurpose;
   readonly isCommit: boolean;
   readonly connection: Connection;
-  readonly request: SqlRequest;
-  /** When it was sent, on the monotonic clock, and for how long it may be silent. */
-  readonly at: number;
-  readonly ms: number;
-  cancelTimers: CancelTimer | undefined;
   state: "awaited" | "overdue" | "abandoned";
   /** Since when all probes have missed it, on the monotonic clock. */
   absentSince?: number | undefined;
@@ -97,6 +92,7 @@ export class Statements {
   readonly #address: string;
   readonly #runtime: Runtime;
   readonly #pool: Pool;
+  readonly #silences: SilenceLimits;
   readonly #closing = sharedAbort();
   readonly #requests = new Set<Promise<unknown>>();
   readonly #sent = new Set<Sent>();
@@ -107,7 +103,6 @@ export class Statements {
   /** After this process was idle, the server may be asleep, and has until then to wake up. */
   #wakesUntil = 0;
   #isProbing = false;
-  #cancelSharedTimer: CancelTimer | undefined;
   #readOnlyAt = Number.NEGATIVE_INFINITY;
 
   constructor(location: PostgresLocation, size: PoolSize, runtime: Runtime) {
@@ -115,6 +110,7 @@ export class Statements {
     this.#connectTimeoutMs = location.connectTimeoutMs;
     this.#runtime = runtime;
     this.#pool = new Pool(location, size, runtime.clock);
+    this.#silences = new SilenceLimits(runtime.clock);
   }
 
   /** Runs a statement and returns its rows. @throws StoreError */
@@ -205,7 +201,6 @@ export class Statements {
     this.#pool.clear(error);
     for (const { connection } of this.#sent) void connection.close(error);
     await ended;
-    this.#cancelSharedTimer?.();
   }
 
   async #repeat(request: SqlRequest): Promise<Row[]> {
@@ -241,28 +236,19 @@ export class Statements {
       this.#pool.release(purpose, connection);
       return [];
     }
-    const { clock } = this.#runtime;
-    const sent: Sent = {
-      tag: this.#tagOf(connection),
-      purpose,
-      isCommit,
-      connection,
-      request,
-      at: clock.monotonic(),
-      ms,
-      cancelTimers: undefined,
-      state: "awaited",
-    };
+    const tag = this.#tags.get(connection) ?? this.#runtime.random.hex(8);
+    this.#tags.set(connection, tag);
+    const sent: Sent = { tag, purpose, isCommit, connection, state: "awaited" };
     this.#sent.add(sent);
-    this.#cancelSharedTimer ??= clock.after(OVERDUE_MS, this.#limitAwaited);
+    const cancel = this.#limit(sent, request, ms);
     let rows: Row[];
     try {
-      rows = await connection.run(request, sent.tag);
+      rows = await connection.run(request, tag);
     } catch (error) {
       this.#failed(sent, error);
       throw postgresError(this.#address, error, isCommit);
     } finally {
-      sent.cancelTimers?.();
+      cancel();
     }
     const isUnreplicated = isCommit && connection.skippedReplicas;
     this.#ended(sent, true);
@@ -272,14 +258,6 @@ export class Statements {
         "failover may lose the write.",
       "unknown",
     );
-  }
-
-  #tagOf(connection: Connection): string {
-    const known = this.#tags.get(connection);
-    if (known) return known;
-    const tag = this.#runtime.random.hex(8);
-    this.#tags.set(connection, tag);
-    return tag;
   }
 
   /**
@@ -292,19 +270,10 @@ export class Statements {
     return mayPass ? new StoreUnavailableError(error.message, "no", error) : error;
   }
 
-  /** Statements share one timer. Only those that it finds under way get timers of their own. */
-  readonly #limitAwaited = (): void => {
-    this.#cancelSharedTimer = undefined;
-    for (const sent of this.#sent) {
-      if (sent.state === "awaited") sent.cancelTimers ??= this.#limit(sent);
-    }
-  };
-
   /** Marks the statement as overdue after a short silence, and gives it up after a long one. */
-  #limit(sent: Sent): CancelTimer {
+  #limit(sent: Sent, { isSlow, values = [] }: SqlRequest, ms: number): CancelTimer {
     const { clock } = this.#runtime;
-    const { connection, ms } = sent;
-    const { isSlow, values = [] } = sent.request;
+    const { connection } = sent;
     let bytes = 0;
     for (const value of values) if (value instanceof Buffer) bytes += value.length;
     const overdueMs = OVERDUE_MS + bytes / BYTES_PER_MS.untilProbed;
@@ -312,8 +281,7 @@ export class Statements {
     const giveUp = () => {
       void connection.close(new Error(`no answer within ${Math.round(totalMs / 1_000)} s`));
     };
-    const untilOverdue = { ms: overdueMs, heardAt: () => connection.heardAt, since: sent.at };
-    let cancel = limitSilence(clock, untilOverdue, () => {
+    let cancel = this.#silences.limit({ ms: overdueMs, heardAt: () => connection.heardAt }, () => {
       const heardAt = () => connection.heardAt + overdueMs;
       cancel = limitSilence(clock, { ms: totalMs - overdueMs, heardAt }, giveUp);
       sent.state = "overdue";

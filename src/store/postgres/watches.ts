@@ -1,4 +1,5 @@
 import { holdProcess, releaseProcess } from "../../base/async/hold-process.ts";
+import { inMicrotask } from "../../base/async/microtasks.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { Part } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";
@@ -213,7 +214,7 @@ export class Watches implements SubscriptionOwner {
     this.#wanted = Math.max(this.#wanted, wanted);
     if (this.#isReading || this.#places.size === 0) return;
     this.#isReading = true;
-    void Promise.resolve().then(this.#catchUp);
+    inMicrotask(this.#catchUp);
   }
 
   readonly #catchUp = async (): Promise<void> => {

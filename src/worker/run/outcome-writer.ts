@@ -20,8 +20,10 @@
  * its own, because the shared one may not have been written. A superfluous entry does no harm; see
  * `broker/moves/expiry.ts`.
  */
+
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
+import { inMicrotask } from "../../base/async/microtasks.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { type Ending, sharedExpiryParts } from "../../broker/moves/expiry.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
@@ -78,7 +80,7 @@ export class OutcomeWriter {
     const bytes = partBytes(ending.part);
     if (this.#waiting.length === OUTCOMES_MAX || this.#bytes + bytes > BYTES_MAX) this.#flush();
     this.#bytes += bytes;
-    if (this.#waiting.push({ ending, answered }) === 1) queueMicrotask(this.#next);
+    if (this.#waiting.push({ ending, answered }) === 1) inMicrotask(this.#next);
     return answered.promise;
   }
 

@@ -1,4 +1,5 @@
 import type { Socket } from "node:net";
+import { inMicrotask } from "../../../base/async/microtasks.ts";
 import { outside } from "../../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import {
@@ -203,7 +204,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
 
   #write(type: number, flags: number, stream: number, payload: Buffer): void {
     if (this.#state === "over") return;
-    if (this.#out.length === 0) queueMicrotask(() => this.#flush());
+    if (this.#out.length === 0) inMicrotask(() => this.#flush());
     this.#out.push(frameHead(payload.length, { type, flags, stream }), payload);
   }
 
