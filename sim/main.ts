@@ -169,11 +169,12 @@ function tellCluster(seed: number, report: Omit<Report, "plan">): void {
   for (const line of timelineOf(report, ms, values.worker)) say(`  ${line}`);
 }
 
-function planText({ cast, rates, incidents, steps, restores = [] }: Plan): string[] {
+function planText({ cast, rates, incidents, steps, tactics, restores = [] }: Plan): string[] {
   const wrong = Object.entries(rates).filter(([, rate]) => rate > 0);
   return [
     ...cast.map(({ name, role }) => `  ${name}: ${JSON.stringify(role)}`),
     ...wrong.map(([fault, rate]) => `  ${fault}: ${rate.toFixed(3)}`),
+    ...(tactics ? [`  aimed: ${JSON.stringify(tactics)}`] : []),
     ...incidents.map(
       ({ at, kind, actor = "", ms = 0 }) => `  ${at.toFixed(0)} ${kind} ${actor} ${ms.toFixed(0)}`,
     ),

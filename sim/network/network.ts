@@ -10,6 +10,7 @@ import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/
 import type { Part } from "../../src/store/part.ts";
 import type { LeaseId, PartResult, Revision, WatchBatch } from "../../src/store/store.ts";
 import { type WrongState, wrongStateIn } from "../../test/support/written-states.ts";
+import type { Moment } from "../aim/moments.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
@@ -104,6 +105,8 @@ export class Network {
   onCommit: (parts: readonly Part[]) => void = () => {};
   /** Told of each commit that the store has judged. */
   onResults: (writer: Writer, results: readonly PartResult[]) => void = () => {};
+  /** Told of each moment at which a fault can be aimed. */
+  observe: ((moments: readonly Moment[]) => void) | undefined;
   /** The usual time that a message takes, one way. */
   latencyMs = { min: 0.1, max: 2 };
   /** Further latency of some messages. */

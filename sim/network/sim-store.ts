@@ -24,6 +24,7 @@ import {
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
 import { linesRange } from "../../src/task/keys/limit-keys.ts";
 import { undeclaredIn } from "../../test/support/declared-keys.ts";
+import { commitMoments, readMoment } from "../aim/moments.ts";
 import { type Ask, SimInbox } from "../requests/sim-inbox.ts";
 import { ANSWER, CALL_MS_MAX, LATE_MS_MAX, type Network, type Process } from "./network.ts";
 import { SimWatch } from "./sim-watch.ts";
@@ -90,6 +91,7 @@ export class SimStore implements Store {
   get(key: string): Promise<Entry | undefined> {
     const { storage } = this.#network;
     const what = `read ${key}`;
+    this.#network.observe?.([readMoment(this.#process.name, what, key)]);
     const act = () => {
       this.#network.database?.reveal(keyRange(key));
       this.inbox?.reads(key);
@@ -108,6 +110,7 @@ export class SimStore implements Store {
       ? { ...asked, limit: Math.min(linesPage, asked.limit ?? linesPage) }
       : asked;
     const what = `read ${range.start}`;
+    this.#network.observe?.([readMoment(this.#process.name, what, range.start)]);
     const act = () => {
       if (options.revision === undefined) this.#network.database?.reveal(range);
       this.inbox?.reads(range.start);
@@ -122,14 +125,21 @@ export class SimStore implements Store {
     // A process would survive the error, so it ends the whole run.
     if (refusal) return new Promise(() => this.#network.scheduler.after(0, () => raise(refusal)));
     this.#network.onCommit(parts);
+    const what = `commit ${parts.map(textOf).join("; ")}`;
+    const observe = (kind: "send" | "apply", some: readonly Part[]) =>
+      this.#network.observe?.(commitMoments({ kind, process: this.#process.name, what }, some));
+    observe("send", parts);
     let wasUsed = false;
     const act = (late: boolean) => {
       const results = this.#network.commit(this.#process, parts, late);
       this.#note(parts, results);
       wasUsed = this.#network.database?.isUsed === true;
+      observe(
+        "apply",
+        parts.filter((_, index) => results[index]?.applied),
+      );
       return results;
     };
-    const what = `commit ${parts.map(textOf).join("; ")}`;
     const answer = this.#ask({ what, writes: true, act });
     return this.inbox ? this.inbox.committed(parts, answer, () => wasUsed) : answer;
   }

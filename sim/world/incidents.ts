@@ -31,10 +31,10 @@ export class Incidents {
 
   happen(incident: Incident): void {
     if ("on" in incident) this.#network.aims = [...this.#network.aims, incident];
-    else this.#befall(incident);
+    else this.befall(incident);
   }
 
-  #befall({ kind, actor: name, ms }: Accident): void {
+  befall({ kind, actor: name, ms }: Accident): void {
     const actor = this.#actors.get(name);
     if (!actor) return;
     const { scheduler, storage } = this.#network;

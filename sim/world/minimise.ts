@@ -25,6 +25,7 @@ export async function minimise(failed: Report, runsMax: number): Promise<Minimis
     if (same) best = report;
     return same;
   };
+  if (best.plan.tactics) await fails({ ...best.plan, tactics: undefined });
   for (const fault of FAULTS) {
     const { plan } = best;
     if (plan.rates[fault] > 0) await fails({ ...plan, rates: without(plan.rates, fault) });

@@ -2,7 +2,10 @@
  * The content of a seed as data: the processes, their acts, and the faults, each with its time.
  * Every part can be removed, which is how a failure is reduced.
  */
+
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
+import { focusedActs } from "../aim/focus.ts";
+import { planTactics, type Tactics } from "../aim/tactics.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { type Aim, FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
 import { type Restore, restoresOf } from "../restores/plan.ts";
@@ -62,6 +65,8 @@ export interface Plan {
   readonly rates: FaultRates;
   readonly steps: readonly Step[];
   readonly incidents: readonly Incident[];
+  /** The faults that strike at observed moments. */
+  readonly tactics?: Tactics | undefined;
   /** Faults happen until this time. */
   readonly busyMs: number;
   /** Whether to continue until retention is over, to check that nothing is left. */
@@ -101,7 +106,13 @@ const ACCIDENTS: readonly AccidentKind[] = [
 export const QUEUES: readonly string[] = ["a", "b"];
 
 /** The share of the worlds without faults. Each has a backlog, and so do some of the others. */
-const CALM_WORLDS = 1 / 3;
+const CALM_WORLDS = 1 / 5;
+/** The share of the others whose faults are aimed. In the rest, they happen at random times. */
+const AIMED_WORLDS = 0.8;
+/** The share of the aimed worlds with few features. The others have sagas, a backlog or both. */
+const FOCUSED_WORLDS = 0.6;
+/** Faults that no single moment causes. An aimed world may have one of them, at a high rate. */
+const LASTING_FAULTS = ["watchLag", "watchLag", "watchSilent", "stale", "leaseLate"] as const;
 const BACKLOGS_WITH_FAULTS = 0.4;
 const AT_MOST_ONCE = 0.1;
 const PAUSE_MS_MAX = 16_000;
@@ -114,32 +125,47 @@ export function planOf(seed: number): Plan {
   const queues = chance.happens(0.5) ? QUEUES : QUEUES.slice(0, 1);
   const cast = planCast(chance, queues, chanceFor(seed, "awake"));
   const calm = chance.happens(CALM_WORLDS);
-  const plan = withSagas({
+  const isAimed = !calm && chance.happens(AIMED_WORLDS);
+  const isRandom = !calm && !isAimed;
+  const isFocused = isAimed && chance.happens(FOCUSED_WORLDS);
+  const planned = planSteps(chance, { cast, queues, busyMs, isFocused });
+  const plain: Plan = {
     seed,
     cast,
-    rates: calm ? NO_FAULTS : planRates(chance),
-    steps: withByName(seed, withLimits(seed, planSteps(chance, { cast, queues, busyMs }))),
-    incidents: calm ? [] : planIncidents(chance, cast, busyMs),
+    rates: isRandom ? planRates(chance) : NO_FAULTS,
+    steps: withByName(seed, withLimits(seed, planned)),
+    incidents: isRandom ? planIncidents(chance, cast, busyMs) : [],
     busyMs,
     clean: chance.happens(0.3),
-  });
+  };
+  const plan = isFocused ? plain : withSagas(plain);
   const steps = hasSagas(plan) ? plan.steps : withSinglePermit(seed, plan.steps);
-  const mixed = { ...plan, steps: withAtMostOnce(chanceFor(seed, "once"), steps) };
-  return calm || chance.happens(BACKLOGS_WITH_FAULTS)
-    ? withBacklog(mixed, { hasFaults: !calm })
-    : mixed;
+  const onceShare = isFocused ? chance.pick([0, 0, AT_MOST_ONCE, 0.6]) : AT_MOST_ONCE;
+  const mixed = { ...plan, steps: withAtMostOnce(chanceFor(seed, "once"), steps, onceShare) };
+  const backlogs = isAimed && !hasSagas(plan) ? 1 : BACKLOGS_WITH_FAULTS;
+  const hasBacklog = calm || (!isFocused && chance.happens(backlogs));
+  const whole = hasBacklog ? withBacklog(mixed, { hasFaults: !calm }) : mixed;
+  return isAimed ? withAim(whole) : whole;
+}
+
+function withAim(plan: Plan): Plan {
+  const chance = chanceFor(plan.seed, "tactics");
+  const lasting = chance.happens(0.35) && {
+    [chance.pick(LASTING_FAULTS)]: chance.between(0.03, 0.3),
+  };
+  return { ...plan, rates: { ...NO_FAULTS, ...lasting }, tactics: planTactics(chance) };
 }
 
 /** The plan with the restores of its seed. More tasks get `atMostOnce`, to outlive those. */
 export function withRestores(plan: Plan): Plan {
   const bounds = { from: 500, until: plan.busyMs * 0.8, mayRepeat: true };
-  const steps = withAtMostOnce(chanceFor(plan.seed, "at most once"), plan.steps);
+  const steps = withAtMostOnce(chanceFor(plan.seed, "at most once"), plan.steps, AT_MOST_ONCE);
   return { ...plan, steps, restores: restoresOf(plan.seed, bounds) };
 }
 
-function withAtMostOnce(chance: Chance, steps: readonly Step[]): Step[] {
+function withAtMostOnce(chance: Chance, steps: readonly Step[], share: number): Step[] {
   return steps.map(({ act, ...step }) => {
-    if (act.kind !== "enqueue" || !chance.happens(AT_MOST_ONCE)) return { ...step, act };
+    if (act.kind !== "enqueue" || !chance.happens(share)) return { ...step, act };
     return { ...step, act: { ...act, options: { ...act.options, atMostOnce: true } } };
   });
 }
@@ -178,12 +204,15 @@ function planRates(chance: Chance): FaultRates {
   return Object.fromEntries(rates) as unknown as FaultRates;
 }
 
-function planSteps(
-  chance: Chance,
-  { cast, queues, busyMs }: Pick<Plan, "cast" | "busyMs"> & { readonly queues: readonly string[] },
-): Step[] {
+interface StepBounds extends Pick<Plan, "cast" | "busyMs"> {
+  readonly queues: readonly string[];
+  readonly isFocused: boolean;
+}
+
+function planSteps(chance: Chance, { cast, queues, busyMs, isFocused }: StepBounds): Step[] {
   const count = 50 + chance.below(70);
   const uses: Uses = { queues, crowd: 0, orders: 0, ids: [], schedules: [] };
+  const nextAct = isFocused ? focusedActs(chance, uses) : () => planAct(chance, uses);
   const bursty = chance.happens(0.5);
   const times = Array.from({ length: count }, () => {
     const at = chance.between(0, busyMs * 0.9);
@@ -191,7 +220,7 @@ function planSteps(
   });
   return times
     .sort((one, other) => one - other)
-    .map((at) => ({ at, actor: chance.pick(cast).name, act: planAct(chance, uses) }));
+    .map((at) => ({ at, actor: chance.pick(cast).name, act: nextAct() }));
 }
 
 function planIncidents(chance: Chance, cast: readonly Cast[], busyMs: number): Incident[] {

@@ -16,6 +16,9 @@ import {
   RESTORED_KEY,
 } from "../../src/task/keys/keyspace.ts";
 import { encodeLayout } from "../../src/task/records/meta.ts";
+import { Agenda } from "../aim/agenda.ts";
+import { handlerMoment } from "../aim/moments.ts";
+import { STRIKE_MS_MAX, Striker } from "../aim/striker.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -167,6 +170,9 @@ class World {
       this.#oracle.attempts.started(run);
       this.#oracle.limits.started(run);
       this.#runs.started(run);
+      const calls = this.#ledger.runsOf.get(run.id)?.length ?? 1;
+      const how = `${run.given?.moves[calls - 1]} in call ${calls}`;
+      this.#network.observe?.([handlerMoment(run.process, run.id, how)]);
     };
     this.#ledger.onOtherwise = (id, what) => this.fail("W3", id, what);
   }
@@ -236,16 +242,23 @@ class World {
   }
 
   async #busy(): Promise<void> {
-    const { busyMs, cast, rates, steps, incidents } = this.#plan;
+    const { seed, busyMs, cast, rates, incidents, tactics } = this.#plan;
     this.#network.rates = rates;
     for (const { name, from = 0 } of cast) {
       this.#scheduler.after(from, () => this.#actors.get(name)?.start());
     }
-    for (const step of steps) this.#scheduler.after(step.at, () => this.#do(step));
+    const chance = chanceFor(seed, "strikes");
+    const agenda = new Agenda(this.#plan, this.#scheduler, chance, (step) => this.#do(step));
+    const world = { network: this.#network, incidents: this.#incidents, actors: this.#actors };
+    const rival = agenda.rival.bind(agenda);
+    const striker = tactics && new Striker({ ...world, rival }, tactics, chance);
+    this.#network.observe = striker?.observe.bind(striker);
     for (const incident of incidents) {
       this.#scheduler.after(incident.at, () => this.#incidents.happen(incident));
     }
     await this.#until(busyMs, () => false);
+    this.#network.observe = undefined;
+    if (striker) await this.#until(STRIKE_MS_MAX, () => false);
     const { restores } = this.#network;
     if (!restores) return;
     this.#network.rates = NO_FAULTS;
@@ -426,8 +439,9 @@ class World {
 }
 
 /** When the last accident of a plan is forgotten; what else goes wrong may do so until peace. */
-function calmFrom({ rates, incidents, restores }: Plan): number {
-  if (restores || FAULTS.some((fault) => rates[fault] > 0)) return Number.POSITIVE_INFINITY;
+function calmFrom({ rates, incidents, restores, tactics }: Plan): number {
+  const hasRates = FAULTS.some((fault) => rates[fault] > 0);
+  if (restores || tactics || hasRates) return Number.POSITIVE_INFINITY;
   const ends = incidents.map((incident) =>
     "on" in incident ? Number.POSITIVE_INFINITY : incident.at + Math.abs(incident.ms) + SETTLED_MS,
   );

@@ -32,15 +32,16 @@ test("promises: a rule that has only excused is not judged", () => {
   expect(tallyLines(tally)).toContainEqual(expect.stringMatching(/^time: delay +0 +clocks 1$/));
 });
 
-test("promises: a third of the worlds have no faults, and each of those has a backlog", () => {
+test("promises: a fifth of the worlds have no faults, and each of those has a backlog", () => {
   const plans = Array.from({ length: 300 }, (_, seed) => planOf(seed));
   const calm = plans.filter(
-    ({ rates, incidents, steps }) =>
+    ({ rates, incidents, steps, tactics }) =>
+      !tactics &&
       incidents.length === 0 &&
       FAULTS.every((fault) => rates[fault] === 0) &&
       steps.some(({ act }) => act.kind === "enqueue many"),
   );
-  expect(calm.length / plans.length).toBeCloseTo(1 / 3, 1);
+  expect(calm.length / plans.length).toBeCloseTo(1 / 5, 1);
 });
 
 test("promises: recording the handlers changes no event of a world", async () => {

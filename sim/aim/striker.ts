@@ -1,0 +1,150 @@
+/**
+ * # Faults that strike at the moments that matter
+ *
+ * By chance alone, a fault seldom meets the commit that it could break: most commits are ordinary
+ * takes and ends. So a striker observes each moment, and prefers those whose shape is rare in this
+ * world, such as a rescue, an undo or a retry. It knows no feature and no bug.
+ *
+ * After a first fault it watches the same tasks, whoever handles them now, and the same process.
+ * A second fault then strikes one of their next moments: the resent commit, or the recovery.
+ */
+import type { Chance } from "../engine/chance.ts";
+import type { Aim } from "../network/faults.ts";
+import { ANSWER, type Network } from "../network/network.ts";
+import type { Incidents, Victim } from "../world/incidents.ts";
+import type { Moment } from "./moments.ts";
+import { type MomentKind, STRIKES, type Strike, type Tactics } from "./tactics.ts";
+
+/** The world in which a striker acts. */
+export interface StrikerWorld {
+  readonly network: Network;
+  readonly incidents: Incidents;
+  readonly actors: ReadonlyMap<string, Victim>;
+  /** Lets a user act on what a moment concerns. Returns whether one has. */
+  rival(moment: Moment): boolean;
+}
+
+/** A first fault, which a second one may follow. */
+interface Wound {
+  readonly tasks: readonly string[];
+  readonly process: string;
+  readonly until: number;
+}
+
+/** Reads are many, and most are harmless. So are the commits that concern no task. */
+const READ_WEIGHT = 0.3;
+const NO_TASK_WEIGHT = 0.4;
+/** The probabilities of a second fault at a moment of the same task, and of the same process. */
+const FOLLOWS = { task: 0.4, process: 0.15 };
+/** Long enough for a lease to end and its tasks to be rescued. */
+const FOLLOW_MS = 8_000;
+/** With more, little work would get done. */
+const STRIKES_MAX = 40;
+
+/** A fault begins at most this long after its moment. */
+export const STRIKE_MS_MAX = 2_000;
+
+/** Aims the faults of a world. */
+export class Striker {
+  readonly #world: StrikerWorld;
+  readonly #tactics: Tactics;
+  readonly #chance: Chance;
+  readonly #seen = new Map<string, number>();
+  #wounds: Wound[] = [];
+  #strikes = 0;
+
+  constructor(world: StrikerWorld, tactics: Tactics, chance: Chance) {
+    this.#world = world;
+    this.#tactics = tactics;
+    this.#chance = chance;
+  }
+
+  /** Strikes at one of these simultaneous moments, or at none. */
+  observe(moments: readonly Moment[]): void {
+    if (this.#strikes >= STRIKES_MAX) return;
+    const { now } = this.#world.network.scheduler;
+    this.#wounds = this.#wounds.filter(({ until }) => until > now);
+    for (const moment of moments)
+      if (this.#strikesAgain(moment) || this.#strikesFirst(moment)) return;
+  }
+
+  #strikesFirst(moment: Moment): boolean {
+    const { first, rate } = this.#tactics;
+    const { kind, shape, tasks, process } = moment;
+    const seen = (this.#seen.get(kind + shape) ?? 0) + 1;
+    this.#seen.set(kind + shape, seen);
+    const weight = (kind === "read" ? READ_WEIGHT : 1) * (tasks.length > 0 ? 1 : NO_TASK_WEIGHT);
+    if (!this.#chance.happens((rate * weight) / seen) || !this.#strike(first, moment)) return false;
+    this.#wounds.push({ tasks, process, until: this.#world.network.scheduler.now + FOLLOW_MS });
+    return true;
+  }
+
+  #strikesAgain(moment: Moment): boolean {
+    const wound = this.#wounds.find(({ tasks, process }) =>
+      tasks.some((id) => moment.tasks.includes(id))
+        ? this.#chance.happens(FOLLOWS.task)
+        : process === moment.process && this.#chance.happens(FOLLOWS.process),
+    );
+    if (!wound || !this.#strike(this.#tactics.second, moment)) return false;
+    this.#wounds = this.#wounds.filter((each) => each !== wound);
+    this.#world.network.count("second fault");
+    return true;
+  }
+
+  #strike(among: readonly Strike[], moment: Moment): boolean {
+    const fits = (strike: Strike) =>
+      (STRIKES[strike] as readonly MomentKind[]).includes(moment.kind) &&
+      !(strike === "stale" && this.#world.network.isLossless);
+    const possible = among.filter(fits);
+    const victim = this.#world.actors.get(moment.process.replace(/\.\d+$/, ""));
+    if (possible.length === 0 || victim?.process?.name !== moment.process) return false;
+    const hasStruck = this.#cause(this.#chance.pick(possible), moment, victim);
+    if (hasStruck) this.#strikes += 1;
+    return hasStruck;
+  }
+
+  #cause(strike: Strike, moment: Moment, victim: Victim): boolean {
+    const chance = this.#chance;
+    const { network, incidents } = this.#world;
+    const aim = (kind: Aim["kind"], on: string, ms?: number) => {
+      network.aims = [...network.aims, { kind, actor: victim.name, on, ...(ms && { ms }) }];
+    };
+    const befall = (kind: Parameters<Incidents["befall"]>[0]["kind"], ms: number) =>
+      incidents.befall({ kind, actor: victim.name, ms });
+    // In an event of its own: the code that has caused the moment is still running.
+    const after = (ms: number, action: () => void) => network.scheduler.after(ms, action);
+    const soonMs = moment.kind === "handle" ? chance.pick([0, 50, 400, 1_200]) : 0;
+    const downMs = chance.pick([200, 200, 3_000, 9_000]);
+    switch (strike) {
+      case "rival":
+        if (!this.#world.rival(moment)) return false;
+        if (moment.kind === "send") aim("slow", moment.what, chance.pick([15, 40, 300]));
+        return true;
+      case "slow":
+      case "slow answer":
+        aim("slow", (strike === "slow" ? "" : ANSWER) + moment.what, chance.between(100, 2_900));
+        return true;
+      case "late":
+      case "dropRequest":
+      case "dropReply":
+      case "refuse":
+      case "full":
+      case "stale":
+        aim(strike, moment.what);
+        return true;
+      case "vanish": {
+        const lastMs = chance.pick([0, 20, 500]) + soonMs;
+        befall("mute", lastMs + 1);
+        after(lastMs, () => befall("kill", downMs));
+        return true;
+      }
+      case "kill":
+      case "restart":
+        after(soonMs, () => befall(strike, downMs));
+        return true;
+      default:
+        after(soonMs, () => befall(strike, chance.pick([500, 2_500, 6_000, 12_000])));
+        return true;
+    }
+  }
+}
