@@ -5,6 +5,9 @@
  * `npm run sim -- --seed S`: runs one seed and prints everything needed to understand it: what
  * broke, the last events about it, and the smallest plan that still breaks it.
  *
+ * Each seed chooses its kind of world, unless a flag does. `--usual` runs only the usual worlds, and
+ * `--aimed` aims the faults of `--hooks`, `--replace`, `--deploys` and `--operator` (`aim/`).
+ *
  * With `--fleet`, both run workers and agents instead (`fleet/`), and with `--requests`, calls in
  * transactions (`requests/`). With `--codec`, the processes of the usual plans have a codec that is
  * slow and fails. With `--tags`, their tasks have tags. `--hooks` runs tasks with `onFailed`
@@ -38,6 +41,7 @@ import { tallyLines } from "./promises/verdicts.ts";
 import {
   addCounts,
   MODES,
+  modesOf,
   nothing,
   otherWorld,
   planFor,
@@ -63,6 +67,8 @@ const { values, number } = readOptions(import.meta.url, {
   seed: { type: "string" },
   jobs: { type: "string", default: String(Math.min(4, availableParallelism())) },
   twice: { type: "boolean", default: false },
+  usual: { type: "boolean", default: false },
+  aimed: { type: "boolean", default: false },
   fleet: { type: "boolean", default: false },
   requests: { type: "boolean", default: false },
   hooks: { type: "boolean", default: false },
@@ -85,6 +91,8 @@ const RUNS_MAX = 1_000_000;
 const SEED_MAX = 2 ** 32;
 const runsOr = (usual: number) => (values.runs === undefined ? usual : number("runs", 1, RUNS_MAX));
 const seedOr = (usual: number) => (values.seed === undefined ? usual : number("seed", 0, SEED_MAX));
+const FLAGS = [...MODES, "usual", "aimed"] as const;
+const given = { ...values, mixed: !FLAGS.some((flag) => values[flag]) };
 const jobs = number("jobs", 1, 64);
 if (values.mutations) process.exitCode = (await mutations(values.only ?? "")) ? 0 : 1;
 else if (values.seed !== undefined && values.runs === undefined) await one(seedOr(1));
@@ -102,7 +110,7 @@ async function many(first: number, runs: number): Promise<void> {
   const lane = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
-      answers.push(await inProcess(program.path, { ...values, first: from, count }));
+      answers.push(await inProcess(program.path, { ...given, first: from, count }));
     }
   };
   await Promise.all(Array.from({ length: jobs }, lane));
@@ -110,7 +118,7 @@ async function many(first: number, runs: number): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
-    const flags = MODES.filter((mode) => values[mode]).map((mode) => `--${mode} `);
+    const flags = FLAGS.filter((mode) => values[mode]).map((mode) => `--${mode} `);
     say(`Replay one with: npm run sim -- ${flags.join("")}--seed ${all.failures[0]?.seed}`);
     process.exitCode = 1;
   }
@@ -127,8 +135,10 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const other = await otherWorld(values)?.(seed, values);
-  const report = other ?? (await runPlan(planFor(seed, values)));
+  const modes = modesOf(seed, given);
+  if (given.mixed) Object.assign(values, modes);
+  const other = await otherWorld(modes)?.(seed, modes);
+  const report = other ?? (await runPlan(planFor(seed, modes)));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (values.cluster) tellCluster(seed, report);
   if (values.deploys) for (const line of versionsText(seed)) say(`  ${line}`);

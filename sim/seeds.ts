@@ -2,6 +2,7 @@
 
 import { runCluster } from "./cluster/run-cluster.ts";
 import { runDeploys } from "./deploys/run-deploys.ts";
+import { chanceFor } from "./engine/chance.ts";
 import { runFleet } from "./fleet/run-fleet.ts";
 import { runHooks } from "./hooks/run-hooks.ts";
 import { runOperator } from "./operator/run-operator.ts";
@@ -31,10 +32,35 @@ export const MODES = [
   "restores",
 ] as const;
 
+type Modes = Omit<SeedsTask, "first" | "count">;
+
+/** The worlds that a seed may have besides the usual one, each with its share of the seeds. */
+const MIX: readonly (readonly [share: number, modes: Modes])[] = [
+  [0.08, { restores: true }],
+  [0.05, { replace: true, aimed: true }],
+  [0.05, { hooks: true, aimed: true }],
+  [0.03, { operator: true, aimed: true }],
+  [0.02, { deploys: true, aimed: true }],
+  [0.02, { cluster: true }],
+];
+
+/** The modes in which a seed runs. */
+export function modesOf(seed: number, given: Modes): Modes {
+  if (!given.mixed) return given;
+  let left = chanceFor(seed, "mix").next();
+  for (const [share, modes] of MIX) {
+    left -= share;
+    if (left < 0) return modes;
+  }
+  return {};
+}
+
 /** The seeds to run: `count` of them, starting with `first`. */
 export interface SeedsTask extends WorldOptions {
   readonly first: number;
   readonly count: number;
+  /** Let each seed choose its kind of world. */
+  readonly mixed?: boolean;
   /** Run each seed twice and compare the events. */
   readonly twice?: boolean;
   /** Run fleets of agents instead of the usual plans. */
@@ -61,7 +87,7 @@ export interface SeedsTask extends WorldOptions {
 
 /** Runs a seed in the kind of world that the modes ask for; `undefined` for the usual plans. */
 export function otherWorld(
-  modes: Omit<SeedsTask, "first" | "count">,
+  modes: Modes,
 ): ((seed: number, options: WorldOptions) => Promise<Counts>) | undefined {
   if (modes.cluster) return runCluster;
   if (modes.replace) return runReplace;
@@ -73,7 +99,7 @@ export function otherWorld(
 }
 
 /** The usual plan of a seed, in these modes. */
-export function planFor(seed: number, modes: Omit<SeedsTask, "first" | "count">): Plan {
+export function planFor(seed: number, modes: Modes): Plan {
   const usual = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
   const plan = modes.restores ? withRestores(usual) : usual;
   return modes.large ? withLargeValues(plan) : plan;
@@ -104,8 +130,9 @@ export interface Failure {
 export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
-    const other = otherWorld(task);
-    const run = () => (other ? other(seed, task) : runPlan(planFor(seed, task)));
+    const modes = modesOf(seed, task);
+    const other = otherWorld(modes);
+    const run = () => (other ? other(seed, modes) : runPlan(planFor(seed, modes)));
     const report = await run();
     add(answer, report);
     const failure =

@@ -12,7 +12,7 @@ import { restoresOf, type WorldOptions } from "../restores/plan.ts";
 import { Restores } from "../restores/restores.ts";
 import { Actor, type SimLife } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
-import { planFaults } from "../world/random-faults.ts";
+import { aimFaults, planFaults } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { type Version, type Versioned, versionedOf } from "./changes.ts";
 import { DeployCheck } from "./deploy-check.ts";
@@ -74,7 +74,8 @@ export async function runDeploys(
   const hasFailed = () => check.findings.length > 0;
   // The workers publish their definitions first.
   await scheduler.run(200, hasFailed);
-  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), DEPLOYS_MS);
+  if (options.aimed) aimFaults(network, actors, seed, DEPLOYS_MS);
+  else if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), DEPLOYS_MS);
   planOrders(user, { seed, network, types, check });
   if (seed % 3 === 0) planOperator(user, { seed, network, types, check });
   delayMapReads(network, chanceFor(seed, "reads"));

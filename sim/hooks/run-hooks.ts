@@ -15,7 +15,7 @@ import { restoresOf, type WorldOptions } from "../restores/plan.ts";
 import { Restores } from "../restores/restores.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
-import { planFaults } from "../world/random-faults.ts";
+import { aimFaults, planFaults } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { HookCheck } from "./hook-check.ts";
 import { ORDERED, tasksOf } from "./tasks.ts";
@@ -66,7 +66,8 @@ export async function runHooks(
   const hasFailed = () => check.findings.length > 0;
   // The workers publish their definitions first.
   await scheduler.run(1_000, hasFailed);
-  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
+  if (options.aimed) aimFaults(network, actors, seed, CALLS_MS);
+  else if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
   const chance = chanceFor(seed, "calls");
   for (let count = 0; count < 120; count += 1) {
     scheduler.after(chance.between(0, CALLS_MS), () => {

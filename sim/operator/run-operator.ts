@@ -13,7 +13,7 @@ import { Network } from "../network/network.ts";
 import type { WorldOptions } from "../restores/plan.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
-import { planFaults } from "../world/random-faults.ts";
+import { aimFaults, planFaults } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { Operator } from "./operator.ts";
 import { OperatorCheck } from "./operator-check.ts";
@@ -57,7 +57,8 @@ export async function runOperator(
   const hasFailed = () => scene.findings.length > 0;
   await scheduler.run(200, hasFailed);
   operator.plan(CALLS_MS);
-  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
+  if (options.aimed) aimFaults(network, actors, seed, CALLS_MS);
+  else if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
   if (seed % 4 >= 2) planAbsence(scene, workers, operator, chanceFor(seed, "absence"));
   await scheduler.run(scheduler.now + CALLS_MS, hasFailed);
   network.rates = NO_FAULTS;

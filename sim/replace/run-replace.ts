@@ -18,6 +18,7 @@ import { awaitingRestart } from "../sagas/restarts.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
 import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
+import { aimFaults } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { CALLS_MS, planCalls } from "./calls.ts";
 import { ReplaceCheck } from "./replace-check.ts";
@@ -63,7 +64,8 @@ export async function runReplace(
   for (const each of actors) each.start();
   await scheduler.run(READY_MS, hasFailed);
   planCalls(seed, scheduler, producers);
-  if (seed % 2 === 1) planFaults(seed, network, actors);
+  if (options.aimed) aimFaults(network, actors, seed, CALLS_MS);
+  else if (seed % 2 === 1) planFaults(seed, network, actors);
   await scheduler.run(READY_MS + CALLS_MS + 2_000, hasFailed);
   network.rates = NO_FAULTS;
   await network.restores?.expectRescued(hasFailed);

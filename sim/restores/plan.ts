@@ -33,6 +33,8 @@ export interface RestoreBounds {
 export interface WorldOptions {
   /** Its store returns to an earlier state, once or twice. */
   readonly restores?: boolean | undefined;
+  /** Its faults are aimed. For hooks, replace, deploys and the operator; other worlds ignore it. */
+  readonly aimed?: boolean | undefined;
 }
 
 /** The restores of a seed. */

@@ -1,5 +1,7 @@
 /** Faults for the worlds that have no plan. */
-import type { Chance } from "../engine/chance.ts";
+import { Striker } from "../aim/striker.ts";
+import { planTactics } from "../aim/tactics.ts";
+import { type Chance, chanceFor } from "../engine/chance.ts";
 import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import type { Network } from "../network/network.ts";
 import type { Actor } from "./actor.ts";
@@ -29,4 +31,23 @@ export function planFaults(
     const happen = () => incidents.happen({ ...incident, at: scheduler.now });
     scheduler.after(chance.between(0, withinMs), happen);
   }
+}
+
+/** Aims faults for `withinMs`. Calls are frequent in these worlds, so a held commit meets one. */
+export function aimFaults(
+  network: Network,
+  actors: readonly Actor[],
+  seed: number,
+  withinMs: number,
+): void {
+  const chance = chanceFor(seed, "strikes");
+  const victims = new Map(actors.map((each) => [each.name, each]));
+  const incidents = new Incidents(network, victims, chance);
+  const world = { network, incidents, actors: victims, rival: () => true };
+  const striker = new Striker(world, planTactics(chance), chance);
+  network.observe = (moments) => striker.observe(moments);
+  network.scheduler.after(withinMs, () => {
+    network.observe = undefined;
+    network.aims = [];
+  });
 }

@@ -12,7 +12,7 @@ const SEEDS_FOR_ALL_FAULTS = 20;
 const GROUPS = extent([1], [1, 21, 41, 61]);
 const TWICE = extent([101, 102], [101, 102, 103, 104, 105]);
 
-/** What to do about a failure: `npm run sim -- --seed {seed}` shows all of it. */
+/** What to do about a failure: `npm run sim -- --usual --seed {seed}` shows all of it. */
 function wrongWith({ plan, findings }: Report): string[] {
   return findings.map((finding) => `seed ${plan.seed}: ${findingText(finding)}`);
 }
