@@ -33,7 +33,7 @@ import { clusterPlanOf } from "./cluster/random-plan.ts";
 import { clusterText, costText, timelineOf } from "./cluster/report.ts";
 import { storyOf } from "./deploys/deploy-check.ts";
 import { versionsText } from "./deploys/run-deploys.ts";
-import { MUTATIONS } from "./mutations/mutations.ts";
+import { MUTATIONS } from "./mutations/all-mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { STORY as OPERATOR_STORY } from "./operator/scene.ts";
 import { findingText } from "./oracle/finding.ts";
@@ -49,7 +49,7 @@ import {
   type SeedsTask,
 } from "./seeds.ts";
 import { minimise } from "./world/minimise.ts";
-import type { Plan } from "./world/plan.ts";
+import type { Plan } from "./world/plan-data.ts";
 import { type Report, runPlan } from "./world/run.ts";
 
 const RUNS = 200;

@@ -11,7 +11,8 @@ import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
 import type { WorldOptions } from "./restores/plan.ts";
 import { withLargeValues } from "./world/large.ts";
-import { type Plan, planOf, withRestores } from "./world/plan.ts";
+import { planOf, withRestores } from "./world/plan.ts";
+import type { Plan } from "./world/plan-data.ts";
 import { type Report, runPlan } from "./world/run.ts";
 import { taggedPlanOf } from "./world/tags.ts";
 

@@ -3,7 +3,7 @@ import type { CancelTimer } from "../../src/base/time/clock.ts";
 import type { Chance } from "../engine/chance.ts";
 import type { Scheduler } from "../engine/scheduler.ts";
 import { type Act, planAct } from "../world/acts.ts";
-import type { Plan, Step } from "../world/plan.ts";
+import type { Plan, Step } from "../world/plan-data.ts";
 import type { Moment } from "./moments.ts";
 
 /** The acts by which any user may change a task. */

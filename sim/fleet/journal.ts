@@ -13,7 +13,7 @@ import type { Finding } from "../oracle/finding.ts";
 import { HistoryCheck } from "../oracle/history-check.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
 import type { Restores } from "../restores/restores.ts";
-import type { Job } from "./tasks.ts";
+import type { Job } from "./job.ts";
 
 /** What a method knows when it begins. */
 interface MethodStart {

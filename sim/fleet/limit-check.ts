@@ -1,7 +1,8 @@
 /** Checks limits by the methods that run and the nodes that are down: A4, A11 and A14. */
 import type { TaskStep } from "../oracle/task-step.ts";
+import type { Job } from "./job.ts";
 import type { Journal, MethodRun } from "./journal.ts";
-import { type Job, rackOf } from "./tasks.ts";
+import { rackOf } from "./tasks.ts";
 
 interface Limit {
   readonly kinds: readonly string[];

@@ -8,8 +8,9 @@ import { resolveAgentOptions } from "../../src/kinds/rpc/agent-options.ts";
 import type { Process } from "../network/network.ts";
 import { type ActorWorld, beginLife, type SimLife } from "../world/actor.ts";
 import type { Victim } from "../world/incidents.ts";
+import type { Job } from "./job.ts";
 import type { Journal, MethodRun } from "./journal.ts";
-import { isStubbornProgram, type Job, LACKS_SCRUB, rackOf, work } from "./tasks.ts";
+import { isStubbornProgram, LACKS_SCRUB, rackOf, work } from "./tasks.ts";
 import type { Wires } from "./wires.ts";
 
 /** What the nodes of a world share. */

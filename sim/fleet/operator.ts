@@ -4,8 +4,9 @@ import { isEtaskError } from "../../src/base/errors.ts";
 import type { TaskView } from "../../src/task/read/view.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Fleet } from "./fleet.ts";
+import type { Job } from "./job.ts";
 import type { SimNode } from "./node.ts";
-import { type Job, rackOf } from "./tasks.ts";
+import { rackOf } from "./tasks.ts";
 
 const KINDS = [
   ...["work", "format", "format", "reboot", "reboot", "wipe", "wipe", "window", "timed"],

@@ -3,26 +3,8 @@ import type { Clock } from "../../src/base/time/clock.ts";
 import { rpcTask } from "../../src/kinds/rpc/rpc-task.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import type { SimLife } from "../world/actor.ts";
+import type { Job } from "./job.ts";
 import type { Journal } from "./journal.ts";
-
-/** The input of every task but `rollout`, which takes a list of them. */
-export interface Job {
-  /** Unique in its world. Methods return it. */
-  readonly serial: number;
-  /** The node that it names, unless it has labels. Limits count for this name in both cases. */
-  readonly node: string;
-  readonly labels?: Readonly<Record<string, string>>;
-  /** How long the work or the reboot takes. */
-  readonly ms: number;
-  /** The method ignores its signal; a reboot kills its agent. */
-  readonly isRough: boolean;
-  /** The work throws. */
-  readonly fails: boolean;
-  /** The node stays down after the reboot. */
-  readonly breaksNode: boolean;
-  /** How long the reboot may take. */
-  readonly withinMs: number;
-}
 
 /** The delay before another attempt; no task waits for any other time. */
 export const RETRY_DELAY_MS = 200;

@@ -1,5 +1,5 @@
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
-import type { Incident } from "../world/plan.ts";
+import type { Incident } from "../world/plan-data.ts";
 import type { Mutation } from "./mutations.ts";
 
 const DAYS_MS = 8 * 86_400_000;

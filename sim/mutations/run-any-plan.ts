@@ -1,7 +1,7 @@
 import type { ClusterPlan } from "../cluster/plan.ts";
 import { runClusterPlan } from "../cluster/run-cluster.ts";
 import { type FleetPlan, runFleetPlan } from "../fleet/run-fleet.ts";
-import type { Plan } from "../world/plan.ts";
+import type { Plan } from "../world/plan-data.ts";
 import { type Report, runPlan } from "../world/run.ts";
 
 /** The report of any kind of plan. */

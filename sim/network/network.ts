@@ -17,9 +17,8 @@ import type { Life, Scheduler } from "../engine/scheduler.ts";
 import { Recorder } from "../recording/recorder.ts";
 import { StateRecorder } from "../recording/states.ts";
 import type { Database } from "../requests/database.ts";
-import type { Link } from "../restores/link.ts";
-import type { Restores } from "../restores/restores.ts";
 import { type Aim, ETCD_FAULTS, type Fault, type FaultRates, NO_FAULTS } from "./faults.ts";
+import type { Exchange, ProcessLink } from "./process-link.ts";
 
 /** A life that uses the store. */
 export interface Process extends Life {
@@ -31,7 +30,20 @@ export interface Process extends Life {
   /** Number of its commits of which it does not know whether they were applied. */
   doubts?: number;
   /** Only in a world with restores. */
-  link?: Link | undefined;
+  link?: ProcessLink | undefined;
+}
+
+/** The histories of a store that goes back in time. `restores/restores.ts` explains the members. */
+export interface Histories {
+  readonly endsAt: number;
+  readonly history: number;
+  readonly begun: number;
+  readonly isLosing: boolean;
+  readonly outage: "silent" | "refusing" | undefined;
+  keptOf(history: number): Revision;
+  verdictFor(history: number, seen: Revision): "kept" | "lost" | "unknown";
+  connect(process: Process, exchange: Exchange): ProcessLink;
+  expectRescued(hasFailed: () => boolean): Promise<void>;
 }
 
 /** A watch of a process. */
@@ -114,7 +126,7 @@ export class Network {
   /** The database in which the store lives, if it has an inbox. */
   database: Database | undefined;
   /** Only if the store returns to earlier states. */
-  restores: Restores | undefined;
+  restores: Histories | undefined;
   /** Number of faults of each kind. */
   readonly faults = new Map<string, number>();
   readonly leases: LeaseId[] = [];

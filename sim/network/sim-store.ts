@@ -27,20 +27,12 @@ import { undeclaredIn } from "../../test/support/declared-keys.ts";
 import { commitMoments, readMoment } from "../aim/moments.ts";
 import { type Ask, SimInbox } from "../requests/sim-inbox.ts";
 import { ANSWER, CALL_MS_MAX, LATE_MS_MAX, type Network, type Process } from "./network.ts";
+import type { Request } from "./process-link.ts";
 import { SimWatch } from "./sim-watch.ts";
 
 /** Most revisions that a stale read lags behind. */
 const STALE_REVISIONS_MAX = 40;
 const QUOTA_BYTES = 2_147_483_648;
-
-/** A request to the store. */
-export interface Request<Answer> {
-  readonly what: string;
-  /** Whether it writes. */
-  readonly writes: boolean;
-  /** Executes the request, on time or `late`. */
-  readonly act: (late: boolean) => Answer;
-}
 
 /** One process's connection to the store, with all faults on the way. */
 export class SimStore implements Store {

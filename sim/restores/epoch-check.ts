@@ -18,21 +18,22 @@ import {
 } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
-import type { Link } from "./link.ts";
-import type { RestoredWorld, Restores } from "./restores.ts";
+import type { Histories } from "../network/network.ts";
+import type { ProcessLink } from "../network/process-link.ts";
+import type { RestoredWorld } from "./restored-world.ts";
 
 /** Judges the commits of processes that were told of a loss. */
 export class EpochCheck {
   readonly #world: RestoredWorld;
-  readonly #restores: Restores;
+  readonly #restores: Histories;
   /** Each worker's process, and its losses before the registration. */
-  readonly #workers = new Map<string, { readonly link: Link; readonly losses: number }>();
+  readonly #workers = new Map<string, { readonly link: ProcessLink; readonly losses: number }>();
   /** The history in which each worker has last written under `hand/`. */
   readonly #activeIn = new Map<string, number>();
   /** The states of the running tasks before the current revision. */
   readonly #running = new Map<string, StateRecord>();
 
-  constructor(world: RestoredWorld, restores: Restores) {
+  constructor(world: RestoredWorld, restores: Histories) {
     this.#world = world;
     this.#restores = restores;
   }
@@ -68,7 +69,7 @@ export class EpochCheck {
     }
   }
 
-  #checkPart(link: Link, { guards, writes }: Part): void {
+  #checkPart(link: ProcessLink, { guards, writes }: Part): void {
     const isRescue = guards.some(({ key, is }) => is === "absent" && isWorkerKey(key));
     for (const write of writes) {
       if (isRescue) this.#checkBlame(link, write);
@@ -105,7 +106,7 @@ export class EpochCheck {
     return cancel?.forced === true || reason === "total-timeout";
   }
 
-  #checkBlame(link: Link, write: Write): void {
+  #checkBlame(link: ProcessLink, write: Write): void {
     const { id = "", part } = parseTaskKey(write.key) ?? {};
     const before = this.#running.get(id);
     if (write.op !== "put" || part !== "state" || !before) return;

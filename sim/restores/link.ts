@@ -3,19 +3,16 @@ import { DriverEpochs, requireEpoch } from "../../src/store/epochs.ts";
 import type { Revision } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import type { Process } from "../network/network.ts";
-import type { Request } from "../network/sim-store.ts";
-import type { RestoredWorld, Restores } from "./restores.ts";
-
-/** Sends one request over the network. */
-export type Exchange = <Answer>(request: Request<Answer>) => Promise<Answer>;
+import type { Histories, Process } from "../network/network.ts";
+import type { Exchange, ProcessLink, Request } from "../network/process-link.ts";
+import type { RestoredWorld } from "./restored-world.ts";
 
 interface Handler extends Pick<TaskContext, "id" | "signal"> {
   readonly losses: number;
 }
 
 /** One process's link to a store that may go back in time. */
-export class Link {
+export class Link implements ProcessLink {
   readonly process: Process;
   readonly epochs: DriverEpochs = new DriverEpochs(() =>
     this.ask({ what: "prove", writes: false, act() {} }),
@@ -25,14 +22,14 @@ export class Link {
   /** The history that had begun when it was last told so. */
   toldIn = 0;
   readonly #world: RestoredWorld;
-  readonly #restores: Restores;
+  readonly #restores: Histories;
   readonly #exchange: Exchange;
   readonly #handlers = new Set<Handler>();
   /** The history that it has proven last, and the highest revision that it has seen of it. */
   #history: number;
   #seen: Revision = 0;
 
-  constructor(world: RestoredWorld, restores: Restores, process: Process, exchange: Exchange) {
+  constructor(world: RestoredWorld, restores: Histories, process: Process, exchange: Exchange) {
     this.process = process;
     this.#world = world;
     this.#restores = restores;

@@ -7,10 +7,11 @@ import { SEED_LAYOUT } from "../../src/task/records/meta.ts";
 import { encodeRecord, type SpecRecord } from "../../src/task/records/records.ts";
 import { idempotencyKeyOf } from "../../src/task/steps/idempotency-key.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
-import type { RestoredWorld, Restores } from "./restores.ts";
+import type { Histories } from "../network/network.ts";
+import type { RestoredWorld } from "./restored-world.ts";
 
 /** Gives an empty store the layout that has such keys, and judges every revision, lost or kept. */
-export function checkRepeats({ network, seed, fail }: RestoredWorld, restores: Restores): void {
+export function checkRepeats({ network, seed, fail }: RestoredWorld, restores: Histories): void {
   const { storage } = network;
   const meta = encodeRecord({ schema: SEED_LAYOUT, createdAt: EPOCH_MS, salt: String(seed) });
   storage.commit([{ guards: [], writes: [put(META_KEY, meta)] }]);

@@ -7,22 +7,14 @@
  */
 import type { Revision } from "../../src/store/store.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
-import type { Network, Process } from "../network/network.ts";
-import type { Finding } from "../oracle/finding.ts";
+import type { Histories, Process } from "../network/network.ts";
+import type { Exchange } from "../network/process-link.ts";
 import type { Victim } from "../world/incidents.ts";
 import { EpochCheck, leftByLostWorkers } from "./epoch-check.ts";
-import { type Exchange, Link } from "./link.ts";
+import { Link } from "./link.ts";
 import { endOf, type Restore } from "./plan.ts";
 import { checkRepeats } from "./repeat-check.ts";
-
-/** What restores need of a world. */
-export interface RestoredWorld {
-  readonly seed: number;
-  readonly network: Network;
-  /** The processes that may be restarted. */
-  victims(): Iterable<Victim>;
-  fail(invariant: Finding["invariant"], subject: string, what: string): void;
-}
+import type { RestoredWorld } from "./restored-world.ts";
 
 const JUMP = 100;
 /** A process connects again, or is started again, within this time. */
@@ -35,7 +27,7 @@ const OLD_LEASES_MS = 30_000;
 const RESCUE_MS_MAX = 180_000;
 
 /** The restores of one world. Create it before any process. */
-export class Restores {
+export class Restores implements Histories {
   /** By the name of their process. */
   readonly links: Map<string, Link> = new Map();
   /** When the store and the processes are back for the last time. */

@@ -1,7 +1,6 @@
 /** What the handlers of sagas and their operators know. */
 import type { Revision } from "../../src/store/store.ts";
 import type { SagaInvariant } from "../oracle/finding.ts";
-import type { Operation } from "./operations.ts";
 
 /** A handler has got an idempotency key, or the token of a callback. */
 export interface Work {
@@ -16,7 +15,7 @@ export interface Work {
 /** An operation under way. A process makes one at a time, so its commits belong to that one. */
 export interface Call {
   readonly id: string;
-  readonly operation: Operation;
+  readonly operation: { readonly kind: string };
   /** Whether it has met a restore, or missed the answer to a commit that may have been applied. */
   isUnsure(): boolean;
   /** Called after each of its commits. */

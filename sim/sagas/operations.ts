@@ -3,7 +3,7 @@ import type { App } from "../../src/app/app.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
-import type { Doer } from "../world/acts.ts";
+import type { Performer } from "../world/performer.ts";
 import { NOTE } from "./handlers.ts";
 import type { SagaInput } from "./program.ts";
 
@@ -53,7 +53,7 @@ const END_MS_MAX = 6_000;
 const TURNS = new WeakMap<App, Promise<unknown>>();
 
 /** Executes the operations, whether or not the earlier ones are refused. */
-export async function operate({ id, operations }: OperatorAct, doer: Doer, enqueue: Enqueue) {
+export async function operate({ id, operations }: OperatorAct, doer: Performer, enqueue: Enqueue) {
   const { app } = doer;
   for (const operation of operations) {
     if (operation === "end") {
@@ -66,7 +66,7 @@ export async function operate({ id, operations }: OperatorAct, doer: Doer, enque
   }
 }
 
-async function call(id: string, operation: Operation, doer: Doer, enqueue: Enqueue) {
+async function call(id: string, operation: Operation, doer: Performer, enqueue: Enqueue) {
   const { clock, process, ledger } = doer;
   const { diary } = ledger;
   const doubts = doer.doubts?.();
@@ -89,7 +89,7 @@ function nameOf(operation: Operation): string {
   return [operation.kind, ...(isChange ? options.slice(0, 1) : [])].join(" ");
 }
 
-async function execute(id: string, operation: Operation, doer: Doer, enqueue: Enqueue) {
+async function execute(id: string, operation: Operation, doer: Performer, enqueue: Enqueue) {
   const { app, ledger } = doer;
   const { tasks } = app;
   switch (operation.kind) {
@@ -134,7 +134,7 @@ async function execute(id: string, operation: Operation, doer: Doer, enqueue: En
 }
 
 /** `why` must name a task for which a new run waits. */
-async function explain(id: string, { app, ledger: { diary } }: Doer): Promise<void> {
+async function explain(id: string, { app, ledger: { diary } }: Performer): Promise<void> {
   const [before, run] = [diary.awaitedBy(id), diary.newRunOf(id)];
   const text = JSON.stringify(await app.tasks.why(id));
   const after = diary.awaitedBy(id);

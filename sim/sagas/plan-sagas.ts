@@ -2,7 +2,7 @@
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Act } from "../world/acts.ts";
-import type { Cast, Incident, Plan, Step } from "../world/plan.ts";
+import type { Cast, Incident, Plan, Step } from "../world/plan-data.ts";
 import type { Operation, OperatorAct, Order } from "./operations.ts";
 import { type Program, planProgram, SAGAS, type SagaInput, VARIANTS } from "./program.ts";
 import { tagOf, type Visit } from "./visits.ts";

@@ -1,6 +1,6 @@
 /** What users do with sagas that takes long, and so happens beside the operations. */
 import type { StreamEvent } from "../../src/index.ts";
-import type { Doer } from "../world/acts.ts";
+import type { Performer } from "../world/performer.ts";
 import { isShown, NOTE, OUTPUT } from "./handlers.ts";
 
 /** An act of a user on a saga. */
@@ -22,7 +22,7 @@ export function tagOf(id: string): string {
 }
 
 /** Executes a visit. */
-export async function visit(act: Visit, doer: Doer): Promise<void> {
+export async function visit(act: Visit, doer: Performer): Promise<void> {
   const { app, ledger } = doer;
   const { id } = act;
   switch (act.kind) {
@@ -42,7 +42,7 @@ export async function visit(act: Visit, doer: Doer): Promise<void> {
   }
 }
 
-async function complete(id: string, back: number, { app, clock, ledger, process }: Doer) {
+async function complete(id: string, back: number, { app, clock, ledger, process }: Performer) {
   const { diary } = ledger;
   const find = () => diary.tokens.get(id)?.at(-1 - back);
   for (let ms = 0; ms < WAIT_MS && !find(); ms += LOOK_MS) await clock.sleep(LOOK_MS);
@@ -56,7 +56,7 @@ async function complete(id: string, back: number, { app, clock, ledger, process 
   diary.count("callback");
 }
 
-async function read(id: string, { app, clock, ledger: { diary } }: Doer): Promise<void> {
+async function read(id: string, { app, clock, ledger: { diary } }: Performer): Promise<void> {
   const over = new AbortController();
   clock.after(WAIT_MS, () => over.abort());
   const { signal } = over;

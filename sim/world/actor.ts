@@ -15,7 +15,6 @@ import type { Store } from "../../src/store/store.ts";
 import type { Codec } from "../../src/task/codec/codec.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
-import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { lifeClock } from "../engine/life-clock.ts";
 import type { Network, Process } from "../network/network.ts";
@@ -29,16 +28,10 @@ import type { Witness } from "../recording/recorder.ts";
 import { recordWatches } from "../recording/watches.ts";
 import { defineSagas } from "../sagas/handlers.ts";
 import { defineFlows } from "./flows.ts";
-import { aroundFor, defineTasks } from "./handlers.ts";
+import { aroundFor, DECLARED, defineTasks } from "./handlers.ts";
 import { SCALED_LIMITS, SCALED_PAYLOAD_BYTES } from "./large.ts";
 import type { Ledger } from "./ledger.ts";
-import { DECLARED } from "./limits.ts";
-
-/** The purpose of a process. Every process may enqueue tasks. */
-export type Role =
-  | { readonly kind: "producer" }
-  | { readonly kind: "worker"; readonly options: WorkerOptions; readonly beat: boolean }
-  | { readonly kind: "beat" };
+import type { Role } from "./plan-data.ts";
 
 /** What all processes share. */
 export interface ActorWorld {

@@ -1,7 +1,6 @@
 /** What users do with a queue, as data, and how a process executes it. */
 import type { App } from "../../src/app/app.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
-import type { Clock } from "../../src/base/time/clock.ts";
 import type {
   PauseLimitOptions,
   ResumeLimitOptions,
@@ -19,14 +18,13 @@ import type { SendSignalOptions } from "../../src/task/define/signal.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Chance } from "../engine/chance.ts";
 import { recordEnqueue } from "../recording/calls.ts";
-import type { Witness } from "../recording/recorder.ts";
 import { followTask, recordWait } from "../recording/watches.ts";
 import { type OperatorAct, operate } from "../sagas/operations.ts";
 import { type Visit, visit } from "../sagas/visits.ts";
 import { type Means, planStages, SIGNAL } from "./flows.ts";
-import { type Input, KINDS, MOVES } from "./handlers.ts";
-import type { Ledger, Order, Sighting } from "./ledger.ts";
-import { DECLARED } from "./limits.ts";
+import { DECLARED, type Input, KINDS, MOVES } from "./handlers.ts";
+import type { Order, Sighting } from "./ledger.ts";
+import type { Performer } from "./performer.ts";
 
 /** An action of a user. */
 export type Act =
@@ -213,20 +211,9 @@ function scheduleIn(chance: Chance, { schedules }: Uses): string {
 }
 
 /** What executing an act needs. */
-export interface Doer {
-  readonly app: App;
-  readonly clock: Clock;
-  readonly process: string;
-  readonly ledger: Ledger;
-  /** Absent in a storm, which has no journal of promises. */
-  readonly witness?: Witness | undefined;
-  note(what: string): void;
+export interface Doer extends Performer {
   /** Starts another act in parallel. */
   also(act: Act): void;
-  /** Kills the process. It starts again a moment later. */
-  die?(): void;
-  /** Number of the process's commits of which it does not know whether they were applied. */
-  doubts?(): number;
 }
 
 /** Executes an act. Refusals of the queue and unanswered requests are expected. */

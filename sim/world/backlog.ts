@@ -5,7 +5,7 @@
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
 import type { Move } from "./handlers.ts";
-import type { Cast, Incident, Plan, Step } from "./plan.ts";
+import type { Cast, Incident, Plan, Step } from "./plan-data.ts";
 import { EXTRAS, FLOODS, KEYED_LIMIT, type Scene, VICTIM } from "./scenes.ts";
 
 /** The share of the plan's other acts that stay. */

@@ -5,7 +5,7 @@ import { NO_FAULTS } from "../network/faults.ts";
 import { type Act, PADDING } from "./acts.ts";
 import type { FlowInput, Part, Stage } from "./flows.ts";
 import type { Input, Move } from "./handlers.ts";
-import type { Cast, Plan, Step } from "./plan.ts";
+import type { Cast, Plan, Step } from "./plan-data.ts";
 
 /** Options of {@link definePlan}; all have defaults. */
 export interface PlanOptions extends Partial<Omit<Plan, "seed" | "steps">> {

@@ -75,6 +75,9 @@ export const PACE: Pace = { work: 300, dawdle: 3_000, deaf: 5_000, late: 1_500, 
 /** The kinds of tasks. */
 export const KINDS: readonly string[] = ["plain", "patient", "bounded", "batched"];
 
+/** The kind of task whose definition has limits, and which is enqueued without that definition. */
+export const DECLARED = "declared";
+
 /** Records the start of a handler with its input, runs its work, and records the result. */
 export type Around = (
   input: Input,

@@ -3,7 +3,7 @@ import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import type { Chance } from "../engine/chance.ts";
 import { CALL_MS_MAX, type Network } from "../network/network.ts";
 import type { Actor } from "./actor.ts";
-import type { Accident, AccidentKind, Incident } from "./plan.ts";
+import type { Accident, AccidentKind, Incident } from "./plan-data.ts";
 
 /** Whom an accident holds up. An actor records its own death and its wrong clock. */
 const OF_ONE: readonly AccidentKind[] = ["pause", "mute", "deafen", "cut off"];

@@ -1,7 +1,7 @@
 /** Worlds whose store takes more than etcd, and in which some inputs need that. */
 import { type AllLimits, POSTGRES_LIMITS, VALUE_BYTES_MAX } from "../../src/store/limits.ts";
 import type { Part } from "../../src/store/part.ts";
-import type { Plan } from "./plan.ts";
+import type { Plan } from "./plan-data.ts";
 
 /** The proportions of PostgreSQL, scaled down to a payload that just exceeds a commit on etcd. */
 export const SCALED_PAYLOAD_BYTES = 1_400_000;

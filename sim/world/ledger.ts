@@ -1,9 +1,8 @@
 /** What the processes themselves know: their requests, the answers, and their handler calls. */
 import type { Revision } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
-import type { Link } from "../restores/link.ts";
+import type { ProcessLink } from "../network/process-link.ts";
 import { Diary } from "../sagas/diary.ts";
-import type { Input } from "./handlers.ts";
 
 /** A request to create a task. `n` is in its input, so the task can be identified. */
 export interface Order {
@@ -26,7 +25,7 @@ export interface Run {
   readonly process: string;
   readonly startedAt: number;
   /** Its input at the start. */
-  readonly given?: Input;
+  readonly given?: Readonly<{ n: number; moves: readonly string[]; spoilt?: boolean }>;
   /** There was no handler: somebody has taken the task by hand. */
   readonly byHand?: true;
   over: boolean;
@@ -82,7 +81,7 @@ export class Ledger {
   /** Whether the history at a revision was compacted. */
   isCompacted: (revision: Revision) => boolean = () => false;
   /** The link of a process, in a world with restores. */
-  linkOf: (process: string) => Link | undefined = () => undefined;
+  linkOf: (process: string) => ProcessLink | undefined = () => undefined;
   /** By task id and fence, whether all that an attempt has learnt is kept. */
   readonly #spans = new Map<string, () => boolean>();
   /** What handlers with steps were told: the longest story among all attempts. */

@@ -4,7 +4,8 @@ import type { FixedLimit } from "../../src/task/define/enqueue-options.ts";
 import type { LimitKind } from "../../src/task/records/limit-record.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Act, LimitAct } from "./acts.ts";
-import type { Step } from "./plan.ts";
+import { DECLARED } from "./handlers.ts";
+import type { Step } from "./plan-data.ts";
 
 const WORLDS = 0.35;
 const BY_NAME_WORLDS = 0.15;
@@ -38,9 +39,6 @@ export function withLimits(seed: number, steps: readonly Step[]): readonly Step[
   if (!idle.happens(IDLE_WORLDS)) return limited;
   return limited.map((step) => ({ ...step, act: idleAct(idle, step.act) }));
 }
-
-/** The kind of task whose definition has limits, and which is enqueued without that definition. */
-export const DECLARED = "declared";
 
 /** In some of the worlds, sends the plain tasks by name to a definition with limits. */
 export function withByName(seed: number, steps: readonly Step[]): readonly Step[] {

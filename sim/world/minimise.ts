@@ -1,6 +1,6 @@
 import type { FaultRates } from "../network/faults.ts";
 import { FAULTS } from "../network/faults.ts";
-import type { Plan } from "./plan.ts";
+import type { Plan } from "./plan-data.ts";
 import { type Report, runPlan } from "./run.ts";
 
 /** A smaller plan that violates the same invariant, and its report. */

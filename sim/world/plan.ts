@@ -1,87 +1,16 @@
-/**
- * The content of a seed as data: the processes, their acts, and the faults, each with its time.
- * Every part can be removed, which is how a failure is reduced.
- */
+/** Makes the random plan of a seed. */
 
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { focusedActs } from "../aim/focus.ts";
-import { planTactics, type Tactics } from "../aim/tactics.ts";
+import { planTactics } from "../aim/tactics.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
-import { type Aim, FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
-import { type Restore, restoresOf } from "../restores/plan.ts";
+import { FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
+import { restoresOf } from "../restores/plan.ts";
 import { hasSagas, withSagas } from "../sagas/plan-sagas.ts";
-import type { Role } from "./actor.ts";
-import { type Act, planAct, type Uses } from "./acts.ts";
+import { planAct, type Uses } from "./acts.ts";
 import { withBacklog } from "./backlog.ts";
 import { withByName, withLimits, withSinglePermit } from "./limits.ts";
-
-/** One process. */
-export interface Cast {
-  readonly name: string;
-  readonly role: Role;
-  /** Start time. Default: the beginning. */
-  readonly from?: number;
-}
-
-/** An act of a process. */
-export interface Step {
-  readonly at: number;
-  readonly actor: string;
-  readonly act: Act;
-}
-
-/** A fault at a given time, or from then on with the first request that matches. */
-export type Incident = { readonly at: number } & (Accident | Aim);
-
-/** A fault of one process, of all, or of the store. */
-export interface Accident {
-  readonly kind: AccidentKind;
-  /** The process concerned, if it is a single one. */
-  readonly actor: string;
-  /** Its duration, or the error of a clock. */
-  readonly ms: number;
-}
-
-/** Each kind of {@link Accident}. */
-export type AccidentKind =
-  | "kill"
-  | "pause"
-  | "restart"
-  | "mute"
-  | "deafen"
-  | "cut off"
-  | "outage"
-  | "skew"
-  | "compact"
-  | "end a lease"
-  | "delete a worker"
-  | "fill"
-  | "forbid to compact";
-
-/** Everything that a run needs besides the sources. */
-export interface Plan {
-  readonly seed: number;
-  readonly cast: readonly Cast[];
-  readonly rates: FaultRates;
-  readonly steps: readonly Step[];
-  readonly incidents: readonly Incident[];
-  /** The faults that strike at observed moments. */
-  readonly tactics?: Tactics | undefined;
-  /** Faults happen until this time. */
-  readonly busyMs: number;
-  /** Whether to continue until retention is over, to check that nothing is left. */
-  readonly clean: boolean;
-  /** Whether all processes have a codec. */
-  readonly codec?: boolean | undefined;
-  /** Whether the store and the apps allow larger values than etcd. */
-  readonly large?: boolean;
-  /** Most entries in a page of all lines of a queue. Beyond it, a starting worker makes stubs. */
-  readonly linesPage?: number;
-  /** The layout that an earlier release has given the store. Default: the store is empty. */
-  readonly layout?: number;
-  /** When the store returns to an earlier state. */
-  readonly restores?: readonly Restore[];
-}
+import type { AccidentKind, Cast, Incident, Plan, Role, Step } from "./plan-data.ts";
 
 /**
  * The accidents of random plans. Those that take longer than their worlds last have plans of their

@@ -38,11 +38,13 @@ import { RunsOracle } from "../sagas/runs-oracle.ts";
 import { Actor, type SimLife } from "./actor.ts";
 import { type Act, type Doer, perform } from "./acts.ts";
 import { codecFor, decodedBatch, plainKeysIn } from "./codec.ts";
+import { DECLARED } from "./handlers.ts";
 import { Incidents } from "./incidents.ts";
 import { SCALED_LIMITS, sharedLargeKeyIn } from "./large.ts";
 import { Ledger } from "./ledger.ts";
-import { DECLARED, resumeLimits } from "./limits.ts";
-import { type Plan, QUEUES, type Step } from "./plan.ts";
+import { resumeLimits } from "./limits.ts";
+import { QUEUES } from "./plan.ts";
+import type { Plan, Step } from "./plan-data.ts";
 
 /** The result of a run. */
 export interface Report {

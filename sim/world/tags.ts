@@ -1,5 +1,6 @@
 import { chanceFor } from "../engine/chance.ts";
-import { type Plan, planOf, type Step } from "./plan.ts";
+import { planOf } from "./plan.ts";
+import type { Plan, Step } from "./plan-data.ts";
 
 const TAGS = ["tenant:a", "tenant:a/b", "Kunde Müller", "order#1"];
 

@@ -211,7 +211,8 @@ test("tidy: no files import one another in a circle, not even for types", () => 
   const contract = sources.filter(({ path }) => path === "src/store/store.ts");
   const back = parse("src/store/part.ts", 'type Back = import("./store.ts").Store;');
   expectNone(importCycles([...contract, back]).length === 1 ? [] : ["a circle was missed"]);
-  expectNone(importCycles(sources).map((cycle) => cycle.join(" <-> ")));
+  const checked = [...sources, ...readSources("sim")];
+  expectNone(importCycles(checked).map((cycle) => cycle.join(" <-> ")));
 });
 
 test(`tidy: a function has at most ${FUNCTION_LINES_MAX} lines`, () => {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { beforeAll, expect, test } from "vitest";
-import { MUTATIONS } from "../../../sim/mutations/mutations.ts";
+import { MUTATIONS } from "../../../sim/mutations/all-mutations.ts";
 import type { AnyReport, runAnyPlan } from "../../../sim/mutations/run-any-plan.ts";
 import { builtWith, isCaught, runMutation } from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";

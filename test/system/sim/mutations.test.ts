@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
-import { MUTATIONS } from "../../../sim/mutations/mutations.ts";
+import { MUTATIONS } from "../../../sim/mutations/all-mutations.ts";
 import { builtWith, editedSources } from "../../../sim/mutations/run-mutation.ts";
 import { KNOWN_BUGS } from "../model/known-bugs.ts";
 

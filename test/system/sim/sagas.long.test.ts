@@ -3,7 +3,8 @@ import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { findingText } from "../../../sim/oracle/finding.ts";
 import { hasSagas } from "../../../sim/sagas/plan-sagas.ts";
-import { type Plan, planOf } from "../../../sim/world/plan.ts";
+import { planOf } from "../../../sim/world/plan.ts";
+import type { Plan } from "../../../sim/world/plan-data.ts";
 import { runPlan } from "../../../sim/world/run.ts";
 
 const WORLDS = 80;
