@@ -7,7 +7,21 @@ import type { Plan, Step } from "../world/plan-data.ts";
 import type { Moment } from "./moments.ts";
 
 /** The acts by which any user may change a task. */
-const CHANGES: readonly Act["kind"][] = ["cancel", "update", "retry", "signal", "remove", "take"];
+const CHANGES: readonly Act["kind"][] = [
+  "cancel",
+  "cancel",
+  "update",
+  "retry",
+  "signal",
+  "signal",
+  "remove",
+  "take",
+];
+
+/** How often a rival is a later step of the plan. Those are few, and must last. */
+const PLANNED = 0.3;
+/** Time between the acts of one rival, in which the earlier one usually ends. */
+const NEXT_ACT_MS = 10;
 
 /** Performs the steps of a plan at their times, or earlier as rivals. */
 export class Agenda {
@@ -15,6 +29,8 @@ export class Agenda {
   readonly #scheduler: Scheduler;
   readonly #chance: Chance;
   readonly #perform: (step: Step) => void;
+  /** The few changes that the rivals of this world make. */
+  readonly #changes: readonly Act["kind"][];
   /** In the order of their times. */
   readonly #coming = new Map<Step, CancelTimer>();
 
@@ -23,20 +39,26 @@ export class Agenda {
     this.#scheduler = scheduler;
     this.#chance = chance;
     this.#perform = perform;
+    this.#changes = [chance.pick(CHANGES), chance.pick(CHANGES)];
     for (const step of plan.steps) this.#schedule(step, step.at);
   }
 
-  /** Lets a user act at once on what a moment concerns. Returns whether one does. */
+  /**
+   * Lets a user act at once on what a moment concerns. Returns whether one does. A second act may
+   * take the first one back, which a guard that only compares values would miss.
+   */
   rival(moment: Moment): boolean {
-    const planned = [...this.#coming.keys()].find(({ act }) =>
-      subjectsOf(act).some((subject) => moment.words.has(subject)),
-    );
-    const fresh = this.#changeOf(moment);
-    const step = planned && (!fresh || this.#chance.happens(0.5)) ? planned : fresh;
-    if (!step) return false;
-    this.#coming.get(step)?.();
-    this.#schedule(step, 0);
-    return true;
+    const count = this.#chance.pick([1, 1, 2]);
+    const planned = [...this.#coming.keys()]
+      .filter(({ act }) => subjectsOf(act).some((subject) => moment.words.has(subject)))
+      .slice(0, count);
+    const fresh = Array.from({ length: count }, () => this.#changeOf(moment) ?? []).flat();
+    const steps = planned.length > 0 && this.#chance.happens(PLANNED) ? planned : fresh;
+    for (const [index, step] of steps.entries()) {
+      this.#coming.get(step)?.();
+      this.#schedule(step, index * NEXT_ACT_MS);
+    }
+    return steps.length > 0;
   }
 
   #schedule(step: Step, ms: number): void {
@@ -63,7 +85,8 @@ export class Agenda {
     for (;;) {
       const uses = { queues, crowd: 0, orders: 0, ids: [...ids], schedules: [] };
       const act = planAct(this.#chance, uses);
-      if (CHANGES.includes(act.kind)) return { at: 0, actor: this.#chance.pick(users).name, act };
+      if (this.#changes.includes(act.kind))
+        return { at: 0, actor: this.#chance.pick(users).name, act };
     }
   }
 }

@@ -32,7 +32,7 @@ export function focusedActs(chance: Chance, uses: Uses): () => Act {
     Array.from({ length: count }, () => chance.pick([...new Set(all)]));
   const traits = some(2, sample.flatMap(traitsOf));
   // Workflows have most of the product's code.
-  if (chance.happens(0.3)) traits.push("flow");
+  if (chance.happens(0.4)) traits.push("flow", "flow");
   const groups = some(3, sample.filter(({ kind }) => kind !== "enqueue").map(groupOf));
   return () => {
     const group = chance.happens(ENQUEUES) ? undefined : chance.pick(groups);

@@ -13,7 +13,7 @@ import type { Aim } from "../network/faults.ts";
 import { ANSWER, type Network } from "../network/network.ts";
 import type { Incidents, Victim } from "../world/incidents.ts";
 import type { Moment } from "./moments.ts";
-import { type MomentKind, STRIKES, type Strike, type Tactics } from "./tactics.ts";
+import { LIGHT, type MomentKind, STRIKES, type Strike, type Tactics } from "./tactics.ts";
 
 /** The world in which a striker acts. */
 export interface StrikerWorld {
@@ -36,10 +36,12 @@ const READ_WEIGHT = 0.3;
 const NO_TASK_WEIGHT = 0.4;
 /** The probabilities of a second fault at a moment of the same task, and of the same process. */
 const FOLLOWS = { task: 0.4, process: 0.15 };
+/** The share of the light faults that a second one may follow. */
+const LIGHT_WOUNDS = 0.1;
 /** Long enough for a lease to end and its tasks to be rescued. */
 const FOLLOW_MS = 8_000;
 /** With more, little work would get done. */
-const STRIKES_MAX = 40;
+const HEAVY_STRIKES_MAX = 30;
 
 /** A fault begins at most this long after its moment. */
 export const STRIKE_MS_MAX = 2_000;
@@ -51,7 +53,7 @@ export class Striker {
   readonly #chance: Chance;
   readonly #seen = new Map<string, number>();
   #wounds: Wound[] = [];
-  #strikes = 0;
+  #heavyStrikes = 0;
 
   constructor(world: StrikerWorld, tactics: Tactics, chance: Chance) {
     this.#world = world;
@@ -61,7 +63,6 @@ export class Striker {
 
   /** Strikes at one of these simultaneous moments, or at none. */
   observe(moments: readonly Moment[]): void {
-    if (this.#strikes >= STRIKES_MAX) return;
     const { now } = this.#world.network.scheduler;
     this.#wounds = this.#wounds.filter(({ until }) => until > now);
     for (const moment of moments)
@@ -74,7 +75,12 @@ export class Striker {
     const seen = (this.#seen.get(kind + shape) ?? 0) + 1;
     this.#seen.set(kind + shape, seen);
     const weight = (kind === "read" ? READ_WEIGHT : 1) * (tasks.length > 0 ? 1 : NO_TASK_WEIGHT);
-    if (!this.#chance.happens((rate * weight) / seen) || !this.#strike(first, moment)) return false;
+    const strike = this.#choose(first, moment);
+    if (!strike) return false;
+    const isLight = LIGHT.includes(strike);
+    const probability = isLight ? rate / Math.sqrt(seen) : (rate * weight) / (seen + 1);
+    if (!this.#chance.happens(probability) || !this.#strike(strike, moment)) return false;
+    if (isLight && !this.#chance.happens(LIGHT_WOUNDS)) return true;
     this.#wounds.push({ tasks, process, until: this.#world.network.scheduler.now + FOLLOW_MS });
     return true;
   }
@@ -85,22 +91,28 @@ export class Striker {
         ? this.#chance.happens(FOLLOWS.task)
         : process === moment.process && this.#chance.happens(FOLLOWS.process),
     );
-    if (!wound || !this.#strike(this.#tactics.second, moment)) return false;
+    const strike = wound && this.#choose(this.#tactics.second, moment);
+    if (!strike || !this.#strike(strike, moment)) return false;
     this.#wounds = this.#wounds.filter((each) => each !== wound);
     this.#world.network.count("second fault");
     return true;
   }
 
-  #strike(among: readonly Strike[], moment: Moment): boolean {
-    const fits = (strike: Strike) =>
-      (STRIKES[strike] as readonly MomentKind[]).includes(moment.kind) &&
-      !(strike === "stale" && this.#world.network.isLossless);
-    const possible = among.filter(fits);
+  #choose(among: readonly Strike[], { kind }: Moment): Strike | undefined {
+    const possible = among.filter(
+      (strike) =>
+        (STRIKES[strike] as readonly MomentKind[]).includes(kind) &&
+        (LIGHT.includes(strike) || this.#heavyStrikes < HEAVY_STRIKES_MAX) &&
+        !(strike === "stale" && this.#world.network.isLossless),
+    );
+    return possible.length > 0 ? this.#chance.pick(possible) : undefined;
+  }
+
+  #strike(strike: Strike, moment: Moment): boolean {
     const victim = this.#world.actors.get(moment.process.replace(/\.\d+$/, ""));
-    if (possible.length === 0 || victim?.process?.name !== moment.process) return false;
-    const hasStruck = this.#cause(this.#chance.pick(possible), moment, victim);
-    if (hasStruck) this.#strikes += 1;
-    return hasStruck;
+    if (victim?.process?.name !== moment.process) return false;
+    if (!LIGHT.includes(strike)) this.#heavyStrikes += 1;
+    return this.#cause(strike, moment, victim);
   }
 
   #cause(strike: Strike, moment: Moment, victim: Victim): boolean {
@@ -118,8 +130,13 @@ export class Striker {
     switch (strike) {
       case "rival":
         if (!this.#world.rival(moment)) return false;
-        if (moment.kind === "send") aim("slow", moment.what, chance.pick([15, 40, 300]));
+        if (moment.kind === "send") aim("slow", moment.what, chance.pick([40, 40, 300]));
         return true;
+      case "hold": {
+        const on = (moment.kind === "read" ? ANSWER : "") + moment.what;
+        aim("slow", on, chance.pick([10, 50, 350]));
+        return true;
+      }
       case "slow":
       case "slow answer":
         aim("slow", (strike === "slow" ? "" : ANSWER) + moment.what, chance.between(100, 2_900));

@@ -19,6 +19,8 @@ export const STRIKES = {
   vanish: ["send", "handle"],
   /** A user acts on the same task, key, queue or schedule. A commit waits for that. */
   rival: ["send", "apply", "handle"],
+  /** A commit or an answer takes a little longer, so that other processes get in between. */
+  hold: ["read", "send"],
   slow: ["read", "send"],
   "slow answer": ["read", "send"],
   late: ["send"],
@@ -48,16 +50,28 @@ export interface Tactics {
 }
 
 const ALL = Object.keys(STRIKES) as readonly Strike[];
-/** Deaths, races and lost answers are what most of the product's rules are about. */
-const COMMON: readonly Strike[] = ["kill", "vanish", "rival", "rival", "dropReply", "late", "slow"];
+/** These stop no process and no task for long, so a world can have many of them. */
+export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse"];
+const DEATHS: readonly Strike[] = ["kill", "vanish"];
+const RACES: readonly Strike[] = ["rival", "rival", "rival", "hold", "hold", "stale", "stale"];
+/** After these, a process does not know what has happened meanwhile. */
+const DOUBTS: readonly Strike[] = [
+  "dropReply",
+  "late",
+  "late",
+  "slow",
+  "pause",
+  "outage",
+  "cut off",
+];
 
-/** Chooses the tactics of a world. */
+/** Chooses the tactics of a world: about one fault of each family, and one of any. */
 export function planTactics(chance: Chance): Tactics {
-  const some = (count: number) =>
-    Array.from({ length: count }, () => chance.pick(chance.happens(0.5) ? COMMON : ALL));
+  const some = (...families: (readonly [probability: number, from: readonly Strike[]])[]) =>
+    families.flatMap(([share, from]) => (chance.happens(share) ? chance.pick(from) : []));
   return {
-    first: some(2 + chance.below(2)),
-    second: some(chance.pick([0, 2, 2, 3])),
-    rate: chance.pick([0.15, 0.3, 0.6]),
+    first: some([0.5, DEATHS], [0.8, RACES], [0.8, DOUBTS], [1, ALL]),
+    second: some([0.6, DEATHS], [0.5, RACES], [0.4, DOUBTS], [0.5, ALL]),
+    rate: chance.pick([0.3, 0.6, 1]),
   };
 }

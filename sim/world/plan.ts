@@ -37,7 +37,7 @@ export const QUEUES: readonly string[] = ["a", "b"];
 /** The share of the worlds without faults. Each has a backlog, and so do some of the others. */
 const CALM_WORLDS = 1 / 5;
 /** The share of the others whose faults are aimed. In the rest, they happen at random times. */
-const AIMED_WORLDS = 0.8;
+const AIMED_WORLDS = 0.85;
 /** The share of the aimed worlds with few features. The others have sagas, a backlog or both. */
 const FOCUSED_WORLDS = 0.6;
 /** Faults that no single moment causes. An aimed world may have one of them, at a high rate. */
