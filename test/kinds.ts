@@ -21,6 +21,7 @@ const SMOKE = [
   "test/features/ai/first.test.ts",
   "test/features/cli/global-options.test.ts",
   "test/features/cli/queues.test.ts",
+  "test/features/cli/retry-limit.test.ts",
   "test/features/commands/command.test.ts",
   "test/features/dashboard/acts.test.ts",
   "test/features/dashboard/page.test.ts",

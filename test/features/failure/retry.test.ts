@@ -257,3 +257,23 @@ test("retry: a call or step keeps the definition's noRetry, unless it lists its 
   expect(await triesOf(task.delay(false, { retry: { ...retry, noRetry: ["E_OTHER"] } }))).toBe(3);
   expect(await triesOf(task.delay(false, { retry: { ...retry, noRetry: [] } }))).toBe(3);
 });
+
+test("retry: a backoff counts from the end of the failed attempt", async () => {
+  await using world = createWorld();
+  const starts: number[] = [];
+  const task = defineTask({
+    name: "slow",
+    retry: { attempts: 2, backoff: "constant", delay: "10s", jitter: "none" },
+    async run(_: undefined, { attempt }) {
+      starts.push(world.clock.now());
+      await world.clock.sleep(30_000);
+      if (attempt === 1) throw new Error("no");
+    },
+  });
+  const app = await world.app([task]);
+  await world.drive(app.createWorker().start());
+  await world.drive((await task.delay(undefined)).result());
+  const [first = 0, second = 0] = starts;
+  expect(second - first).toBeGreaterThanOrEqual(40_000);
+  expect(second - first).toBeLessThan(42_000);
+});

@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
+import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { dropSessions } from "../../support/sessions.ts";
+import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";
 import { countingTask, permitsIn } from "./support.ts";
 
@@ -63,7 +65,7 @@ test("limits: of permits that a worker has for itself it is known who runs on th
   expect(JSON.stringify(why)).toContain(running.toSorted()[0]);
 });
 
-test("limits: the permits that a dead worker had for itself come back", async () => {
+test("limits: a worker that outlives its lease gives back the permits it had for itself", async () => {
   await using world = createWorld();
   const { task, now, most } = countingTask(world.clock, { running: 16 });
   const apps = [await world.app([task]), await world.app([task])];
@@ -77,6 +79,19 @@ test("limits: the permits that a dead worker had for itself come back", async ()
   // Those of the worker that was taken for dead were not stopped at once.
   expect(most.get("a")).toBeLessThanOrEqual(16 + 4);
   await world.until(() => permitsIn(world).length === 0);
+});
+
+test("limits: the permits that a dead worker had for itself come back", async () => {
+  await using world = createWorld();
+  const { task, calls } = defineHeldTask<number>("held", { limit: { running: 16 } });
+  const app = await world.app([task]);
+  await task.delayMany(Array.from({ length: 20 }, (_, n) => n));
+  const { kill } = await startMortalWorker(world, [task], { concurrency: 4 });
+  await world.until(() => calls.length === 4);
+  await kill();
+  await world.drive(app.createWorker({ concurrency: 20 }).start());
+  await world.clock.advance("1m");
+  expect(calls.slice(4)).toHaveLength(16);
 });
 
 test("limits: a lowered number holds for the permits of workers, too", {

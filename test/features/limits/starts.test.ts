@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import { HttpStatusError } from "../../../src/kinds/http/http-errors.ts";
+import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 import { byTenant, countingTask, permitsIn } from "./support.ts";
 
@@ -119,4 +121,29 @@ test("limits: what counts no more of starts goes by and by", async () => {
   await world.drive(Promise.all(handles.map((handle) => handle.result())));
   expect(permitsIn(world)).toHaveLength(20);
   await world.until(() => permitsIn(world).length === 0);
+});
+
+test.for([1, 2, 3])("limits: the rate holds if the answer to take %i is slow", async (slow) => {
+  await using world = createWorld();
+  const { task, starts } = countingTask(world.clock, { starts: "1/3s" });
+  let takes = 0;
+  const decorate = (store: Store): Store => {
+    const commit = store.commit.bind(store);
+    store.commit = async (parts) => {
+      const results = await commit(parts);
+      const keys = writtenKeys(parts.filter((_, index) => results[index]?.applied));
+      const isTake = ["permit/", "task/"].every((family) =>
+        keys.some((key) => key.startsWith(family)),
+      );
+      if (isTake && ++takes === slow) await world.clock.sleep(2_000);
+      return results;
+    };
+    return store;
+  };
+  const app = await world.app([task], { decorate });
+  await task.delayMany(Array.from({ length: 6 }, () => ({ tenant: "a" })));
+  await world.drive(app.createWorker().start());
+  await world.until(() => starts.length === 6);
+  expect(takes).toBeGreaterThanOrEqual(6);
+  expect(mostWithin(starts, 3_000)).toBe(1);
 });

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { laggingStore } from "../../support/lagging-store.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
+import { dropSessions } from "../../support/sessions.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -65,4 +66,25 @@ test("lost workers: tasks return within 2 s although their first rescuer is cut 
   for (const { end } of calls) end.resolve("done");
   expect(waitedMs).toBeGreaterThanOrEqual(1_000);
   expect(waitedMs).toBeLessThan(2_000);
+});
+
+test("lost workers: the store refuses the log of an attempt that has lost its task", async () => {
+  await using world = createWorld();
+  const { task, calls } = defineHeldTask<number>("held");
+  const { worker } = await startMortalWorker(world, [task], { leaseTtl: "2m", concurrency: 1 });
+  const app = await world.app([task]);
+  const handle = await task.delay(1);
+  await world.until(() => calls.length === 1);
+  await world.drive(app.createWorker().start());
+  // Only the next renewal of its lease would tell the worker.
+  await dropSessions(world, worker.id);
+  await world.until(() => calls.length === 2);
+  expect(calls[0]?.ctx.signal.aborted).toBe(false);
+  calls[1]?.ctx.log("from the holder");
+  await world.clock.advance("1s");
+  calls[0]?.ctx.log("from the lost attempt");
+  await world.clock.advance("1s");
+  const { lines } = await handle.log();
+  for (const { end } of calls) end.resolve("done");
+  expect(lines.map(({ text }) => text)).toEqual(["from the holder"]);
 });

@@ -4,6 +4,7 @@ import { logEvents } from "../../../src/base/events/event-log.ts";
 import { findStrandedTasks } from "../../../src/beat/stranded-tasks.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
+import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -73,4 +74,24 @@ test("outage: why promises no requeue of an atMostOnce task that is not reclaime
   await outage(20_000);
   const { reasons } = await reader.tasks.why(id);
   expect(reasons[0].text).toMatch(/is gone\. It has atMostOnce, so it fails unless/);
+});
+
+test("outage: an atMostOnce task whose worker never returns does not begin again", async () => {
+  await using world = createWorld();
+  const { task, calls } = defineHeldTask<number>("held", { atMostOnce: true });
+  const holder = await startMortalWorker(world, [task]);
+  const { id } = await task.delay(1);
+  await world.until(() => calls.length === 1);
+  const { app, store } = await troubledApp(world, [task]);
+  await world.drive(app.createWorker({ leaseTtl: "5s" }).start());
+  holder.cutOff();
+  store.away = true;
+  await world.clock.advance("20s");
+  store.away = false;
+  await world.clock.advance("3m");
+  expect(calls).toHaveLength(1);
+  expect(await app.tasks.get(id)).toMatchObject({
+    state: "failed",
+    error: { code: "OUTCOME_UNKNOWN" },
+  });
 });

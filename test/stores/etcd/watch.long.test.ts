@@ -62,6 +62,22 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
     return proxy.connections - before;
   }
 
+  test("nothing repeats when the connection breaks between two fragments", async () => {
+    const range = prefixRange("fragments/");
+    const { revision: after } = await store.range(range, { limit: 1 });
+    const keys = Array.from({ length: 8 }, (_, index) => `fragments/${index}`);
+    for (const key of keys) await store.commit([putPart(key, new Uint8Array(600_000))]);
+    const { proxy, behind } = await openBehindProxy();
+    const first = proxy.connections;
+    // etcd sends fragments of at most 2 MiB, so one arrives whole and the second never does.
+    proxy.cutOf = (connection) => (connection === first ? { bytes: 2_200_000 } : undefined);
+    const events = await takeEvents(behind.watch(range, { after }), keys.length);
+    await behind.close();
+    await proxy[Symbol.asyncDispose]();
+    expect(proxy.connections).toBeGreaterThan(first + 1);
+    expect(events.map(({ key }) => key)).toEqual(keys);
+  });
+
   describe("catching up with 5,000 changes", () => {
     let after: number;
 
