@@ -1,15 +1,21 @@
-// Chooses the long test files that CI runs: the cheap ones, and a core of heavy ones. The release
-// run has all files.
+// Chooses the long test files that CI runs: those that guard a guarantee, a core of heavy ones,
+// and the cheap ones. The release run has all files.
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../setup.mjs";
+import { GUARANTEES } from "./guarantees.mjs";
 
 /** The CPU seconds of each file's long tests, with their servers, on a 2 GHz core. */
 const TABLE = join(ROOT, "test/cpu-seconds.json");
 /** Chosen so that `.ci/run` takes less than 30 minutes on two such cores. */
 const CPU_SECONDS_MAX = 8;
+/** A fault that only these show loses no data: it is in a page, a cost, the manual or our tools. */
+const LEAST_HARM = /^test\/(repo\/(bench|ci|docs)|system\/cost)\/|\.browser\.test\.ts$/;
+const LEAST_HARM_CPU_SECONDS_MAX = 4;
 
-/** CI runs these whatever they cost. */
+const GUARDS = Object.values(GUARANTEES).flatMap((page) => Object.values(page).flat());
+
+/** CI runs these too, whatever they cost. */
 export const CORE = [
   "test/stores/conformance/embedded.test.ts",
   "test/stores/conformance/etcd-3.5.test.ts",
@@ -21,10 +27,7 @@ export const CORE = [
   "test/system/compat/surface.long.test.ts",
   "test/repo/package/package.long.test.ts",
   "test/features/cli/first-hour.long.test.ts",
-  "test/features/dashboard/page.browser.test.ts",
   "test/system/sim/modes.test.ts",
-  // Killed and frozen workers on each store.
-  "test/system/scenario/dead-worker.long.test.ts",
   "test/system/cost/costs.long.test.ts",
 ];
 
@@ -43,8 +46,9 @@ const measured = JSON.parse(readFileSync(TABLE, "utf8"));
 
 /** A new file runs in CI until it is measured. */
 export function runsInCi(path) {
-  if (CORE.includes(path)) return true;
-  return !ONLY_FOR_RELEASE.includes(path) && (measured[path] ?? 0) <= CPU_SECONDS_MAX;
+  if (GUARDS.includes(path) || CORE.includes(path)) return true;
+  const secondsMax = LEAST_HARM.test(path) ? LEAST_HARM_CPU_SECONDS_MAX : CPU_SECONDS_MAX;
+  return !ONLY_FOR_RELEASE.includes(path) && (measured[path] ?? 0) <= secondsMax;
 }
 
 /** Updates the table with `[path, seconds]` pairs, and removes the files that are gone. */

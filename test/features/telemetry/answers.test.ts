@@ -150,3 +150,23 @@ test("probe: what is asked for wrongly is said, and a store that is away is no e
   expect(await ask(world, answers, "/scale?queue=mail")).toMatch(/^503 /);
   held.store.away = false;
 });
+
+test("probe: no answer shows an input, a result or an error's message", async () => {
+  await using world = createWorld();
+  const task = defineTask({
+    name: "echo",
+    run: (text: string) => (text.endsWith("!") ? Promise.reject(new Error(text)) : text),
+  });
+  const app = await world.app([task]);
+  using answers = new Answers(app, world.clock);
+  await world.drive(app.createWorker().start());
+  await task.delayMany(["confidential", "confidential!"]);
+  await task.delay("confidential", { in: "1h" });
+  await world.clock.advance("1m");
+  expect(await ask(world, answers, "/metrics")).toMatch(/task="echo",outcome="failed"\} 1/);
+  for (const target of ["/livez", "/readyz", "/scale?queue=default", "/metrics"]) {
+    const answer = await ask(world, answers, target);
+    expect(answer).toMatch(/^200 /);
+    expect(answer).not.toContain("confidential");
+  }
+});
