@@ -11,6 +11,7 @@ import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { Turns } from "../turns/turns.ts";
 import { Lines } from "./lines.ts";
 import type { PermitView } from "./permit-view.ts";
+import { type StubTemplate, stubsOf, templateOf } from "./stubs.ts";
 
 /** A task that waits for a permit of `key`. */
 function waiting(key: string, priority: number, modRevision: number): Entry {
@@ -36,6 +37,7 @@ function createLines() {
     deleted: () => {},
     release: () => {},
     rankOf: () => undefined,
+    numberOf: (limit: LimitRecord) => limit,
     isOverBudget: () => false,
     obstacle: (limits: readonly LimitRecord[]) =>
       lack(limits) ? { pool: "order/a", until: Number.POSITIVE_INFINITY } : undefined,
@@ -62,7 +64,7 @@ function createLines() {
     }),
     retries: { waitMs: () => 0 },
   });
-  return { lines, store, taken };
+  return { lines, store, taken, clock };
 }
 
 test("lines: a task whose permit somebody else has got holds up no other line", () => {
@@ -98,6 +100,24 @@ test.each([1, 2])("lines: a task deleted during its take stays out of a line of 
   lines.apply({ type: "delete", key: refused.key, modRevision: 3 });
   lines.putBack(refused);
   expect(lines.head?.key).toBe(entries[1]?.key);
+});
+
+test("lines: other tasks wait a second for a line with stubs, counted from its read", async () => {
+  const { lines, store, clock } = createLines();
+  const entries = [waiting("a", 9, 1)];
+  const stubs = stubsOf(entries, templateOf(entries) as StubTemplate) as ReadyEntry[];
+  lines.read({ entries, rest: 0, stubs });
+  expect(lines.head).toBeUndefined();
+  // The worker has no free slot meanwhile, so it reads nothing.
+  await clock.advance(5_000);
+  expect(lines.knownBefore).toBeDefined();
+
+  store.range = () => new Promise(() => {});
+  expect(lines.refill()).toHaveLength(1);
+  await clock.advance(999);
+  expect(lines.knownBefore).toBeDefined();
+  await clock.advance(1);
+  expect(lines.knownBefore).toBeUndefined();
 });
 
 test("lines: far lines have one turn in a round, whoever takes", { tags: "long" }, async () => {

@@ -115,8 +115,11 @@ export class Lines implements TakingWindow {
   readonly #drained: DrainedLines;
   readonly #far: FarLines<LineName>;
   readonly #stubs: StubReader<Line>;
-  /** The line with stubs whose turn has come, and the monotonic time until which others wait. */
-  #awaited: { readonly line: Line; readonly until: number } | undefined;
+  /**
+   * The line with stubs whose turn has come, and the monotonic time until which others wait. That
+   * counts from its read, which a full worker begins only when it has a slot again.
+   */
+  #awaited: { readonly line: Line; until?: number } | undefined;
   #keyedTakes = 0;
   /** Lines that were far, and are being read. */
   readonly #coming = new Set<Line>();
@@ -210,9 +213,10 @@ export class Lines implements TakingWindow {
   get knownBefore(): string | undefined {
     const drained = this.#drained.firstUnread();
     const order = this.#awaitedOrder;
-    const until = this.#awaited?.until ?? 0;
-    if (order === undefined || until <= this.#deps.clock.monotonic()) return drained;
-    this.#deps.turns.wakeAt(until);
+    const until = this.#awaited?.until;
+    const isOver = until !== undefined && until <= this.#deps.clock.monotonic();
+    if (order === undefined || isOver) return drained;
+    if (until !== undefined) this.#deps.turns.wakeAt(until);
     const oldest = this.#ages.oldestIn(readyLevel(order)) ?? order;
     return drained !== undefined && drained < oldest ? drained : oldest;
   }
@@ -337,6 +341,7 @@ export class Lines implements TakingWindow {
     const low = [...this.#low];
     this.#low.clear();
     this.#drained.reading();
+    this.#beginWait();
     const refills = low.map(async (line) => {
       line.feed.window.grow(Math.min(KNOWN_MAX, 2 * line.feed.window.capacity));
       try {
@@ -547,12 +552,18 @@ export class Lines implements TakingWindow {
   }
 
   #awaitRead(line: Line): void {
-    if (this.#awaited?.line !== line) {
-      this.#awaited = { line, until: this.#deps.clock.monotonic() + STUB_WAIT_MS };
-    }
+    if (this.#awaited?.line !== line) this.#awaited = { line };
+    if (this.#stubs.isReading(line)) this.#beginWait();
     if (!this.#stubs.want(line)) return;
     this.#readAhead();
     this.#deps.changed();
+  }
+
+  #beginWait(): void {
+    const awaited = this.#awaited;
+    if (!awaited || awaited.until !== undefined) return;
+    awaited.until = this.#deps.clock.monotonic() + STUB_WAIT_MS;
+    this.#deps.turns.wakeAt(awaited.until);
   }
 
   #readAhead(): void {

@@ -63,6 +63,10 @@ export class StubReader<Line extends SharedLine> {
     return this.#lines.has(line);
   }
 
+  isReading(line: Line): boolean {
+    return this.#reading.has(line);
+  }
+
   /** Marks a line for the next {@link read}. Returns false if that is done or not needed. */
   want(line: Line): boolean {
     if (!this.has(line) || this.#wanted.has(line) || this.#reading.has(line)) return false;
