@@ -155,6 +155,10 @@ export class Striker {
         after(lastMs, () => befall("kill", downMs));
         return true;
       }
+      case "posthumous":
+        aim("late", moment.what);
+        after(0, () => befall("kill", downMs));
+        return true;
       case "kill":
       case "restart":
         after(soonMs, () => befall(strike, downMs));

@@ -17,6 +17,8 @@ export const STRIKES = {
   kill: ["send", "apply", "handle"],
   /** Nothing that it sends arrives any more, and it dies a little later. */
   vanish: ["send", "handle"],
+  /** It dies, and its commit arrives seconds later, when others may have taken over. */
+  posthumous: ["send"],
   /** A user acts on the same task, key, queue or schedule. A commit waits for that. */
   rival: ["send", "apply", "handle"],
   /** A commit or an answer takes a little longer, so that other processes get in between. */
@@ -52,7 +54,7 @@ export interface Tactics {
 const ALL = Object.keys(STRIKES) as readonly Strike[];
 /** These stop no process and no task for long, so a world can have many of them. */
 export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse"];
-const DEATHS: readonly Strike[] = ["kill", "vanish"];
+const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous"];
 const RACES: readonly Strike[] = ["rival", "rival", "rival", "hold", "hold", "stale", "stale"];
 /** After these, a process does not know what has happened meanwhile. */
 const DOUBTS: readonly Strike[] = [
