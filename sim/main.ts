@@ -34,7 +34,7 @@ import { clusterText, costText, timelineOf } from "./cluster/report.ts";
 import { storyOf } from "./deploys/deploy-check.ts";
 import { versionsText } from "./deploys/run-deploys.ts";
 import { MUTATIONS } from "./mutations/all-mutations.ts";
-import { isCaught, runMutation } from "./mutations/run-mutation.ts";
+import { isCaught, isScripted, runMutation, searchMutation } from "./mutations/run-mutation.ts";
 import { STORY as OPERATOR_STORY } from "./operator/scene.ts";
 import { findingText } from "./oracle/finding.ts";
 import { tallyLines } from "./promises/verdicts.ts";
@@ -200,6 +200,13 @@ async function mutations(only: string): Promise<boolean> {
   const chosen = MUTATIONS.filter(({ name }) => name.includes(only));
   let missed = 0;
   for (const mutation of chosen) {
+    if (!isScripted(mutation)) {
+      const failure = await searchMutation(mutation);
+      const found = failure && `caught    ${mutation.name}: seed ${failure.seed}, ${failure.text}`;
+      say(found ?? `NOT FOUND ${mutation.name}: no seed fails`);
+      if (!failure) missed += 1;
+      continue;
+    }
     const reports = await runMutation(mutation, ORDERS);
     const miss = reports.find((report) => !isCaught(mutation, report));
     const { plan, findings, trace } = miss ?? (reports[0] as Report);

@@ -39,7 +39,7 @@ export class Agenda {
     this.#scheduler = scheduler;
     this.#chance = chance;
     this.#perform = perform;
-    this.#changes = [chance.pick(CHANGES), chance.pick(CHANGES)];
+    this.#changes = Array.from({ length: 3 }, () => chance.pick(CHANGES));
     for (const step of plan.steps) this.#schedule(step, step.at);
   }
 

@@ -55,7 +55,8 @@ const ALL = Object.keys(STRIKES) as readonly Strike[];
 /** These stop no process and no task for long, so a world can have many of them. */
 export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse"];
 const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous"];
-const RACES: readonly Strike[] = ["rival", "rival", "rival", "hold", "hold", "stale", "stale"];
+const RIVALS: readonly Strike[] = ["rival"];
+const LAGS: readonly Strike[] = ["hold", "stale"];
 /** After these, a process does not know what has happened meanwhile. */
 const DOUBTS: readonly Strike[] = [
   "dropReply",
@@ -67,13 +68,13 @@ const DOUBTS: readonly Strike[] = [
   "cut off",
 ];
 
-/** Chooses the tactics of a world: about one fault of each family, and one of any. */
+/** Chooses the tactics of a world: at most one fault of each family. */
 export function planTactics(chance: Chance): Tactics {
   const some = (...families: (readonly [probability: number, from: readonly Strike[]])[]) =>
     families.flatMap(([share, from]) => (chance.happens(share) ? chance.pick(from) : []));
   return {
-    first: some([0.5, DEATHS], [0.8, RACES], [0.8, DOUBTS], [1, ALL]),
-    second: some([0.6, DEATHS], [0.5, RACES], [0.4, DOUBTS], [0.5, ALL]),
-    rate: chance.pick([0.3, 0.6, 1]),
+    first: some([0.5, DEATHS], [0.6, RIVALS], [0.6, LAGS], [0.8, DOUBTS], [0.7, ALL]),
+    second: some([0.6, DEATHS], [0.4, RIVALS], [0.2, LAGS], [0.4, DOUBTS], [0.5, ALL]),
+    rate: chance.pick([0.4, 0.7, 1]),
   };
 }

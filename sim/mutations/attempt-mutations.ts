@@ -17,14 +17,6 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["I2", "I3", "I5"],
     when: "A worker dies, and its outcome arrives while another one runs the task.",
-    plan: definePlan({
-      cast: [beat("beat"), worker("old"), worker("new", { from: 1_000 })],
-      steps: [{ at: 500, act: order(1, { moves: ["work", "dawdle"] }) }],
-      incidents: [
-        { at: 600, kind: "late", on: "+task/t1#state", ms: 3_000 },
-        { at: 1_000, kind: "kill", actor: "old", ms: 10_000 },
-      ],
-    }),
   },
   {
     name: "the handler's copy goes back",
@@ -89,13 +81,6 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["I4", "I2"],
     when: "A worker dies, and a take that it has sent arrives after its lease has expired.",
-    plan: definePlan({
-      steps: [{ at: 500, act: order(1) }],
-      incidents: [
-        { at: 0, kind: "late", on: "-ready/", ms: 1_000 },
-        { at: 600, kind: "kill", actor: "worker", ms: 10_000 },
-      ],
-    }),
   },
   {
     name: "popped before it is written",
@@ -192,13 +177,6 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["I3"],
     when: "An attempt fails before its worker learns that the task is cancelled.",
-    plan: definePlan({
-      steps: [
-        { at: 500, act: order(1, { name: "patient", moves: ["fail late"] }) },
-        { at: 1_000, act: { kind: "cancel", id: "t1", graceMs: 4_000 } },
-      ],
-      incidents: [{ at: 0, kind: "watchLag", on: "watch signal/", ms: 5_000 }],
-    }),
   },
   {
     name: "pause is a hint",

@@ -16,12 +16,15 @@ export interface Mutation {
   /** Which project had it. */
   readonly source: string;
   readonly edits: readonly Edit[];
-  /** The invariants that find it; any of them may be the first. */
+  /** The invariants that find it; in its plan, any of them may be the first. */
   readonly caughtBy: readonly Invariant[];
-  /** What happens in its plan, in one sentence. */
+  /** The situation that shows it, in one sentence. */
   readonly when: string;
-  /** A plan that finds the bug with any seed, and finds nothing in the unchanged sources. */
-  readonly plan: Plan | ClusterPlan | FleetPlan;
+  /**
+   * A plan that finds the bug with any seed, and finds nothing in the unchanged sources. Without
+   * one, the aimed faults of ordinary seeds must find it.
+   */
+  readonly plan?: Plan | ClusterPlan | FleetPlan;
 }
 
 /** A change of one file, in which `find` must occur exactly once. */

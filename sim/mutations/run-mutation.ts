@@ -2,10 +2,33 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ROOT } from "../bundle.ts";
+import type { Failure, runSeeds } from "../seeds.ts";
 import type { runPlan } from "../world/run.ts";
 import { loadEdited } from "./edited-modules.ts";
 import type { Mutation } from "./mutations.ts";
 import type { AnyReport, runAnyPlan } from "./run-any-plan.ts";
+
+/** A known bug with a plan. */
+export type ScriptedMutation = Mutation & Required<Pick<Mutation, "plan">>;
+
+/** The seeds that must find each known bug without a plan. */
+export const SEARCHED_SEEDS = { first: 1_000, count: 100, mixed: true } as const;
+
+/** Whether a known bug has a plan. */
+export function isScripted(mutation: Mutation): mutation is ScriptedMutation {
+  return mutation.plan !== undefined;
+}
+
+/** The first of {@link SEARCHED_SEEDS} that fails with a bug. */
+export async function searchMutation(mutation: Mutation): Promise<Failure | undefined> {
+  const run = (await builtWith(mutation, "sim/seeds.ts")).runSeeds as typeof runSeeds;
+  const { first, count } = SEARCHED_SEEDS;
+  for (let seed = first; seed < first + count; seed += 1) {
+    const [failure] = (await run({ ...SEARCHED_SEEDS, first: seed, count: 1 })).failures;
+    if (failure) return failure;
+  }
+  return undefined;
+}
 
 /**
  * Runs the plan of a mutation once with each seed, which decides latencies and the order of events.
@@ -13,7 +36,7 @@ import type { AnyReport, runAnyPlan } from "./run-any-plan.ts";
  * @throws Error when an edit no longer fits the source.
  */
 export async function runMutation(
-  mutation: Mutation,
+  mutation: ScriptedMutation,
   seeds: readonly number[],
 ): Promise<AnyReport[]> {
   const built = await builtWith(mutation, "sim/mutations/run-any-plan.ts");

@@ -2,7 +2,7 @@ import { all, beat, definePlan, first, flow, order, worker } from "../world/defi
 import type { Part } from "../world/flows.ts";
 import type { Mutation } from "./mutations.ts";
 
-const WORKS: Part = { kind: "task", moves: ["work"] };
+const _WORKS: Part = { kind: "task", moves: ["work"] };
 
 /** Bugs in how steps start, are remembered and are removed. */
 export const STEP_MUTATIONS: readonly Mutation[] = [
@@ -58,19 +58,6 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["W1", "W6"],
     when: "A worker dies, its workflow is cancelled, and then its request to start a task arrives.",
-    plan: definePlan({
-      steps: [
-        {
-          at: 500,
-          act: flow(1, [all({ kind: "function", moves: ["dawdle"] }, WORKS, WORKS)]),
-        },
-        { at: 1_000, act: { kind: "cancel", id: "t1", graceMs: 0 } },
-      ],
-      incidents: [
-        { at: 0, kind: "late", on: "+task/t1/0.1#spec", ms: 8_000 },
-        { at: 700, kind: "kill", actor: "worker", ms: 20_000 },
-      ],
-    }),
   },
   {
     name: "handed over without catching up",
@@ -141,19 +128,6 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["W2"],
     when: "The record of a function arrives a second time while the next one runs.",
-    plan: definePlan({
-      steps: [
-        {
-          at: 500,
-          act: flow(1, [
-            all({ kind: "function", moves: ["work"] }),
-            all({ kind: "function", moves: ["work"] }),
-            all({ kind: "function", moves: ["dawdle"] }),
-          ]),
-        },
-      ],
-      incidents: [{ at: 0, kind: "late", on: "+step/t1#1.0", ms: 1_000 }],
-    }),
   },
   {
     name: "only the root is cancelled",
@@ -366,11 +340,5 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["W4"],
     when: "A third task waits for two, and the end of the first is still being written when the second ends.",
-    plan: definePlan({
-      steps: [
-        { at: 500, act: flow(1, [all({ kind: "fork", moves: ["succeed", "work", "succeed"] })]) },
-      ],
-      incidents: [{ at: 700, kind: "slow", on: "+task/t1/0.0-2#state", ms: 200 }],
-    }),
   },
 ];

@@ -245,15 +245,6 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["once", "I2", "I3"],
     when: "A task is retried by hand while its removal is under way.",
-    plan: definePlan({
-      cast: [worker("worker"), beat("beat", { from: 15_000 })],
-      steps: [
-        { at: 500, act: order(1, { moves: ["succeed", "dawdle"], retention: 5_000 }) },
-        { at: 15_500, act: { kind: "retry", id: "t1" } },
-      ],
-      incidents: [{ at: 0, kind: "slow", on: "-task/t1#state", ms: 1_000 }],
-      busyMs: 20_000,
-    }),
   },
   {
     name: "no turns at keys",

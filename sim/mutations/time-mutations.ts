@@ -54,10 +54,6 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["I2"],
     when: 'A task waits for its retry, and the Beat reads its old state "running".',
-    plan: definePlan({
-      steps: [{ at: 500, act: order(1, { name: "patient", moves: ["retry later"] }) }],
-      incidents: [{ at: 600, kind: "stale", actor: "beat", on: "read task/t1#" }],
-    }),
   },
   {
     name: "missing spec believed on an old read",

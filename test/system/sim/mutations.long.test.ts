@@ -2,8 +2,16 @@ import { isDeepStrictEqual } from "node:util";
 import { beforeAll, expect, test } from "vitest";
 import { MUTATIONS } from "../../../sim/mutations/all-mutations.ts";
 import type { AnyReport, runAnyPlan } from "../../../sim/mutations/run-any-plan.ts";
-import { builtWith, isCaught, runMutation } from "../../../sim/mutations/run-mutation.ts";
+import {
+  builtWith,
+  isCaught,
+  isScripted,
+  runMutation,
+  SEARCHED_SEEDS,
+  searchMutation,
+} from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
+import { runSeeds } from "../../../sim/seeds.ts";
 
 /** They decide latencies and the order of events. */
 const SEEDS = [1, 2, 3, 4, 5];
@@ -12,9 +20,12 @@ function found({ findings }: AnyReport): string {
   return findings[0] ? findingText(findings[0]) : "nothing";
 }
 
+const SCRIPTED = MUTATIONS.filter(isScripted);
+const SEARCHED = MUTATIONS.filter((mutation) => !isScripted(mutation));
+
 /** Some bugs have the same plan, which needs only one run without a bug. */
-const CONTROLS = MUTATIONS.filter(
-  (mutation) => mutation === MUTATIONS.find(({ plan }) => isDeepStrictEqual(plan, mutation.plan)),
+const CONTROLS = SCRIPTED.filter(
+  (mutation) => mutation === SCRIPTED.find(({ plan }) => isDeepStrictEqual(plan, mutation.plan)),
 );
 
 let runUnchanged: typeof runAnyPlan;
@@ -33,10 +44,21 @@ test.each(CONTROLS.map(({ name, plan }) => [name, plan] as const))(
   },
 );
 
-test.each(MUTATIONS.map((mutation) => [mutation.name, mutation] as const))(
+test.each(SCRIPTED.map((mutation) => [mutation.name, mutation] as const))(
   "mutations: the simulation finds the known bug at once: %s",
   async (_name, mutation) => {
     const reports = await runMutation(mutation, SEEDS);
     expect(reports.filter((report) => !isCaught(mutation, report)).map(found)).toEqual([]);
+  },
+);
+
+test("mutations: the seeds that search for known bugs find nothing where there is none", async () => {
+  expect((await runSeeds(SEARCHED_SEEDS)).failures).toEqual([]);
+});
+
+test.each(SEARCHED.map((mutation) => [mutation.name, mutation] as const))(
+  "mutations: aimed faults find the known bug without a plan: %s",
+  async (_name, mutation) => {
+    expect(await searchMutation(mutation)).toBeDefined();
   },
 );
