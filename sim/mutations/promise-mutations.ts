@@ -1,7 +1,17 @@
-import { beat, definePlan, type OrderOptions, order, worker } from "../world/define-plan.ts";
+import { NO_FAULTS } from "../network/faults.ts";
+import {
+  all,
+  beat,
+  definePlan,
+  flow,
+  type OrderOptions,
+  order,
+  worker,
+} from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
 const PLANTED = "planted in etask 0.7.0, whose simulation missed it";
+const PLANTED_LATER = "planted in etask 0.8.0";
 const ONE_SLOT = { concurrency: 1, leaseTtl: "30s" } as const;
 const PER_SECOND = { across: "rate", starts: "1/1s" } as const;
 
@@ -171,6 +181,75 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
         on: "watch task/t1#",
       })),
       busyMs: 200_000,
+    }),
+  },
+  {
+    name: "a step after the cancel",
+    bug: "A workflow starts its next step, because its worker has not heard of the cancel yet.",
+    source: PLANTED_LATER,
+    edits: [
+      {
+        file: "src/worker/steps/step-commits.ts",
+        find: "[run.attempt.id, ...above].map(",
+        replace: "above.map(",
+      },
+    ],
+    caughtBy: ["cancel"],
+    when: "A workflow is cancelled just before a step ends, and all watches lag.",
+    plan: definePlan({
+      rates: { ...NO_FAULTS, watchLag: 1 },
+      steps: [
+        { at: 500, act: flow(1, Array(20).fill(all({ kind: "function", moves: ["work"] }))) },
+        { at: 5_000, act: { kind: "cancel", id: "t1", graceMs: 5_000 } },
+      ],
+    }),
+  },
+  {
+    name: "begun before its undo is stored",
+    bug: "A step with `undoIfUnsure` has done its work, and is not undone.",
+    source: PLANTED_LATER,
+    edits: [
+      {
+        file: "src/worker/steps/kinds/undo.ts",
+        find: 'return journal.write(attachedKey(key, "undo"), record);',
+        replace: 'journal.note(attachedKey(key, "undo"), record);',
+      },
+    ],
+    caughtBy: ["steps"],
+    when: "A worker is killed while the record of an undo is delayed, and the workflow is cancelled.",
+    plan: definePlan({
+      steps: [
+        {
+          at: 500,
+          act: flow(1, [all({ kind: "function", moves: ["dawdle"], undoIfUnsure: true })]),
+        },
+        { at: 700, act: { kind: "cancel", id: "t1", graceMs: 0 } },
+      ],
+      incidents: [
+        { at: 0, kind: "slow", actor: "worker", on: "!undo", ms: 6_000 },
+        { at: 600, kind: "kill", actor: "worker", ms: 500 },
+      ],
+    }),
+  },
+  {
+    name: "a tick overwrites a pause",
+    bug: "A schedule goes on after its pause was confirmed.",
+    source: PLANTED_LATER,
+    edits: [
+      {
+        file: "src/schedule/run-part.ts",
+        find: "[keyUnchanged(key, revision), ...enqueue.guards]",
+        replace: "enqueue.guards",
+      },
+    ],
+    caughtBy: ["ticks"],
+    when: "A schedule is paused while the commit of a tick is on its way.",
+    plan: definePlan({
+      steps: [
+        { at: 500, act: { kind: "schedule", name: "s", everyMs: 1_000, n: 1 } },
+        { at: 3_500, act: { kind: "pause schedule", name: "s" } },
+      ],
+      incidents: [{ at: 2_500, kind: "slow", actor: "beat", on: "+schedule/s", ms: 900 }],
     }),
   },
 ];

@@ -19,7 +19,7 @@ export function checkAttempts(journal: Journal, verdicts: Verdicts): void {
 
 function checkOutcome(journal: Journal, attempt: Attempt, verdicts: Verdicts): void {
   const { run, next, outcome, used } = attempt;
-  // `once-check.ts` judges whether a cancel was wanted.
+  // `once-check.ts` judges whether a cancel was wanted, and `cancel-check.ts` whether it works.
   if (outcome === "unsure" || next.state === "cancelled") return;
   const actual = isEnd(next) ? next.state : "waiting";
   verdicts.expect("attempts: outcome", next.task.id, allowedAfter(attempt).includes(actual), () => [

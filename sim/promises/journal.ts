@@ -124,6 +124,8 @@ export interface Task extends Span {
   readonly isChunk: boolean;
   readonly phases: Phase[];
   readonly runs: Run[];
+  /** When the end of each step was stored. */
+  readonly records: { readonly step: string; readonly at: number }[];
 }
 
 /** The time for which `tasks.get` shows the same state. Each attempt has a phase of its own. */
@@ -174,6 +176,7 @@ export interface Step extends Span {
   /** The time of a sleep, or the timeout of a wait. */
   readonly ms: number | undefined;
   readonly hasUndo: boolean;
+  readonly undoIfUnsure: boolean;
   readonly retry: Pick<Asked, "attempts" | "backoffsMs">;
   /** The calls of its function and of its undo, in this run. */
   readonly works: Work[];

@@ -3,6 +3,7 @@
  * make the judge agree with it.
  */
 import { checkAttempts } from "./attempt-check.ts";
+import { checkCancels } from "./cancel-check.ts";
 import type { Journal } from "./journal.ts";
 import { checkKeys } from "./key-check.ts";
 import { checkLimits } from "./limit-check.ts";
@@ -23,6 +24,7 @@ export function judge(journal: Journal): Verdicts {
   checkOnce(journal, verdicts);
   checkTimes(journal, verdicts);
   checkAttempts(journal, verdicts);
+  checkCancels(journal, verdicts);
   checkKeys(journal, verdicts);
   checkLimits(journal, verdicts);
   checkSteps(journal, verdicts);

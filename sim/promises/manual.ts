@@ -19,6 +19,9 @@ export const RULES = {
   "attempts: step": ["guides/workflows.md", "Each step counts its tries separately"],
   "attempts: lost worker": ["guides/failure.md", "return to their queues within 2 s more"],
   "at most once: start": ["reliability.md", "task begins once"],
+  "cancel: task": ["guides/failure.md", "A running handler has the `grace` period to stop"],
+  "cancel: steps": ["guides/workflows.md", "After a cancel, no further step starts"],
+  "cancel: children": ["guides/failure.md", "stops all its steps and runs their undos"],
   "keys: unique": ["guides/unique.md", "no second task until the first has ended"],
   "keys: throttle": ["guides/unique.md", "one task per period"],
   "keys: debounce": ["guides/unique.md", "postpones the task and replaces its input"],
@@ -34,12 +37,15 @@ export const RULES = {
   "free slot: start": ["guides/queues.md", "Free slots are used promptly"],
   "steps: repeat": ["concepts.md", "Their results are recorded"],
   "steps: undo": ["guides/undo.md", "The successful steps are undone one at a time"],
+  "steps: unsure": ["guides/undo.md", "To undo a step even without a result, set `undoIfUnsure`"],
   "signals: once": ["guides/signals.md", "Each signal is delivered once"],
   "signals: arrival": ["guides/signals.md", "A signal that was stored before the timeout counts"],
   "watches: changes": ["reliability.md", "every change arrives once, in order"],
   "watches: end": ["reliability.md", "Watches and `result()` miss nothing"],
   "ticks: task": ["reliability.md", "Each run of a schedule creates one task"],
   "ticks: overlap": ["guides/scheduling.md", "while an earlier run has not ended"],
+  "ticks: pause": ["guides/scheduling.md", "Runs that were due during the pause do not run later"],
+  "ticks: edit": ["guides/scheduling.md", "changes only the fields that you name"],
 } as const;
 
 /** Why a rule may be broken for one task. */

@@ -128,15 +128,40 @@ function checkAllUndone(journal: Journal, end: Phase, verdicts: Verdicts): void 
   if (isSkipped || hasStartedOver) return;
   const undos = worksOf(steps, true);
   const owed = steps.filter(({ hasUndo, result }) => hasUndo && result !== undefined);
+  const excuse = () =>
+    (hadFault(journal, "deploy", { from: 0, until: end.from }) && "deploy") ||
+    (wasCalled(journal, task, ["resolve", "edit"], life) && "manual change");
   for (const name of new Set(owed.map((step) => step.name))) {
     const isUndone = undos.some((undo) => undo.step.name === name && undo.end?.is === "result");
     verdicts.expect("steps: undo", task.id, isUndone !== (end.state === "succeeded"), () => [
       `it has ended as ${end.state}, and its step ${name} is ${isUndone ? "" : "not "}undone`,
-      (hadFault(journal, "deploy", { from: 0, until: end.from }) && "deploy") ||
-        (wasCalled(journal, task, ["resolve", "edit"], life) && "manual change"),
+      excuse(),
+    ]);
+  }
+  const unsure = steps.filter(({ undoIfUnsure }) => undoIfUnsure && end.state !== "succeeded");
+  for (const [name, requests] of groupBy(unsure, (step) => step.name)) {
+    const begun = Math.max(...startsOf(journal, requests).filter((at) => at < end.from));
+    if (begun < 0) continue;
+    const isUndone = undos.some((it) => it.step.name === name && it.until >= begun);
+    verdicts.expect("steps: unsure", task.id, isUndone, () => [
+      `it has ended as ${end.state} without undoing its step ${name} of ${timeText(begun)}`,
+      excuse() || (hadFault(journal, "restore", life) && "restore"),
     ]);
   }
   for (const run of runs) checkUndoOrder(run.steps, task, verdicts);
+}
+
+/** When a step's function or child task has begun, unless its attempt was already over. */
+function startsOf(journal: Journal, requests: readonly Step[]): number[] {
+  return requests.flatMap(({ run, name, works, from }) => {
+    const { task } = run.phase;
+    const children = journal.tasks.filter(
+      ({ parent, id }) => parent === task && id === `${task.id}/${name}`,
+    );
+    const ofChildren = children.flatMap(({ runs }) => runs.filter((each) => each.from >= from));
+    const ofFunction = works.filter((work) => !work.isUndo && work.from < run.phase.until);
+    return [...ofFunction, ...ofChildren].map((each) => each.from);
+  });
 }
 
 function checkUndoOrder(steps: readonly Step[], task: Task, verdicts: Verdicts): void {

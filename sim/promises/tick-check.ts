@@ -1,14 +1,16 @@
-/** Each instant of a schedule has one task, unless its `overlap` says otherwise. */
+/** Each instant of a schedule has one task, unless its `overlap` or a pause says otherwise. */
 import { callsOf, effectOf, type Possible, possibleValues, valuesIn } from "./calls.ts";
 import { beatDisturbances, clockExcuse, lateExcuse } from "./faults.ts";
 import type { Call, Journal, Task } from "./journal.ts";
 import { msOf } from "./options.ts";
-import { byStart, overlaps, type Span, timeText, without } from "./spans.ts";
-import { firstEndOf, groupBy, openSpans } from "./tasks.ts";
+import { byStart, covers, overlaps, type Span, timeText, without } from "./spans.ts";
+import { firstEndOf, groupBy, openSpans, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** A Beat creates a task within this time of its instant, or of the end of the earlier run. */
 const TICK_MS = 2_000;
+const DEFAULT_PRIORITY = 5;
+const CHANGES = ["upsert", "edit", "pause", "resume", "remove"].map((it) => `schedules.${it}`);
 
 interface Rhythm {
   readonly everyMs: number;
@@ -27,35 +29,88 @@ interface Schedule {
 
 /** Judges each schedule. All of them catch up on missed runs. */
 export function checkTicks(journal: Journal, verdicts: Verdicts): void {
-  const all = callsOf(journal, "schedules.upsert", "schedules.remove");
+  const all = callsOf(journal, ...CHANGES);
   for (const [name, calls] of groupBy(all, ({ subject }) => subject ?? "")) {
-    const writes = calls.map((call) => [call, rhythmOf(call)] as const);
-    const rhythms = possibleValues(journal, undefined, writes);
+    const valuesBy = <Value>(initial: Value, setBy: (call: Call) => readonly Value[]) => {
+      const writes = calls.flatMap((call) => setBy(call).map((value) => [call, value] as const));
+      return possibleValues(journal, initial, writes);
+    };
+    const rhythms = valuesBy<Rhythm | undefined>(undefined, (call) => rhythmSetBy(call, calls));
+    const pauses = valuesBy(false, pauseSetBy);
     const runs = journal.tasks.filter(({ id }) => id.startsWith(`${name}@`)).sort(byStart);
     const ticks = runs.flatMap((task) =>
       task.tick ? [{ ...task, instant: task.tick.at - journal.epochMs }] : [],
     );
     const schedule = { journal, name, rhythms, ticks, runs };
-    const changes = calls.map((call) => effectOf(journal, call));
+    const changes = calls.filter(isWhole).map((call) => effectOf(journal, call));
     checkCreated(schedule, changes, verdicts);
+    checkPauses(schedule, pauses, verdicts);
+    checkPriorities(schedule, valuesBy(DEFAULT_PRIORITY, prioritySetBy), verdicts);
+    const paused = pauses.filter(({ value }) => value);
     for (const rhythm of rhythms) {
       const others = rhythms.filter((each) => each !== rhythm);
       const lasting = { from: rhythm.from, until: Math.min(rhythm.until, journal.endedAt) };
-      for (const span of without(lasting, others)) {
+      for (const span of without(lasting, [...others, ...paused])) {
         if (rhythm.value) checkInstants(schedule, rhythm.value, span, verdicts);
       }
     }
   }
 }
 
-/** The worlds use only expressions for every n-th second, where n divides 60. */
-function rhythmOf({ method, options }: Call): Rhythm | undefined {
-  if (method === "schedules.remove") return undefined;
+function isWhole({ method }: Call): boolean {
+  return method === "schedules.upsert" || method === "schedules.remove";
+}
+
+/**
+ * The worlds use only expressions for every n-th second, where n divides 60. They never change the
+ * `overlap` of a schedule.
+ */
+function rhythmSetBy({ method, options }: Call, all: readonly Call[]): (Rhythm | undefined)[] {
+  if (method === "schedules.remove") return [undefined];
+  if (options.every === undefined && options.cron === undefined) return [];
   const [, seconds] = /^\*\/(\d+)( \*){5}$/.exec(String(options.cron)) ?? [];
-  return {
-    everyMs: msOf(options.every) ?? Number(seconds) * 1_000,
-    overlap: String(options.overlap ?? "skip"),
-  };
+  const overlap = options.overlap ?? all.find((call) => call.options.overlap)?.options.overlap;
+  const everyMs = msOf(options.every) ?? Number(seconds) * 1_000;
+  return [{ everyMs, overlap: String(overlap ?? "skip") }];
+}
+
+/** A new definition keeps the pause. */
+function pauseSetBy({ method }: Call): boolean[] {
+  if (method === "schedules.pause") return [true];
+  return method === "schedules.resume" || method === "schedules.remove" ? [false] : [];
+}
+
+function prioritySetBy({ method, options }: Call): number[] {
+  if (options.priority !== undefined) return [Number(options.priority)];
+  return method === "schedules.upsert" ? [DEFAULT_PRIORITY] : [];
+}
+
+/** No task is created during a pause, nor later for one of its instants. */
+function checkPauses(schedule: Schedule, pauses: Possible<boolean>[], verdicts: Verdicts): void {
+  const { journal, name, ticks } = schedule;
+  const active = pauses.filter(({ value }) => !value);
+  for (const pause of without({ from: 0, until: journal.endedAt }, active)) {
+    const created = ticks.find(({ from }) => from > pause.from && from < pause.until);
+    verdicts.expect("ticks: pause", name, !created, () => [
+      `it has created ${created?.id}, although it was paused at ${timeText(pause.from)}`,
+    ]);
+    const due = ticks.find(({ instant, from }) => covers(pause, instant) && from >= pause.until);
+    verdicts.expect("ticks: pause", name, !due, () => [
+      `it has created ${due?.id} after the pause in which that was due`,
+      clockExcuse(journal, { from: 0, until: due?.from ?? 0 }, pause.until - (due?.instant ?? 0)),
+    ]);
+  }
+}
+
+/** The priority stands for all options that a schedule gives its tasks. */
+function checkPriorities(schedule: Schedule, priorities: Possible<number>[], verdicts: Verdicts) {
+  for (const tick of schedule.ticks) {
+    const possible = valuesIn(priorities, startOf(tick));
+    const priority = tick.phases[0]?.priority ?? DEFAULT_PRIORITY;
+    verdicts.expect("ticks: edit", tick.id, possible.includes(priority), () => [
+      `it was created with the priority ${priority} instead of ${possible.join(" or ")}`,
+    ]);
+  }
 }
 
 function checkCreated(schedule: Schedule, changes: readonly Span[], verdicts: Verdicts): void {

@@ -98,6 +98,7 @@ function request(recording: Recording, kind: Step["kind"], original: Method, arg
     round: run.steps[0]?.round ?? ctx.idempotencyKey,
     ms: kind === "sleep" ? msOf(second) : kind === "waitFor" ? msOf(options.timeout) : undefined,
     hasUndo: options.undo !== undefined,
+    undoIfUnsure: options.undoIfUnsure === true,
     // Under `atMostOnce`, a step does not inherit the policy of its workflow.
     retry:
       options.retry || run.asked.atMostOnce

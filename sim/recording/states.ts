@@ -1,10 +1,12 @@
 /** Records what `tasks.get` and the list of workers would show after each revision. */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { isHeartbeatKey, nameOfKey, parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { ownerInKey } from "../../src/task/keys/step-keys.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import { decodeSpec, decodeState } from "../../src/task/records/decode.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
+import { decodeStep } from "../../src/task/steps/step-record.ts";
 import type { Phase, Task } from "../promises/journal.ts";
 import { ORDER_HEADER, type Recorder } from "./recorder.ts";
 
@@ -39,6 +41,7 @@ export class StateRecorder {
     const states: [string, WatchEvent][] = [];
     for (const event of events) {
       if (event.key.startsWith("worker/")) this.#noteWorker(event, author);
+      if (event.key.startsWith("step/")) this.#noteStep(event);
       const { id = "", part } = parseTaskKey(event.key) ?? {};
       if (part === "spec") this.#noteSpec(id, event, author);
       if (part === "state") states.push([id, event]);
@@ -65,6 +68,12 @@ export class StateRecorder {
     const lease = this.#recorder.open();
     process.leases.push(lease);
     this.#workers.set(nameOfKey(key), { process, lease });
+  }
+
+  #noteStep(event: WatchEvent): void {
+    if (event.type !== "put" || !decodeStep(event.entry.value).done) return;
+    const step = event.key.slice(event.key.indexOf("#") + 1);
+    this.#stored.get(ownerInKey(event.key))?.task.records.push({ step, at: this.#recorder.now });
   }
 
   #noteSpec(id: string, event: WatchEvent, author: Author | undefined): void {
@@ -94,6 +103,7 @@ export class StateRecorder {
       isIdle: spec.when === "idle",
       isChunk: spec.chunk !== undefined,
       phases: [],
+      records: [],
       runs: [],
     };
     task.order?.tasks.push(task);

@@ -99,7 +99,10 @@ async function play({ n, stages, laps, variant }: SagaInput, scene: Scene): Prom
 function request(scene: Scene, part: SagaPart, as: string): Promise<unknown> {
   const { ctx, variant, saga, leg } = scene;
   const how = { as, queue: ctx.queue };
-  const undo = "undo" in part && part.undo ? { undo: undoOf(scene, as, part.undo) } : {};
+  const undo =
+    "undo" in part && part.undo
+      ? { undo: undoOf(scene, as, part.undo), undoIfUnsure: part.undoIfUnsure === true }
+      : {};
   const child = { ...how, ...undo, streams: isShown(as) };
   switch (part.kind) {
     case "function":

@@ -9,10 +9,16 @@ import type { Input, Move } from "../world/handlers.ts";
 /** What one try of a function or an undo does. "linger" outlasts the grace of a cancel. */
 export type Try = "succeed" | "work" | "dawdle" | "linger" | "fail" | "fail for good";
 
+/** The undo of a step, if it has one. */
+interface Undoable {
+  readonly undo?: readonly Try[];
+  readonly undoIfUnsure?: boolean;
+}
+
 /** A step. Lists say what successive tries do, over all runs; later ones succeed. */
 export type SagaPart =
-  | { readonly kind: "function"; readonly tries: readonly Try[]; readonly undo?: readonly Try[] }
-  | { readonly kind: "task"; readonly moves: readonly Move[]; readonly undo?: readonly Try[] }
+  | ({ readonly kind: "function"; readonly tries: readonly Try[] } & Undoable)
+  | ({ readonly kind: "task"; readonly moves: readonly Move[] } & Undoable)
   | { readonly kind: "map"; readonly count: number; readonly moves: readonly Move[] }
   /** So many functions that one commit cannot remove their records. */
   | { readonly kind: "crowd" }
@@ -20,7 +26,7 @@ export type SagaPart =
   | { readonly kind: "callback"; readonly ms: number }
   /** Waits for a signal. With `answers`, it answers after a sleep of that many milliseconds. */
   | { readonly kind: "signal"; readonly ms: number; readonly answers?: number }
-  | { readonly kind: "saga"; readonly program: Program; readonly undo?: readonly Try[] };
+  | ({ readonly kind: "saga"; readonly program: Program } & Undoable);
 
 /** Steps that are requested together. Only "strict" lets a failure end the workflow. */
 export interface SagaStage {
@@ -74,6 +80,8 @@ const MOVES: readonly Move[] = [
   ...(["ignore the signal", "fail", "fail for good", "snooze"] as const),
 ];
 const FAILS_ONCE: SagaPart = { kind: "task", moves: ["fail late", "fail for good"] };
+/** A step that is slow enough to be interrupted, and must then be undone. */
+const PAYMENT: SagaPart = { kind: "function", tries: ["dawdle"], undo: [], undoIfUnsure: true };
 const DEPTH_MAX = 2;
 
 /** Creates a random program. */
@@ -85,6 +93,7 @@ export function planProgram(chance: Chance, depth = 0): Program {
   if (depth === 0 && chance.happens(0.03))
     return { stages: [strict({ kind: "crowd" }), ...stages] };
   if (depth === 0 && chance.happens(0.3)) stages[0] = planSlowToStop(chance);
+  if (depth === 0 && chance.happens(0.2)) stages.unshift(strict(PAYMENT));
   if (depth === 0 && chance.happens(0.3)) stages.push(strict(FAILS_ONCE));
   return chance.happens(depth === 0 ? 0.3 : 0.1)
     ? { stages, laps: 1 + chance.below(2) }
@@ -108,7 +117,9 @@ export function strict(...parts: readonly SagaPart[]): SagaStage {
 }
 
 function planPart(chance: Chance, depth: number): SagaPart {
-  const undo = chance.happens(0.5) ? { undo: [chance.pick(UNDOS)] } : {};
+  const undo: Undoable = chance.happens(0.5)
+    ? { undo: [chance.pick(UNDOS)], undoIfUnsure: chance.happens(0.5) }
+    : {};
   const call = (): SagaPart => ({ kind: "function", tries: [chance.pick(TRIES)], ...undo });
   const nested = (): SagaPart =>
     depth < DEPTH_MAX ? { kind: "saga", program: planProgram(chance, depth + 1), ...undo } : call();

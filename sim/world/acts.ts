@@ -65,6 +65,12 @@ export type Act =
       readonly options?: Pick<ScheduleOptions, "cron" | "overlap" | "priority" | "retry">;
     }
   | { readonly kind: "unschedule" | "trigger"; readonly name: string }
+  | { readonly kind: "pause schedule" | "resume schedule"; readonly name: string }
+  | {
+      readonly kind: "edit schedule";
+      readonly name: string;
+      readonly change: { readonly every: number } | { readonly priority: number };
+    }
   | {
       readonly kind: "wait";
       readonly id: string;
@@ -94,6 +100,7 @@ export interface Uses extends Means {
 /** Makes a spec too large to be copied into an index. */
 export const PADDING: string = "x".repeat(5_000);
 const WAIT_MS_MAX = 900_000;
+const INTERVALS_MS = [1_000, 3_000, 7_000];
 
 /** Chooses the next act. */
 export function planAct(chance: Chance, uses: Uses): Act {
@@ -114,6 +121,7 @@ export function planAct(chance: Chance, uses: Uses): Act {
     [0.8, () => ({ kind: "configure", queue, options: planSettings(chance) })],
     [0.5, () => planSchedule(chance, uses)],
     [0.3, () => ({ kind: chance.pick(["unschedule", "trigger"]), name: scheduleIn(chance, uses) })],
+    [0.9, () => planScheduleChange(chance, scheduleIn(chance, uses))],
     [4, () => ({ kind: "wait", id })],
     [0.7, () => ({ kind: "watch", ms: chance.between(1_000, 12_000) })],
   ];
@@ -203,7 +211,16 @@ function planSchedule(chance: Chance, uses: Uses): Act {
   const name = `s${chance.below(2)}`;
   uses.schedules.push(name);
   uses.orders += 1;
-  return { kind: "schedule", name, everyMs: chance.pick([1_000, 3_000, 7_000]), n: uses.orders };
+  return { kind: "schedule", name, everyMs: chance.pick(INTERVALS_MS), n: uses.orders };
+}
+
+function planScheduleChange(chance: Chance, name: string): Act {
+  return chance.pick<Act>([
+    { kind: "pause schedule", name },
+    { kind: "resume schedule", name },
+    { kind: "edit schedule", name, change: { every: chance.pick(INTERVALS_MS) } },
+    { kind: "edit schedule", name, change: { priority: chance.below(10) } },
+  ]);
 }
 
 function scheduleIn(chance: Chance, { schedules }: Uses): string {
@@ -263,6 +280,12 @@ async function performs(act: Act, doer: Doer): Promise<void> {
       return schedule(act, doer);
     case "unschedule":
       return void (await app.schedules.remove(act.name));
+    case "pause schedule":
+      return void (await app.schedules.pause(act.name));
+    case "resume schedule":
+      return void (await app.schedules.resume(act.name));
+    case "edit schedule":
+      return void (await app.schedules.edit(act.name, act.change));
     case "trigger":
       return void (await app.schedules.trigger(act.name));
     case "wait":

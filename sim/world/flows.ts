@@ -24,7 +24,7 @@ export interface Stage {
 export type Part = PartKind & { readonly lateMs?: number };
 
 type PartKind =
-  | { readonly kind: "function"; readonly moves: readonly Move[] }
+  | { readonly kind: "function"; readonly moves: readonly Move[]; readonly undoIfUnsure?: boolean }
   | {
       readonly kind: "task";
       readonly moves: readonly Move[];
@@ -56,6 +56,8 @@ const RELAY_MOVES: readonly Move[] = [...OWN_MOVES, "succeed", "succeed", "succe
 export interface Means {
   /** Number of tasks that a single step may have, where there is room for them. */
   readonly crowd: number;
+  /** Whether functions may have an undo. */
+  readonly undos?: boolean;
 }
 
 const WAITS: readonly Stage["waits"][] = ["all", "together", "first", "race", "branches"];
@@ -67,9 +69,13 @@ export function planStages(chance: Chance, means: Means, depth = 0): Stage[] {
     parts: [
       ...Array.from({ length: 1 + chance.below(3) }, () => planPart(chance, means, depth)),
       // A function that takes long overlaps with what the handler does besides its steps.
-      ...(chance.happens(0.3) ? [{ kind: "function", moves: ["dawdle"] } as const] : []),
+      ...(chance.happens(0.3) ? [planFunction(chance, means, ["dawdle"])] : []),
     ],
   }));
+}
+
+function planFunction(chance: Chance, { undos }: Means, moves: readonly Move[]): PartKind {
+  return { kind: "function", moves, ...(undos && { undoIfUnsure: chance.happens(0.6) }) };
 }
 
 function planPart(chance: Chance, means: Means, depth: number): Part {
@@ -78,12 +84,13 @@ function planPart(chance: Chance, means: Means, depth: number): Part {
   return { ...part, lateMs: chance.below(chance.pick([50, 500, 1_500])) };
 }
 
-function planKind(chance: Chance, { crowd }: Means, depth: number): PartKind {
+function planKind(chance: Chance, means: Means, depth: number): PartKind {
+  const { crowd } = means;
   const moves = [chance.pick(MOVES), chance.pick(MOVES)];
   return chance.pick<() => PartKind>([
     () => ({ kind: "task", moves }),
     () => ({ kind: "task", moves }),
-    () => ({ kind: "function", moves: [chance.pick(OWN_MOVES), chance.pick(OWN_MOVES)] }),
+    () => planFunction(chance, means, [chance.pick(OWN_MOVES), chance.pick(OWN_MOVES)]),
     () => ({ kind: "sleep", ms: chance.below(3_000) }),
     () => ({ kind: "signal", ms: 1_000 + chance.below(6_000) }),
     () => {
@@ -96,7 +103,7 @@ function planKind(chance: Chance, { crowd }: Means, depth: number): PartKind {
     },
     () =>
       depth < 1
-        ? { kind: "flow", stages: planStages(chance, { crowd: 0 }, depth + 1) }
+        ? { kind: "flow", stages: planStages(chance, { ...means, crowd: 0 }, depth + 1) }
         : { kind: "sleep", ms: 0 },
   ])();
 }
@@ -281,12 +288,13 @@ function askFor(
       return ctx.waitFor(go, { as, timeout: part.ms });
     case "function": {
       const [move] = part.moves;
-      return ctx.step(as, async () => {
+      const work = async () => {
         if (move === "work") await clock.sleep(300, ctx.signal);
         if (move === "dawdle") await clock.sleep(3_000, ctx.signal);
         if (move === "fail" || move === "fail for good") throw new Error(`${move} in ${as}`);
         return as;
-      });
+      };
+      return ctx.step(as, work, part.undoIfUnsure ? { undo: () => {}, undoIfUnsure: true } : {});
     }
   }
 }

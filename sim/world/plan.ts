@@ -140,7 +140,7 @@ interface StepBounds extends Pick<Plan, "cast" | "busyMs"> {
 
 function planSteps(chance: Chance, { cast, queues, busyMs, isFocused }: StepBounds): Step[] {
   const count = 50 + chance.below(70);
-  const uses: Uses = { queues, crowd: 0, orders: 0, ids: [], schedules: [] };
+  const uses: Uses = { queues, crowd: 0, undos: true, orders: 0, ids: [], schedules: [] };
   const nextAct = isFocused ? focusedActs(chance, uses) : () => planAct(chance, uses);
   const bursty = chance.happens(0.5);
   const times = Array.from({ length: count }, () => {

@@ -116,7 +116,13 @@ const cron: Scene = (chance, input) => {
   const { n, moves } = input(chance.pick(["work", "dawdle", "fail"]));
   const retry = { attempts: 2, backoff: "constant", delay: 3_000 } as const;
   const options = { cron: "*/2 * * * * *", overlap: chance.pick(OVERLAPS), priority: 7, retry };
-  return [[0, { kind: "schedule", name: "cron", n, moves, options }]];
+  const name = "cron";
+  const pausedAt = chance.between(4_000, 8_000);
+  return [
+    [0, { kind: "schedule", name, n, moves, options }],
+    [pausedAt, { kind: "pause schedule", name }],
+    [pausedAt + chance.between(500, 3_000), { kind: "resume schedule", name }],
+  ];
 };
 
 /** Quick tasks of several keys, for whose shared limit the workers compete. */
