@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { simulationWith } from "../../../sim/mutations/run-mutation.ts";
 import { FAULTS } from "../../../sim/network/faults.ts";
 import { EXCUSES, RULES } from "../../../sim/promises/manual.ts";
+import { TESTED } from "../../../sim/promises/tested.ts";
 import { tallyLines, unjudgedIn, Verdicts } from "../../../sim/promises/verdicts.ts";
 import { planOf } from "../../../sim/world/plan.ts";
 import { filesIn, textOf } from "../../repo/tidy/files.ts";
@@ -14,11 +15,26 @@ test("promises: the judge imports nothing from outside of its folder", () => {
   expect(imports.filter((name) => !name.startsWith("./"))).toEqual([]);
 });
 
-test("promises: each rule and each excuse quotes the manual", () => {
-  const missing = Object.entries({ ...RULES, ...EXCUSES }).filter(
-    ([, [page, words]]) => !textOf(`docs/${page}`).replaceAll(/\s+/g, " ").includes(words),
+test("promises: each rule, excuse and tested promise quotes the manual", () => {
+  const quotes = [...Object.values(RULES), ...Object.values(EXCUSES), ...TESTED];
+  const missing = quotes.filter(
+    ([page, words]) => !textOf(`docs/${page}`).replaceAll(/\s+/g, " ").includes(words),
   );
   expect(missing).toEqual([]);
+});
+
+test("promises: the test of each tested promise exists", () => {
+  expect(TESTED.filter(([, , file, name]) => !textOf(file).includes(name))).toEqual([]);
+});
+
+test("promises: each guarantee has a rule or a test", () => {
+  const [list = ""] = textOf("docs/reliability.md").split("\n## ");
+  const guarantees = list.split("\n- ").slice(1);
+  const quotes = [...Object.values(RULES), ...TESTED].filter(([page]) => page === "reliability.md");
+  const isKept = (text: string) =>
+    quotes.some(([, words]) => text.replaceAll(/\s+/g, " ").includes(words));
+  expect(guarantees).not.toEqual([]);
+  expect(guarantees.filter((text) => !isKept(text))).toEqual([]);
 });
 
 test("promises: a rule that has only excused is not judged", () => {
