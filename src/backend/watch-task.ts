@@ -1,5 +1,7 @@
 /** Follows the records of one task. */
 import { isDeepStrictEqual } from "node:util";
+import { ignoreLostHistory } from "../coordination/until-keys.ts";
+import type { KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
@@ -13,9 +15,15 @@ interface WatchTaskOptions {
   openAt(): Revision | undefined;
 }
 
+/** How far a task has been followed. A revision means nothing once its epoch has `ended`. */
+interface Position {
+  revision?: Revision | undefined;
+  ended?: AbortSignal | undefined;
+}
+
 /**
- * A task as it is now, and after each revision that changed it. Ends when `signal` aborts. If
- * history is lost, it continues with the task as it is then, if that differs.
+ * A task as it is now, and after each revision that changed it. Ends when `signal` aborts. If the
+ * store's watch gives up, the missed changes are read, as far as the store still has them.
  *
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it does not exist or is removed meanwhile.
  */
@@ -25,9 +33,10 @@ export async function* watchTask(
   options: WatchTaskOptions,
 ): AsyncGenerator<StoredTask, void> {
   let last: StoredTask | undefined;
+  const position: Position = {};
   while (!options.signal?.aborted) {
     try {
-      for await (const task of watchOnce(store, id, options)) {
+      for await (const task of watchOnce(store, id, options, position)) {
         if (!last || !isUnchanged(last, task)) yield task;
         last = task;
       }
@@ -48,13 +57,19 @@ async function* watchOnce(
   store: Store,
   id: string,
   { signal = new AbortController().signal, openAt }: WatchTaskOptions,
+  position: Position,
 ): AsyncGenerator<StoredTask, void> {
   const range = taskRange(id);
   const ended = store.epochs?.current.ended;
   const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
-  const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
-  function* taskAt(revision: Revision): Generator<StoredTask> {
-    const task = joinTask([...known.values()], after);
+  if (position.ended?.aborted) position.revision = undefined;
+  position.ended = ended;
+  function* taskAt(revision: Revision, records: readonly Entry[]): Generator<StoredTask> {
+    ended?.throwIfAborted();
+    // A stale read may begin before what has been shown.
+    if (revision < (position.revision ?? 0)) return;
+    position.revision = revision;
+    const task = joinTask(records, after);
     const isGone = !task || isBeingRemoved(task);
     const isOver = isGone || (task.state && isFinal(task.state.state));
     // After a stale read, the watch delivers the creation or the retry.
@@ -62,14 +77,43 @@ async function* watchOnce(
     if (isGone) throw new TaskNotFoundError(id);
     yield task;
   }
-  yield* taskAt(after);
+  for (const revision of await missedRevisions(store, range, entries, position.revision)) {
+    const options = { limit: TASK_KEYS_MAX, revision };
+    const past = await store.range(range, options).catch(ignoreLostHistory);
+    if (past) yield* taskAt(revision, past.entries);
+  }
+  yield* taskAt(after, entries);
   ended?.throwIfAborted();
+  const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
   for await (const { events } of store.watch(range, { after, signal })) {
     for (const [index, event] of events.entries()) {
       if (event.type === "put") known.set(event.key, event.entry);
       else known.delete(event.key);
-      if (events[index + 1]?.modRevision !== event.modRevision) yield* taskAt(event.modRevision);
+      const isLast = events[index + 1]?.modRevision !== event.modRevision;
+      if (isLast) yield* taskAt(event.modRevision, [...known.values()]);
       ended?.throwIfAborted();
     }
   }
+}
+
+/** The revisions after `since` that wrote in a range before its `present` entries, oldest first. */
+async function missedRevisions(
+  store: Store,
+  range: KeyRange,
+  present: readonly Entry[],
+  since: Revision | undefined,
+): Promise<Revision[]> {
+  if (since === undefined) return [];
+  const written: Revision[] = [];
+  for (let at = lastWriteOf(present); at > since; ) {
+    written.push(at);
+    const options = { limit: TASK_KEYS_MAX, revision: at - 1, keysOnly: true };
+    const before = await store.range(range, options).catch(ignoreLostHistory);
+    at = lastWriteOf(before?.entries ?? []);
+  }
+  return written.slice(1).reverse();
+}
+
+function lastWriteOf(entries: readonly Entry[]): Revision {
+  return Math.max(0, ...entries.map(({ modRevision }) => modRevision));
 }
