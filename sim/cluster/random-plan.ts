@@ -29,6 +29,7 @@ interface Shape {
 export function clusterPlanOf(seed: number): ClusterPlan {
   const chance = chanceFor(seed, "cluster");
   if (seed % 20 === 0) return steadyBacklogOf(seed, chance);
+  if (seed % 5 === 1) return customersOf(seed, chance);
   const size = sizeOf(chance);
   const load = chance.pick(LOADS);
   const isLong = size <= 3 && chance.happens(0.01);
@@ -67,6 +68,26 @@ function steadyBacklogOf(seed: number, chance: Chance): ClusterPlan {
     arrivals: [{ at: SETUP_MS, ms: MINUTE_MS }, ...backlog],
     endsAt: backlog.length * gapMs,
   };
+}
+
+/** Several keys have a backlog, one a far longer one, for longer than any pass is excused. */
+function customersOf(seed: number, chance: Chance): ClusterPlan {
+  const workers = Array.from({ length: 2 + chance.below(2) }, () => ({
+    concurrency: 1 + chance.below(2),
+  }));
+  const slots = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
+  const type = chance.pick<TaskType>(["keyedWide", "keyedFirst", "sharedFirst"]);
+  const counts = [50, ...Array.from({ length: 1 + chance.below(3) }, () => 4 + chance.below(10))];
+  const arrivals = counts.flatMap((count, customer) => {
+    const at = SETUP_MS + customer * chance.below(500);
+    return Array.from({ length: count }, () => ({
+      at,
+      ms: slots * chance.between(100, 300),
+      type,
+      key: `k${customer}`,
+    }));
+  });
+  return { seed, workers, arrivals, endsAt: 12_000 };
 }
 
 function sizeOf(chance: Chance): number {

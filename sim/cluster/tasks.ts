@@ -19,10 +19,15 @@ const key = (work: Work) => work.key ?? "a";
 const RETRY = { attempts: 4, delay: "200ms" } as const;
 const PARENT_MS = 2;
 
+const CUSTOMER = { across: "customer", key, running: 10 } as const;
+const PROVIDER = { across: "provider", running: 12 } as const;
+
 const LIMITS = {
   runningOne: { key, running: 1 },
   unfinishedOne: { key, unfinished: 1 },
   keyedWide: { key, running: 50 },
+  keyedFirst: [CUSTOMER, PROVIDER],
+  sharedFirst: [PROVIDER, CUSTOMER],
   sharedOne: { running: 1 },
   sharedWide: { running: 500 },
   apiRead: { across: "api", running: 3 },

@@ -168,7 +168,10 @@ export class Network {
     const rate = this.isLossless && ETCD_FAULTS.includes(fault) ? 0 : this.rates[fault];
     if (!aim && (rate === 0 || !this.chance.happens(rate))) return undefined;
     this.count(fault);
-    this.recorder.fault(fault, FAULT_MS[fault] + (aim?.ms ?? 0), asked?.process.name);
+    // A read does nothing once its sender has given up.
+    const isLateRead = fault === "late" && asked?.what.startsWith("read ");
+    const ms = isLateRead ? CALL_MS_MAX : FAULT_MS[fault] + (aim?.ms ?? 0);
+    this.recorder.fault(fault, ms, asked?.process.name).request = asked?.what;
     if (!aim) return {};
     this.aims = this.aims.filter((each) => each !== aim);
     this.scheduler.note(`incident: ${fault}: ${asked.process.name} ${asked.what}`);
@@ -183,9 +186,11 @@ export class Network {
   delayMs(slow: "slow" | "watchLag", asked: Asked): number {
     const usual = this.chance.between(this.latencyMs.min, this.latencyMs.max);
     const strike = this.strike(slow, asked);
-    return strike
-      ? (strike.ms ?? this.chance.between(usual, SLOW_MS_MAX))
-      : usual + (this.extraMs?.(asked.what) ?? 0);
+    if (!strike) return usual + (this.extraMs?.(asked.what) ?? 0);
+    const ms = strike.ms ?? this.chance.between(usual, SLOW_MS_MAX);
+    const fault = this.recorder.journal.faults.at(-1);
+    if (fault) fault.until = fault.from + ms;
+    return ms;
   }
 
   /** Applies a commit that has arrived. */

@@ -15,6 +15,7 @@ import type {
   WatchOptions,
 } from "../../src/store/store.ts";
 import {
+  HistoryLostError,
   StoreClosedError,
   StoreDeniedError,
   StoreError,
@@ -107,7 +108,13 @@ export class SimStore implements Store {
       if (options.revision === undefined) this.#network.database?.reveal(range);
       this.inbox?.reads(range.start);
       const at = options.revision === undefined ? this.#staleRevision(what, range) : undefined;
-      return storage.range(range, at === undefined ? options : { ...options, revision: at });
+      try {
+        return storage.range(range, at === undefined ? options : { ...options, revision: at });
+      } catch (error) {
+        const isLost = error instanceof HistoryLostError;
+        if (isLost) this.#network.recorder.fault("lost history", 0, this.#process.name);
+        throw error;
+      }
     };
     return this.#ask({ what, writes: false, act });
   }

@@ -1,8 +1,8 @@
 /** A task gets the attempts of its policy, no more and no fewer, and with `atMostOnce` one. */
 import { type Attempt, attemptsOf } from "./attempts.ts";
 import { disturbances, hadFault, isLost, isRescued, lateExcuse } from "./faults.ts";
-import type { Journal, Phase, Task } from "./journal.ts";
-import { timeText, without } from "./spans.ts";
+import type { Journal, Phase, Process, Task } from "./journal.ts";
+import { overlaps, type Span, timeText, without } from "./spans.ts";
 import { isEnd, isWorkflow } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -70,9 +70,22 @@ function checkRescue(journal: Journal, phase: Phase, verdicts: Verdicts): void {
     const workers = journal.processes.filter(({ slots }) => slots > 0);
     const others = workers.filter((each) => each !== phase.holder?.process);
     const serving = others.map(({ readyAt, stopsAt }) => ({ from: readyAt, until: stopsAt }));
+    const disturbed = disturbances(journal, others, "rescue");
     return [
       `its worker was lost at ${timeText(wait.from)}, and had it until ${timeText(until)}`,
-      lateExcuse(wait, RESCUE_MS, [...disturbances(journal, others), ...without(wait, serving)]),
+      !others.some((each) => couldRescue(journal, each, wait.from)) &&
+        lateExcuse(wait, RESCUE_MS, [...disturbed, ...without(wait, serving)]),
     ];
   });
+}
+
+/** One worker that has seen the loss is enough, whatever happens to the others. */
+function couldRescue(journal: Journal, worker: Process, lostAt: number): boolean {
+  const span = { from: lostAt - RESCUE_MS, until: lostAt + RESCUE_MS };
+  const lasts = ({ from, until }: Span) => from <= span.from && span.until <= until;
+  return (
+    lasts({ from: worker.readyAt, until: worker.stopsAt }) &&
+    worker.leases.some(lasts) &&
+    !disturbances(journal, [worker], "rescue").some((each) => overlaps(each, span))
+  );
 }

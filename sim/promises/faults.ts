@@ -1,7 +1,7 @@
 /** Whom a fault touches, and for how long. No fault excuses anything outside of that time. */
 import type { Fault, Journal, Phase, Process } from "./journal.ts";
 import type { Excuse } from "./manual.ts";
-import { covers, extended, longest, overlaps, type Span, without } from "./spans.ts";
+import { covers, extended, longest, NEVER, overlaps, type Span, without } from "./spans.ts";
 
 /** Clocks show whole milliseconds. */
 export const ROUNDING_MS = 2;
@@ -9,8 +9,36 @@ export const ROUNDING_MS = 2;
 const LEAP_MS = 60_000;
 /** After a fault, a process repeats its requests and registers again within this time. */
 const RECOVERY_MS = 3_000;
+/** The same after a delay, or after one of its first refusals, while its backoff is short. */
+const QUICK_RECOVERY_MS = 1_000;
+const QUICK_REFUSALS_MAX = 3;
+/** A process that has met a delay may expect another, for this many times as long. */
+const DELAY_FACTOR = 4;
+/** These only hold up one message. */
+const DELAYS = ["slow", "watchLag"];
+/** These fail one request at once. */
+const REFUSALS = ["stale", "refuse", "full"];
+/** These hit one lease, and the journal does not say whose. */
+const OF_A_LEASE = ["end a lease", "delete a worker"];
 /** These delay nothing that the judge measures. */
 const HARMLESS = ["deploy", "lost history"];
+
+/** What a deadline waits for: a take, a rescue, a Beat's timer, or news for a user's watch. */
+export type Duty = "take" | "rescue" | "timer" | "watch";
+
+/** The ranges whose reads and watches only some duties need. Any duty may need other requests. */
+const DUTIES_OF_RANGE: Readonly<Record<string, readonly Duty[]>> = {
+  ready: ["take", "timer"],
+  permit: ["take", "rescue", "timer"],
+  limit: ["take", "rescue", "timer"],
+  worker: ["take", "rescue", "timer"],
+  beat: ["timer"],
+  due: ["timer"],
+  deadline: ["timer"],
+  expire: ["timer"],
+  schedule: ["timer"],
+  stat: ["timer"],
+};
 
 /** The faults that touch any of these processes. */
 export function faultsOf({ faults }: Journal, processes: readonly Process[]): Fault[] {
@@ -24,11 +52,39 @@ export function hadFault(journal: Journal, kind: string, span: Span, process?: P
   return faults.some((fault) => fault.kind === kind && overlaps(fault, span));
 }
 
-/** The times that do not count towards a deadline of these processes. */
-export function disturbances(journal: Journal, processes: readonly Process[]): Span[] {
-  return faultsOf(journal, processes)
-    .filter(({ kind }) => !HARMLESS.includes(kind))
-    .map((fault) => extended(fault, RECOVERY_MS + Math.abs(fault.skewMs ?? 0)));
+/** The times that do not count towards a deadline of these processes; by default, of any duty. */
+export function disturbances(journal: Journal, processes: readonly Process[], duty?: Duty): Span[] {
+  const faults = faultsOf(journal, processes).filter(({ kind }) => !HARMLESS.includes(kind));
+  if (!duty) return faults.map((fault) => withRecovery(fault, RECOVERY_MS));
+  const failures = faults.filter(({ kind }) => !DELAYS.includes(kind) && kind !== "leaseLate");
+  const firstLong = failures.find(
+    ({ kind }, index) => index >= QUICK_REFUSALS_MAX || !REFUSALS.includes(kind),
+  );
+  const recoveryMs = ({ kind, from, until }: Fault) => {
+    if (DELAYS.includes(kind)) return Math.min(QUICK_RECOVERY_MS, DELAY_FACTOR * (until - from));
+    const isQuick = REFUSALS.includes(kind) && from < (firstLong?.from ?? NEVER);
+    return isQuick ? QUICK_RECOVERY_MS : RECOVERY_MS;
+  };
+  return faults
+    .filter((fault) => processes.some((process) => hinders(fault, process, duty)))
+    .map((fault) => withRecovery(fault, recoveryMs(fault)));
+}
+
+function withRecovery(fault: Fault, ms: number): Span {
+  return extended(fault, ms + Math.abs(fault.skewMs ?? 0));
+}
+
+function hinders({ kind, request = "", from }: Fault, { leases }: Process, duty: Duty): boolean {
+  // The journal shows when a worker's lease really ends.
+  if (kind === "leaseLate") return false;
+  if (kind === "skew") return duty !== "watch";
+  if (OF_A_LEASE.includes(kind) && duty !== "timer") {
+    const held = leases.filter((lease) => overlaps(lease, { from, until: from }));
+    const isSpared = held.length > 0 && held.every(({ until }) => until > from + ROUNDING_MS);
+    return duty !== "watch" && !isSpared;
+  }
+  const [, range = ""] = /^(?:answer: )?(?:read|watch) (\w+)\//.exec(request) ?? [];
+  return DUTIES_OF_RANGE[range]?.includes(duty) ?? true;
 }
 
 /** Whether any process had a fault during a span, or was dead while its lease lasted. */
@@ -58,11 +114,17 @@ export function unlistedSpans(journal: Journal, worker: Process): Span[] {
 export function beatDisturbances(journal: Journal): Span[] {
   const beats = journal.processes.filter(({ hasBeat }) => hasBeat);
   const serving = beats.map(({ readyAt, stopsAt }) => ({ from: readyAt, until: stopsAt }));
-  return [
+  const disturbed = [
     ...without({ from: 0, until: journal.endedAt }, serving),
     ...beats.map(({ stopsAt }) => ({ from: stopsAt, until: stopsAt + RECOVERY_MS })),
-    ...disturbances(journal, beats),
+    ...disturbances(journal, beats, "timer"),
   ];
+  // A lease that ends late holds up an election only if the leader was in trouble.
+  const lateLeases = journal.faults
+    .filter(({ kind }) => kind === "leaseLate")
+    .map((fault) => extended(fault, RECOVERY_MS))
+    .filter((late) => disturbed.some((span) => overlaps(span, late)));
+  return [...disturbed, ...lateLeases];
 }
 
 /** The excuse for a wait beyond `ms`, unless that much of it has passed without a disturbance. */

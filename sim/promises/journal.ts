@@ -45,6 +45,8 @@ export interface Fault extends Span {
   readonly process: string | undefined;
   /** The error of a wrong clock. */
   readonly skewMs?: number;
+  /** The request or watch that it hits, as the trace shows it. */
+  request?: string | undefined;
 }
 
 /** A call of the API, until its answer. */

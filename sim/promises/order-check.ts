@@ -46,9 +46,9 @@ export function checkOrder(room: Room, verdicts: Verdicts): void {
       if (pass.taken.priority === left.priority) checkAge(room, pass, verdicts);
       else checkPriority(room, pass, verdicts);
     }
-    checkTurns(room, "turns: kinds", equal, (phase) => String(keyOf(phase) === ""), verdicts);
-    const keyed = equal.filter(({ taken }) => keyOf(taken) !== "" && keyOf(left) !== "");
-    checkTurns(room, "turns: keys", keyed, keyOf, verdicts);
+    checkTurns(room, "turns: kinds", equal, (phase) => [String(isPlain(phase))], verdicts);
+    const keyed = equal.filter(({ taken }) => !isPlain(taken) && !isPlain(left));
+    checkTurns(room, "turns: keys", keyed, keysOf, verdicts);
   }
 }
 
@@ -96,12 +96,16 @@ function needsSamePermits(taken: Phase, left: Phase): boolean {
   return taken.limits.every(({ cost }) => cost === undefined) && poolsOf(taken) === poolsOf(left);
 }
 
-/** The key whose turns a task shares; empty if it starts by age. */
-function keyOf(phase: Phase): string {
-  const limits = neededLimits(phase);
-  const fair = limits.find(({ kind }) => kind === "ready");
-  const keyed = fair ?? limits.find(({ key }) => key !== undefined);
-  return keyed ? poolOf(keyed) : "";
+/** All keys that may give a task its turn. The order of its limits plays no part. */
+function keysOf(phase: Phase): string[] {
+  return neededLimits(phase)
+    .filter(({ kind, key }) => kind === "ready" || key !== undefined)
+    .map(poolOf)
+    .sort();
+}
+
+function isPlain(phase: Phase): boolean {
+  return keysOf(phase).length === 0;
 }
 
 function checkPriority(room: Room, pass: Pass, verdicts: Verdicts): void {
@@ -115,7 +119,7 @@ function checkPriority(room: Room, pass: Pass, verdicts: Verdicts): void {
 
 function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
   const { taken, left } = pass;
-  if (keyOf(left) !== "" ? poolsOf(taken) !== poolsOf(left) : kindsAlternate(room, pass)) return;
+  if (isPlain(left) ? kindsAlternate(room, pass) : poolsOf(taken) !== poolsOf(left)) return;
   const youngerMs = enqueuedAt(room, taken.task) - left.from;
   const isOlder = youngerMs <= ROUNDING_MS && !wasSentLater(room, pass);
   verdicts.expect("order: age", left.task.id, isOlder, () => {
@@ -127,7 +131,7 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
     const isClose =
       youngerMs <= APPROXIMATE_MS ||
       isLeftToPeer(room, pass) ||
-      (keyOf(left) === "" && kindsAlternate(room, pass, APPROXIMATE_MS));
+      (isPlain(left) && kindsAlternate(room, pass, APPROXIMATE_MS));
     return [
       `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
       (!isExact && isClose && hasPeers(room, pass) && "several workers") ||
@@ -157,9 +161,9 @@ function kindsAlternate(room: Room, { taken, left }: Pass, slackMs = ROUNDING_MS
   const isOlder = (wait: Phase) =>
     overlaps(wait, recently) &&
     wait.queue === left.queue &&
-    keyOf(wait) !== "" &&
+    !isPlain(wait) &&
     enqueuedAt(room, wait.task) <= left.from + slackMs;
-  return keyOf(taken) !== "" && room.waits.some(isOlder);
+  return !isPlain(taken) && room.waits.some(isOlder);
 }
 
 /** The tasks of one process are in the order of its calls, and of each list. */
@@ -172,18 +176,23 @@ function wasSentLater({ journal: { orders } }: Room, { taken, left }: Pass): boo
   return isDirect && isOrdered && orders.indexOf(one) > orders.indexOf(other);
 }
 
-/** While a task waits and nothing of its group starts, no other group has two turns. */
+/**
+ * While a task waits and nothing starts that shares a group with it, the tasks of no other groups
+ * have two turns.
+ */
 function checkTurns(
   room: Room,
   rule: Rule,
   passes: readonly Pass[],
-  groupOf: (phase: Phase) => string,
+  groupsOf: (phase: Phase) => string[],
   verdicts: Verdicts,
 ): void {
   const left = passes[0]?.left;
   if (!left) return;
+  const own = groupsOf(left);
   const mayBeOwn = (phase: Phase) =>
-    groupOf(phase) === groupOf(left) || (keyOf(left) === "" && mayHaveKeptPermits(phase));
+    groupsOf(phase).some((group) => own.includes(group)) ||
+    (isPlain(left) && mayHaveKeptPermits(phase));
   const ownTurns = room.waits
     .filter((wait) => wait.queue === left.queue && mayBeOwn(wait))
     .map(({ until }) => until);
@@ -191,7 +200,7 @@ function checkTurns(
     ({ taken }) =>
       !mayBeOwn(taken) && !mayHaveKeptPermits(taken) && !isOlderAndPlain(room, taken, left),
   );
-  const byGroup = groupBy(others, ({ taken, worker }) => `${worker.name} ${groupOf(taken)}`);
+  const byGroup = groupBy(others, ({ taken, worker }) => `${worker.name} ${groupsOf(taken)}`);
   for (const its of byGroup.values()) {
     for (const [index, pass] of its.entries()) {
       const { taken, waited } = pass;
@@ -208,11 +217,11 @@ function checkTurns(
         const isBrief = from - firstPass <= APPROXIMATE_MS;
         return [
           `it has waited from ${timeText(from)} to ${timeText(taken.from)}, while ` +
-            `${keyOf(taken) || "tasks without a key"} had two turns, up to ${taken.task.id}`,
+            `${keysOf(taken).join() || "tasks without a key"} had two turns, up to ${taken.task.id}`,
           (isBrief && hasPeers(room, pass) && "several workers") ||
             (rule === "turns: keys" && hasWaitedForBudget(room, taken) && "reserved budget") ||
             excuseFor(room, pass, from) ||
-            (keyOf(taken) === "" && ageExcuse(room, pass)),
+            (isPlain(taken) && ageExcuse(room, pass)),
         ];
       });
     }
@@ -227,7 +236,7 @@ function hasWaitedForBudget(room: Room, taken: Phase): boolean {
 
 /** Such a task goes first, however many there are. */
 function isOlderAndPlain(room: Room, taken: Phase, left: Phase): boolean {
-  return keyOf(taken) === "" && enqueuedAt(room, taken.task) <= left.from + ROUNDING_MS;
+  return isPlain(taken) && enqueuedAt(room, taken.task) <= left.from + ROUNDING_MS;
 }
 
 /** The earliest time from which a task's age may count. A child has that of its workflow. */
@@ -239,8 +248,9 @@ function enqueuedAt(room: Room, { id, parent, order, tick }: Task): number {
 
 /** The tasks that a key starts in one turn. */
 function turnLength({ journal }: Room, { taken, waited }: Pass): number {
-  const fair = taken.limits.find(({ kind }) => kind === "ready");
-  const numbers = fair ? valuesIn(limitNumbers(journal, fair), waited) : [];
+  const numbers = taken.limits
+    .filter(({ kind }) => kind === "ready")
+    .flatMap((fair) => valuesIn(limitNumbers(journal, fair), waited));
   return Math.max(1, ...numbers.map(({ count }) => count));
 }
 

@@ -158,7 +158,8 @@ export class Room {
     return this.#once(`faults of ${worker.name}`, () => {
       const listedUntil = Math.max(worker.until, ...worker.leases.map(({ until }) => until));
       const dead = { from: worker.until, until: listedUntil + UNRESPONSIVE_MS };
-      const faults = within({ ...dead, from: worker.from }, disturbances(this.journal, [worker]));
+      const hindered = disturbances(this.journal, [worker], "take");
+      const faults = within({ ...dead, from: worker.from }, hindered);
       // A delayed request may list the worker a second time, under a name that it has given up.
       const doubled = atLeast(2, worker.leases).map((span) => extended(span, UNRESPONSIVE_MS));
       return atLeast(1, [...faults, ...doubled, ...(listedUntil > worker.until ? [dead] : [])]);

@@ -1,8 +1,8 @@
 /** A watch gets each change once and in order, up to the last. `settle()` reports a real end. */
-import { disturbances, faultsOf, hadFault, lateExcuse } from "./faults.ts";
+import { disturbances, hadFault, lateExcuse } from "./faults.ts";
 import type { Journal, Process, Wait, Watch } from "./journal.ts";
 import type { Rule } from "./manual.ts";
-import { overlaps, type Span, timeText } from "./spans.ts";
+import { type Span, timeText } from "./spans.ts";
 import { isEnd } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -15,7 +15,7 @@ export function checkWatches(journal: Journal, verdicts: Verdicts): void {
     const wait = { from, until: Math.min(until, process.stopsAt, journal.endedAt) };
     verdicts.expect(rule, id, wait.until - from <= NEWS_MS, () => [
       `by ${timeText(wait.until)}, ${process.name} had not heard of its change at ${timeText(from)}`,
-      lateExcuse(wait, NEWS_MS, disturbances(journal, [process])),
+      lateExcuse(wait, NEWS_MS, disturbances(journal, [process], "watch")),
     ]);
   };
   for (const watch of journal.watches) {
@@ -65,20 +65,11 @@ function checkOutcome(journal: Journal, wait: Wait, verdicts: Verdicts) {
     if (seen) {
       verdicts.expect("watches: changes", id, real.includes(seen), () => [
         `${process.name} has seen it ${seen}, but it was ${real}`,
-        hasLostHistory(journal, wait) && "lost history",
+        hadFault(journal, "lost history", wait, process) && "lost history",
       ]);
     }
   }
   return ends.find(({ until }) => until > wait.from);
-}
-
-/** If the replacement of a silent watch is silent too, that counts as a loss. */
-function hasLostHistory(journal: Journal, wait: Wait): boolean {
-  const { process } = wait;
-  const silences = faultsOf(journal, [process]).filter(
-    (fault) => fault.kind === "watchSilent" && overlaps(fault, wait),
-  );
-  return silences.length > 1 || hadFault(journal, "lost history", wait, process);
 }
 
 /** A watch also shows progress, so a state may repeat. */

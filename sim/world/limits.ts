@@ -112,7 +112,13 @@ function limitedAct(chance: Chance, act: Act, shared: SharedLimits): Act {
     const key = chance.happens(0.8) ? { key: chance.pick(keys) } : {};
     return { ...key, across: kind, [kind]: numbers[kind] };
   });
-  return { ...act, options: { ...act.options, limit: limits } };
+  return { ...act, options: { ...act.options, limit: shuffled(chance, limits) } };
+}
+
+/** No promise that the judge knows depends on the order of a task's limits. */
+function shuffled(chance: Chance, limits: readonly FixedLimit[]): FixedLimit[] {
+  const drawn = limits.map((limit) => ({ limit, lot: chance.next() }));
+  return drawn.sort((one, other) => one.lot - other.lot).map(({ limit }) => limit);
 }
 
 function planLimitAct(chance: Chance, kind: LimitKind, keys: readonly string[]): LimitAct {

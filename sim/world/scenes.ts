@@ -128,8 +128,10 @@ const cron: Scene = (chance, input) => {
 /** Quick tasks of several keys, for whose shared limit the workers compete. */
 const contest: Scene = (chance, input) => {
   const shared = { across: "backlog.shared", starts: chance.pick(["1/500ms", "2/1s"] as const) };
+  const isSharedFirst = chance.happens(0.5);
   return ["p", "q", "r", "s"].map((key) => {
-    const limit = [{ across: "backlog.rival", key, running: 3 }, shared];
+    const own = { across: "backlog.rival", key, running: 3 };
+    const limit = isSharedFirst ? [shared, own] : [own, shared];
     return [0, many("plain", 4, () => input(), { limit, priority: 9 })];
   });
 };
