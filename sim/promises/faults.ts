@@ -12,8 +12,10 @@ const RECOVERY_MS = 3_000;
 /** The same after a delay, or after one of its first refusals, while its backoff is short. */
 const QUICK_RECOVERY_MS = 1_000;
 const QUICK_REFUSALS_MAX = 3;
-/** A process that has met a delay may expect another, for this many times as long. */
+/** A process catches up with a delay within this many times its length. */
 const DELAY_FACTOR = 4;
+/** A worker that has met a slow answer expects more of them for this long. */
+const WARY_MS = 5_000;
 /** These only hold up one message. */
 const DELAYS = ["slow", "watchLag"];
 /** These fail one request at once. */
@@ -60,7 +62,8 @@ export function disturbances(journal: Journal, processes: readonly Process[], du
   const firstLong = failures.find(
     ({ kind }, index) => index >= QUICK_REFUSALS_MAX || !REFUSALS.includes(kind),
   );
-  const recoveryMs = ({ kind, from, until }: Fault) => {
+  const recoveryMs = ({ kind, request, from, until }: Fault) => {
+    if (request?.includes("keep alive")) return RECOVERY_MS;
     if (DELAYS.includes(kind)) return Math.min(QUICK_RECOVERY_MS, DELAY_FACTOR * (until - from));
     const isQuick = REFUSALS.includes(kind) && from < (firstLong?.from ?? NEVER);
     return isQuick ? QUICK_RECOVERY_MS : RECOVERY_MS;
@@ -68,6 +71,14 @@ export function disturbances(journal: Journal, processes: readonly Process[], du
   return faults
     .filter((fault) => processes.some((process) => hinders(fault, process, duty)))
     .map((fault) => withRecovery(fault, recoveryMs(fault)));
+}
+
+/** When a worker takes the store for slow, and so gives its peers and its starts more time. */
+export function warySpans(journal: Journal, worker: Process): Span[] {
+  return faultsOf(journal, [worker])
+    .filter(({ kind }) => kind === "slow" || REFUSALS.includes(kind))
+    .filter((fault) => hinders(fault, worker, "take"))
+    .map((fault) => extended(fault, WARY_MS));
 }
 
 function withRecovery(fault: Fault, ms: number): Span {

@@ -3,7 +3,7 @@
  * remaining time is certain.
  */
 import type { Possible } from "./calls.ts";
-import { disturbances, isLost, unlistedSpans } from "./faults.ts";
+import { disturbances, isLost, unlistedSpans, warySpans } from "./faults.ts";
 import type { Journal, Limit, Phase, Process, Task } from "./journal.ts";
 import { limitNumbers, limitPauses, poolOf, queuePauses, queueSlots } from "./settings.ts";
 import {
@@ -124,7 +124,8 @@ export class Room {
     // The worker has learned nothing from tasks that are still on their way to a handler.
     const last = earlier.findLast(({ runs: [run] }) => run && run.from + PROMPT_MS < take.from);
     const since = { from: last?.from ?? worker.from, until: take.from };
-    if (this.#disturbances(worker).some((span) => overlaps(span, since))) return MARGIN_MS_MAX;
+    const slow = [...this.#disturbances(worker), ...this.#wary(worker)];
+    if (slow.some((span) => overlaps(span, since))) return MARGIN_MS_MAX;
     const isBatched = [take, ...earlier].some(({ runs }) => runs[0]?.isBatched);
     const waits = earlier
       .filter(({ from, task }) => isBatched || from >= since.from || task === take.task)
@@ -141,6 +142,7 @@ export class Room {
     return [
       ...this.#disturbances(worker),
       ...unlisted,
+      ...(this.workersOf(wait).length > 1 ? this.#wary(worker) : []),
       ...atLeast(wait.limits.length > 0 ? 1 : 2, peers),
     ];
   }
@@ -164,6 +166,10 @@ export class Room {
       const doubled = atLeast(2, worker.leases).map((span) => extended(span, UNRESPONSIVE_MS));
       return atLeast(1, [...faults, ...doubled, ...(listedUntil > worker.until ? [dead] : [])]);
     });
+  }
+
+  #wary(worker: Process): readonly Span[] {
+    return this.#once(`wary ${worker.name}`, () => atLeast(1, warySpans(this.journal, worker)));
   }
 
   /** When a limit may have no permit for one more task. */
