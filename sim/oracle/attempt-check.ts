@@ -10,6 +10,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { isUndoing } from "../../src/task/records/current.ts";
 import { decodeLog, decodeProgress } from "../../src/task/records/decode.ts";
 import type { ProgressRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
@@ -194,7 +195,9 @@ export class AttemptCheck {
     }
     if (next.reason === "invalid") find("I6", "it failed as invalid although it is valid");
     const rescued = next.by !== undefined && next.by !== before.by;
-    const lost = (next.lost ?? 0) > (before.lost ?? 0) || next.reason === "worker-lost";
+    // After its undos, a workflow ends with the reason for which they began.
+    const endsAsLost = next.reason === "worker-lost" && !isUndoing(before);
+    const lost = (next.lost ?? 0) > (before.lost ?? 0) || endsAsLost;
     if ((rescued || lost) && this.#history.isAlive(holder.worker)) {
       find("I4", `it was taken from ${holder.worker}, which is still registered`);
     }
