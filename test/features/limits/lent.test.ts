@@ -65,7 +65,7 @@ test("limits: of permits that a worker has for itself it is known who runs on th
   expect(JSON.stringify(why)).toContain(running.toSorted()[0]);
 });
 
-test("limits: a worker that outlives its lease gives back the permits it had for itself", async () => {
+test("limits: a worker that outlives its lease gives back its own permits", async () => {
   await using world = createWorld();
   const { task, now, most } = countingTask(world.clock, { running: 16 });
   const apps = [await world.app([task]), await world.app([task])];
