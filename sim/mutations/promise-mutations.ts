@@ -107,7 +107,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
       cast: [beat("beat"), worker("one", ONE_SLOT), worker("other", ONE_SLOT)],
       steps: [
         { at: 500, act: order(1, { moves: ["ignore the signal"] }) },
-        ...burst(600, 10, 19, { moves: ["work"], limit: { key: "k", ready: 1 } }),
+        ...burst(600, 10, 22, { moves: ["work"], limit: { key: "k", ready: 1 } }),
         ...burst(700, 50, 20, { moves: ["work"], priority: 1 }),
       ],
     }),
