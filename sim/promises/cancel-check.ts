@@ -60,10 +60,9 @@ function checkAttempts(cancelled: Cancelled, verdicts: Verdicts): void {
   const isRetried = (until: number) =>
     depth > 0 && wasCalled(journal, task, REVIVALS, { from, until }) && "manual change";
   for (const phase of open.filter((each) => each.runs.length > 0 && isAfter(cancelled, each))) {
-    const wait = { from, until: phase.from };
-    verdicts.expect(rule, task.id, depth > 0 && phase.from - from <= NOTICE_MS, () => [
+    verdicts.expect(rule, task.id, false, () => [
       `it has begun at ${timeText(phase.from)}, after the cancel of ${timeText(from)}`,
-      isRetried(phase.from) || (depth > 0 && delayOf(cancelled, phase, wait, NOTICE_MS)),
+      isRetried(phase.from),
     ]);
   }
   for (const phase of open.filter((each) => overlaps(each, cancelled))) {
@@ -91,8 +90,7 @@ function checkFunctions(cancelled: Cancelled, verdicts: Verdicts): void {
   for (const { run, name, at } of late) {
     const wait = { from, until: at };
     // A worker that has written to the store since the cancel knows of it, whatever the faults.
-    const isKnown =
-      (depth === 0 && isAfter(cancelled, run.phase)) || followsRecord(cancelled, run, at);
+    const isKnown = isAfter(cancelled, run.phase) || followsRecord(cancelled, run, at);
     verdicts.expect("cancel: steps", task.id, !isKnown && at - from <= NOTICE_MS, () => [
       `its step ${name} has begun at ${timeText(at)}, after the cancel of ${timeText(from)}`,
       (depth > 0 && wasCalled(journal, task, REVIVALS, wait) && "manual change") ||

@@ -12,26 +12,28 @@ import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskRunningError } from "../../task/failure.ts";
-import { idOfOverKey } from "../../task/keys/step-keys.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
 import { readRecords, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
+import { idOfStopKey } from "../../task/steps/above.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 
 /**
- * Returns the task to which a key belongs, if that has ended, is being undone or is deferred;
- * `undefined` if the key was obsolete, and is deleted now.
+ * Returns the task to which a key belongs, if that has ended, is being cancelled or undone, or is
+ * deferred; `undefined` if the key was obsolete, and is deleted now.
  */
 export function endedBy(
   store: Store,
   { key, modRevision }: Entry,
 ): Promise<TaskRecords | undefined> {
-  const id = idOfOverKey(key);
+  const id = idOfStopKey(key);
   const look = async () => {
     const read = await readRecords(store, id);
     // The state and the key were written at the same revision, so an older read proves nothing.
     requireSince(modRevision, read.readRevision);
     const { task } = read;
-    if (!task || cancelsSteps(currentState(task.spec, task.state))) return read;
+    if (!task || key !== overKey(id) || cancelsSteps(currentState(task.spec, task.state)))
+      return read;
     const guards = [keyUnchanged(key, modRevision), ...taskAsRead(read)];
     const [result] = await store.commit([{ guards, writes: [del(key)], otherwise: [key] }]);
     const isGone = result?.applied || result?.reads[0]?.modRevision !== modRevision;

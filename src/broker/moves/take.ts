@@ -18,7 +18,6 @@ import {
   readyOrder,
   sequenceFloor,
 } from "../../task/keys/ready-keys.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
 import { lentKey, NO_TASKS, refusedKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasBegun } from "../../task/records/current.ts";
@@ -35,7 +34,7 @@ import {
   type ReadyRecord,
 } from "../../task/records/records.ts";
 import type { RunningState } from "../../task/records/state-record.ts";
-import { stoppedBy } from "../../task/steps/above.ts";
+import { stopKeysOf } from "../../task/steps/above.ts";
 import type { Waiter } from "../limits/budget.ts";
 import type { Permits } from "../limits/permit-book.ts";
 
@@ -119,7 +118,7 @@ export interface HeldBack {
   readonly settings: Entry | undefined;
   /** The revision of the refused commit. */
   readonly revision: Revision;
-  /** The key saying that a task above it has ended; see `over.ts`. */
+  /** The key saying that a task above it has ended or is being cancelled; see `over.ts`. */
   readonly over: Entry | undefined;
   /** The present revision of the worker's `refused` key; 0 if it was not read. */
   readonly refusedAt: Revision;
@@ -387,7 +386,7 @@ function takePart(
   if (record.limits) addPermits(guards, writes, entry, { worker: taker.worker, hand });
   if (record.parent || entry.permits) guards.push(...refused);
   if (!record.parent) return { guards, writes, otherwise: [key, settingsKey], witness: stateKey };
-  const ends = stoppedBy(record, record).map(overKey);
+  const ends = stopKeysOf(record);
   for (const end of ends) guards.push(keyAbsent(end));
   const otherwise = [key, settingsKey, refusedKey(taker.worker), ...ends];
   return { guards, writes, otherwise, witness: stateKey };

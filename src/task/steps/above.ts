@@ -5,6 +5,8 @@
  * follow from that of the topmost task.
  */
 
+import { parseTaskKey, taskKey } from "../keys/keyspace.ts";
+import { idOfOverKey, overKey } from "../keys/step-keys.ts";
 import { isUndoing } from "../records/current.ts";
 import type { Counts, ReadyRecord } from "../records/records.ts";
 
@@ -30,6 +32,21 @@ export function stoppedBy(
   counts: Partial<Counts> | undefined,
 ): readonly string[] {
   return isUndoing(counts) ? NONE : tasksAbove(task);
+}
+
+/**
+ * The keys whose presence keeps a step from being taken: an ancestor has ended, or is running with
+ * a cancel. A deep tree has no room for all cancels, so some of them count only from their end.
+ */
+export function stopKeysOf(record: ReadyRecord): readonly string[] {
+  const above = stoppedBy(record, record);
+  const cancels = above.slice(0, ABOVE_MAX - above.length).map((id) => taskKey(id, "cancel"));
+  return [...above.map(overKey), ...cancels];
+}
+
+/** The ancestor in one of those keys. */
+export function idOfStopKey(key: string): string {
+  return parseTaskKey(key)?.id ?? idOfOverKey(key);
 }
 
 const NONE: readonly never[] = [];

@@ -1,5 +1,6 @@
 /**
- * Remembers workflows that have ended, so that their remaining steps do not delay other tasks.
+ * Remembers workflows that have ended or are being cancelled, so that their remaining steps do not
+ * delay other tasks.
  *
  * The store refuses to take such a step, and the Beat will cancel it soon. Thousands of them may be
  * ahead of the next task, so after one refusal this worker skips the steps of the same tree that
@@ -14,11 +15,11 @@ import { endedBy } from "../../broker/moves/over.ts";
 import type { HeldBack, ReadyEntry } from "../../broker/moves/take.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { LEADER_KEY } from "../../task/keys/keyspace.ts";
-import { idOfOverKey, overKey } from "../../task/keys/step-keys.ts";
+import { LEADER_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
 import { AwaitedKeys, awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { isDeferred } from "../../task/records/current.ts";
-import { stoppedBy } from "../../task/steps/above.ts";
+import { idOfStopKey, stoppedBy } from "../../task/steps/above.ts";
 
 /** The pause between two checks. */
 const PAUSE_MS = 250;
@@ -55,7 +56,7 @@ export class EndedTrees {
   refused(heldBack: readonly HeldBack[]): void {
     for (const { over, revision } of heldBack) {
       if (!over) continue;
-      const id = idOfOverKey(over.key);
+      const id = idOfStopKey(over.key);
       this.#known.set(id, revision);
       this.#checkSoon(id);
     }
@@ -88,6 +89,12 @@ export class EndedTrees {
 
   async #watchIfOver(id: string, awaited: AwaitedKeys): Promise<boolean> {
     const { store, deferredRuns } = this.#deps;
+    // The cancel is read first, because the task's end replaces it by the other key.
+    const cancel = await store.range(keyRange(taskKey(id, "cancel")));
+    if (cancel.entries[0]) {
+      awaited.set(id, [cancel.entries[0].key], cancel.revision);
+      return true;
+    }
     const { entries, revision } = await store.range(keyRange(overKey(id)));
     const over = entries[0] && (await endedBy(store, entries[0]));
     if (!over) return false;

@@ -210,3 +210,34 @@ test.each([
   await handle.cancel();
   expect([await end(), winners]).toEqual(["cancelled", ["timer"]]);
 });
+
+test.each([0, 1])(
+  "cancel: no waiting child starts while a function goes on, %i below",
+  async (depth) => {
+    await using world = createWorld();
+    const sent: string[] = [];
+    const mail = defineTask({ name: "mail", queue: "mail", run: (to: string) => sent.push(to) });
+    const flow: BaseTask = defineTask<number, unknown>({
+      name: "flow",
+      run: (above, ctx) =>
+        above > 0
+          ? ctx.run(flow, above - 1)
+          : ctx.all([ctx.run(mail, "ann"), ctx.step("pay", () => world.clock.sleep(8_000))]),
+    });
+    const { app, store } = await troubledApp(world, [flow, mail]);
+    const worker = app.createWorker({ queues: ["default"] });
+    await worker.start();
+    const handle = await flow.delay(depth, { id: "f" });
+    await world.clock.advance(100);
+    store.late = signalRange(worker.id).start;
+    await handle.cancel();
+    await app.createWorker({ queues: ["mail"] }).start();
+    const other = await mail.delay("bob");
+    await world.clock.advance(3_000);
+    expect(sent).toEqual(["bob"]);
+    expect(await world.drive(other.settle())).toMatchObject({ state: "succeeded" });
+    store.late = undefined;
+    expect(await world.drive(handle.settle())).toMatchObject({ state: "cancelled" });
+    expect(sent).toEqual(["bob"]);
+  },
+);
