@@ -1,10 +1,10 @@
 // Installs the servers once for all test files, because apt locks its package lists.
 import { ensureBrowser } from "../browser.mjs";
-import { hasPackages, MissingProgram } from "../debian.mjs";
+import { hasPackages, installPackages, MissingProgram } from "../debian.mjs";
 import { findEtcd, variable } from "../etcd.mjs";
 import { ensurePgpool, ensurePostgres, ensurePostgres18, findPostgres } from "../postgres.mjs";
 import { ensurePython } from "../python.mjs";
-import { Refusal, say } from "../setup.mjs";
+import { Refusal, run, say } from "../setup.mjs";
 import { ensureWine } from "../wine.mjs";
 import { isWaived } from "./missing.mjs";
 
@@ -26,11 +26,18 @@ export async function prepareLong({ isStage, isRelease, hasStorms }) {
   if (isStage && !hasStorms) {
     await install("pgpool", ensurePgpool);
     if (hasPackages()) await install("chromium", ensureBrowser);
+    if (hasPackages()) await install("strace", ensureStrace);
     if (hasPackages()) await install("python", () => ensurePython((need) => !isWaived(need)));
   }
   if (isRelease) await install("postgres-18", ensurePostgres18);
   if (isRelease && hasPackages() && !hasStorms) await install("wine", ensureWine);
   return missingEtcds();
+}
+
+/** The test of a power loss traces the writes of the embedded store. */
+async function ensureStrace() {
+  const code = await run("sh", ["-c", "command -v strace >/dev/null"]);
+  if (code !== 0) await installPackages(["strace"]);
 }
 
 async function install(program, ensure) {

@@ -158,6 +158,8 @@ export interface Run extends Span {
   readonly input: string;
   readonly asked: Asked;
   readonly isBatched: boolean;
+  /** It has called `ctx.race`, which undoes its losers while the handler goes on. */
+  hasRace?: boolean;
   readonly steps: Step[];
   end?: RunEnd;
 }

@@ -148,7 +148,7 @@ function checkAllUndone(journal: Journal, end: Phase, verdicts: Verdicts): void 
       excuse() || (hadFault(journal, "restore", life) && "restore"),
     ]);
   }
-  for (const run of runs) checkUndoOrder(run.steps, task, verdicts);
+  for (const run of runs) checkUndoOrder(run, task, verdicts);
 }
 
 /** When a step's function or child task has begun, unless its attempt was already over. */
@@ -164,8 +164,8 @@ function startsOf(journal: Journal, requests: readonly Step[]): number[] {
   });
 }
 
-function checkUndoOrder(steps: readonly Step[], task: Task, verdicts: Verdicts): void {
-  const undos = worksOf(steps, true);
+function checkUndoOrder({ steps, hasRace, until }: Run, task: Task, verdicts: Verdicts): void {
+  const undos = worksOf(steps, true).filter(({ from }) => !hasRace || from >= until);
   for (const [index, undo] of undos.entries()) {
     const before = undos[index - 1];
     if (!before || before.step === undo.step) continue;

@@ -82,6 +82,11 @@ function recordSteps(recording: Recording): void {
       request(recording, kind, Reflect.get(Object.getPrototypeOf(ctx), kind, ctx), args);
     Object.defineProperty(ctx, kind, { value, configurable: true });
   }
+  const race = (...args: unknown[]) => {
+    recording.run.hasRace = true;
+    return (Reflect.get(Object.getPrototypeOf(ctx), "race", ctx) as Method)(...args);
+  };
+  Object.defineProperty(ctx, "race", { value: race, configurable: true });
 }
 
 function request(recording: Recording, kind: Step["kind"], original: Method, args: unknown[]) {

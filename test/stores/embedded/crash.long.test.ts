@@ -9,6 +9,7 @@ import { tryKills } from "../../../chaos/crash/kills.ts";
 import { wrongPages } from "../../../chaos/crash/pages.ts";
 import { canTrace, traceWriter, tryPowerLoss } from "../../../chaos/crash/power-loss.ts";
 import { readTrace, type Step } from "../../../chaos/crash/trace.ts";
+import { MissingProgram } from "../../../scripts/debian.mjs";
 import { HEAD, NODE, newestHead, TREE } from "../../../src/store/embedded/file-layout.ts";
 import { DATA_FILE } from "../../../src/store/embedded/tables.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
@@ -95,8 +96,10 @@ describe("an embedded store whose power fails", () => {
     await using place = await makePlace();
     const { directory } = place;
     if (!(await canTrace())) {
-      await assert.rejects(traceWriter(directory, 1), /strace/);
-      return;
+      throw new MissingProgram(
+        "strace",
+        "strace is missing or may not trace; apt-get install strace",
+      );
     }
     const steps = await traceWriter(directory, 15);
     const report = await tryPowerLoss(steps, { directory, seed: 1, imagesMax: 150 });
