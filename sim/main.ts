@@ -5,7 +5,7 @@
  * `npm run sim -- --seed S`: runs one seed and prints everything needed to understand it: what
  * broke, the last events about it, and the smallest plan that still breaks it.
  *
- * Each seed chooses its kind of world, unless a flag does. `--usual` runs only the usual worlds, and
+ * Each seed chooses its kind of world, unless a flag does. `--usual` runs only the usual worlds.
  * `--aimed` aims the faults of `--hooks`, `--replace`, `--deploys` and `--operator` (`aim/`).
  *
  * With `--fleet`, both run workers and agents instead (`fleet/`), and with `--requests`, calls in

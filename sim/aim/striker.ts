@@ -159,6 +159,10 @@ export class Striker {
         aim("late", moment.what);
         after(0, () => befall("kill", downMs));
         return true;
+      case "blackout":
+        after(soonMs, () => befall("outage", chance.pick([2_500, 6_000])));
+        after(soonMs + chance.pick([0, 500]), () => befall("kill", downMs));
+        return true;
       case "kill":
       case "restart":
         after(soonMs, () => befall(strike, downMs));

@@ -19,6 +19,8 @@ export const STRIKES = {
   vanish: ["send", "handle"],
   /** It dies, and its commit arrives seconds later, when others may have taken over. */
   posthumous: ["send"],
+  /** All processes lose the store, and this one dies meanwhile. */
+  blackout: ["apply", "handle"],
   /** A user acts on the same task, key, queue or schedule. A commit waits for that. */
   rival: ["send", "apply", "handle"],
   /** A commit or an answer takes a little longer, so that other processes get in between. */
@@ -54,7 +56,7 @@ export interface Tactics {
 const ALL = Object.keys(STRIKES) as readonly Strike[];
 /** These stop no process and no task for long, so a world can have many of them. */
 export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse"];
-const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous"];
+const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous", "blackout"];
 const RIVALS: readonly Strike[] = ["rival"];
 const LAGS: readonly Strike[] = ["hold", "stale"];
 /** After these, a process does not know what has happened meanwhile. */

@@ -1,8 +1,5 @@
 import { all, beat, definePlan, first, flow, order, worker } from "../world/define-plan.ts";
-import type { Part } from "../world/flows.ts";
 import type { Mutation } from "./mutations.ts";
-
-const _WORKS: Part = { kind: "task", moves: ["work"] };
 
 /** Bugs in how steps start, are remembered and are removed. */
 export const STEP_MUTATIONS: readonly Mutation[] = [

@@ -99,9 +99,10 @@ async function play({ n, stages, laps, variant }: SagaInput, scene: Scene): Prom
 function request(scene: Scene, part: SagaPart, as: string): Promise<unknown> {
   const { ctx, variant, saga, leg } = scene;
   const how = { as, queue: ctx.queue };
+  // Each value of `undoIfUnsure` has an overload of its own, and none accepts both.
   const undo =
     "undo" in part && part.undo
-      ? { undo: undoOf(scene, as, part.undo), undoIfUnsure: part.undoIfUnsure === true }
+      ? { undo: undoOf(scene, as, part.undo), undoIfUnsure: (part.undoIfUnsure === true) as false }
       : {};
   const child = { ...how, ...undo, streams: isShown(as) };
   switch (part.kind) {

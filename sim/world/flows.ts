@@ -294,7 +294,8 @@ function askFor(
         if (move === "fail" || move === "fail for good") throw new Error(`${move} in ${as}`);
         return as;
       };
-      return ctx.step(as, work, part.undoIfUnsure ? { undo: () => {}, undoIfUnsure: true } : {});
+      if (!part.undoIfUnsure) return ctx.step(as, work, {});
+      return ctx.step(as, work, { undo: () => {}, undoIfUnsure: true });
     }
   }
 }

@@ -311,7 +311,7 @@ export class Connection {
     return this.#closed;
   }
 
-  /** Its name is a hash, so that on a pooler's backend it never means another client's statement. */
+  /** The name is a hash: on a pooler's backend, it must never mean another client's statement. */
   #prepare(untagged: string, tag: string | undefined): Prepared {
     const known = this.#prepared.get(untagged);
     if (known) return known;
