@@ -51,8 +51,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: `  if (await store.get(key)) return undefined;
-  const [result] = await store.commit([{ guards: [keyAbsent(key)], writes: [del(key)] }]);
+        find: `  const [result] = await store.commit([{ guards: [keyAbsent(key)], writes: [del(key)] }]);
   return result?.applied ? result.revision : undefined;`,
         replace: "  return key ? 1 : undefined;",
       },

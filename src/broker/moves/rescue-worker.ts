@@ -210,10 +210,9 @@ async function forgetHands(store: Store, worker: string, hands: readonly Hand[])
   }
 }
 
-/** A revision at which a guard found the worker's key absent; `undefined` if the key may exist. */
+/** A revision at which a guard found the worker's key absent. A read could be stale. */
 async function goneRevision(store: Store, worker: string): Promise<Revision | undefined> {
   const key = workerKey(worker);
-  if (await store.get(key)) return undefined;
   const [result] = await store.commit([{ guards: [keyAbsent(key)], writes: [del(key)] }]);
   return result?.applied ? result.revision : undefined;
 }
