@@ -57,6 +57,8 @@ const ALL = Object.keys(STRIKES) as readonly Strike[];
 /** These stop no process and no task for long, so a world can have many of them. */
 export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse"];
 const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous", "blackout"];
+/** A server that has lost an answer is often gone when the request is sent again. */
+const REFUSALS: readonly Strike[] = ["refuse", "refuse", "full"];
 const RIVALS: readonly Strike[] = ["rival"];
 const LAGS: readonly Strike[] = ["hold", "stale"];
 /** After these, a process does not know what has happened meanwhile. */
@@ -76,7 +78,14 @@ export function planTactics(chance: Chance): Tactics {
     families.flatMap(([share, from]) => (chance.happens(share) ? chance.pick(from) : []));
   return {
     first: some([0.5, DEATHS], [0.6, RIVALS], [0.6, LAGS], [0.8, DOUBTS], [0.7, ALL]),
-    second: some([0.6, DEATHS], [0.4, RIVALS], [0.2, LAGS], [0.4, DOUBTS], [0.5, ALL]),
+    second: some(
+      [0.6, DEATHS],
+      [0.3, REFUSALS],
+      [0.4, RIVALS],
+      [0.2, LAGS],
+      [0.4, DOUBTS],
+      [0.5, ALL],
+    ),
     rate: chance.pick([0.4, 0.7, 1]),
   };
 }

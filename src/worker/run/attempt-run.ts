@@ -105,6 +105,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   isAtRest = false;
   /** Resolves when no write of the task's state is under way; see {@link marks}. */
   marked: Promise<void> | undefined;
+  /** Such a write has had no answer, so a refused outcome does not prove that the task is lost. */
+  isMarkInDoubt = false;
   readonly #deps: AttemptRunDeps;
   readonly #events: AttemptRunEvents;
   readonly #abort = new AttemptAbort();
@@ -279,7 +281,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const marking = async () => {
       this.attempt = (await done) ?? this.attempt;
     };
-    this.marked = marking().catch(() => {});
+    this.marked = marking().catch(() => {
+      this.isMarkInDoubt = true;
+    });
     return this.marked;
   }
 

@@ -212,7 +212,7 @@ export class OutcomeRecorder {
       run.ended?.({ outcome: "released" });
       return { ...attempt, accepted };
     }
-    this.#freeLater(run, permitsIn(run.attempt.state));
+    if (!run.isMarkInDoubt) this.#freeLater(run, permitsIn(run.attempt.state));
     releaseReservation(run, undefined);
     return false;
   }
@@ -224,9 +224,12 @@ export class OutcomeRecorder {
     if (ended?.parent) this.#noteParent(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
     const mayHaveMark = (facts.leavesPermits || !ended) && markOf(run) !== undefined;
-    if (left.length > 0 || mayHaveMark) this.#freeLater(run, left);
-    else
-      this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, ended !== undefined));
+    // If the task may still run under this worker, a rescuer must find it under `hand/`.
+    if (ended || !run.isMarkInDoubt) {
+      const hand = attempt.state.hand as number;
+      if (left.length > 0 || mayHaveMark) this.#freeLater(run, left);
+      else this.#tidy(takenBatches.ended(hand, attempt.id, ended !== undefined));
+    }
     releaseReservation(run, ended && outcome);
     if (ended) this.#tidyAfter(run, ended, facts);
     const isDeferral = outcome.kind === "released" && outcome.defers !== undefined;

@@ -1,0 +1,43 @@
+/** What aimed faults have found, each case made small and certain. */
+import { expect, test } from "vitest";
+import { findingText } from "../../../sim/oracle/finding.ts";
+import { definePlan, order, worker } from "../../../sim/world/define-plan.ts";
+import { runPlan } from "../../../sim/world/run.ts";
+
+const SEEDS = [1, 2, 3];
+
+test.each(SEEDS)(
+  "a task stays listed if its worker stops in doubt of its begin: %d",
+  async (seed) => {
+    const plan = definePlan({
+      cast: [worker("worker", { leaseTtl: "5s" })],
+      steps: [{ at: 500, act: order(1, { name: "batched", atMostOnce: true }) }],
+      incidents: [
+        { at: 0, kind: "dropReply", on: "commit +task/t1#state" },
+        { at: 900, kind: "cut off", actor: "worker", ms: 7_500 },
+        { at: 1_000, kind: "restart", actor: "worker", ms: 1_000 },
+      ],
+    });
+    const { findings, ends } = await runPlan({ ...plan, seed });
+    expect(findings.map(findingText)).toEqual([]);
+    expect(ends).toBe(1);
+  },
+);
+
+test.each(SEEDS)(
+  "a stale read of a dead worker's key does not delay its rescue: %d",
+  async (seed) => {
+    const plan = definePlan({
+      cast: [worker("worker", { leaseTtl: "2s" }), { ...worker("other"), from: 5_000 }],
+      steps: [{ at: 500, actor: "worker", act: order(1, { moves: ["dawdle"] }) }],
+      incidents: [
+        { at: 1_000, kind: "kill", actor: "worker", ms: 60_000 },
+        { at: 4_000, kind: "stale", actor: "other", on: "read worker/" },
+        { at: 4_000, kind: "stale", actor: "other", on: "read worker/" },
+      ],
+    });
+    const { findings, journal } = await runPlan({ ...plan, seed });
+    expect(findings.map(findingText)).toEqual([]);
+    expect(journal.tasks[0]?.runs[1]?.from).toBeLessThan(9_000);
+  },
+);
