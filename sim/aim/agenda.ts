@@ -18,6 +18,13 @@ const CHANGES: readonly Act["kind"][] = [
   "take",
 ];
 
+/** The same for a schedule. */
+const SCHEDULE_CHANGES: readonly Act["kind"][] = [
+  "pause schedule",
+  "resume schedule",
+  "edit schedule",
+];
+
 /** How often a rival is a later step of the plan. Those are few, and must last. */
 const PLANNED = 0.3;
 /** Time between the acts of one rival, in which the earlier one usually ends. */
@@ -70,7 +77,7 @@ export class Agenda {
   }
 
   /** Operators keep a diary of their tasks, so only their own acts may change those. */
-  #changeOf({ tasks, process }: Moment): Step | undefined {
+  #changeOf({ tasks, process, words }: Moment): Step | undefined {
     const { steps, cast } = this.#plan;
     const isOperated = (id: string) =>
       steps.some(({ act }) => act.kind === "operate" && act.id === id);
@@ -82,11 +89,14 @@ export class Agenda {
     const queues = cast.flatMap(
       ({ role }) => (role.kind === "worker" && role.options.queues) || [],
     );
+    const schedules = steps.flatMap(({ act }) =>
+      act.kind === "schedule" && words.has(act.name) ? act.name : [],
+    );
+    const kinds = schedules.length > 0 ? SCHEDULE_CHANGES : this.#changes;
     for (;;) {
-      const uses = { queues, crowd: 0, orders: 0, ids: [...ids], schedules: [] };
+      const uses = { queues, crowd: 0, orders: 0, ids: [...ids], schedules: [...schedules] };
       const act = planAct(this.#chance, uses);
-      if (this.#changes.includes(act.kind))
-        return { at: 0, actor: this.#chance.pick(users).name, act };
+      if (kinds.includes(act.kind)) return { at: 0, actor: this.#chance.pick(users).name, act };
     }
   }
 }

@@ -28,10 +28,16 @@ export function commitMoments(
   });
 }
 
-/** The moment of a read that begins at `key`. */
-export function readMoment(process: string, what: string, key: string): Moment {
+/** The moment of a read that begins at `key`. After a refusal, it decides what follows. */
+export function readMoment(
+  process: string,
+  what: string,
+  key: string,
+  wasRefused: boolean,
+): Moment {
   const role = process.replace(/[\d.]+$/, "");
-  return { kind: "read", process, what, shape: `${role} ${familyOf(key)}`, ...subjectsIn([key]) };
+  const shape = `${role} ${familyOf(key)} ${wasRefused}`;
+  return { kind: "read", process, what, shape, ...subjectsIn([key]) };
 }
 
 /** The moment at which a handler begins. `how` tells handlers apart that do different things. */
@@ -49,10 +55,11 @@ function shapeOf(write: Write): string {
   return `+${family}=${state}(${Object.keys(others).sort()})`;
 }
 
-/** Such as `ready`, `task#state`, or `task/#state` for a child. */
+/** Such as `ready`, `task#state`, `task/#state` for a child, or `task@#state` for a tick. */
 function familyOf(key: string): string {
   const [, first = "", path = "", record = ""] = /^([^/#]*)\/?([^#]*)(#[a-z]*)?/.exec(key) ?? [];
-  return first + (first === "task" && path.includes("/") ? "/" : "") + record;
+  const origin = first === "task" ? (/[/@]/.exec(path)?.[0] ?? "") : "";
+  return first + origin + record;
 }
 
 function subjectsIn(keys: readonly string[]): Pick<Moment, "tasks" | "words"> {

@@ -146,9 +146,16 @@ export class Striker {
       case "dropReply":
       case "refuse":
       case "full":
-      case "stale":
         aim(strike, moment.what);
         return true;
+      case "stale": {
+        const changes = chance.pick([1, 2, Number.POSITIVE_INFINITY]);
+        network.aims = [
+          ...network.aims,
+          { kind: strike, actor: victim.name, on: moment.what, changes },
+        ];
+        return true;
+      }
       case "vanish": {
         const lastMs = chance.pick([0, 20, 500]) + soonMs;
         befall("mute", lastMs + 1);

@@ -77,7 +77,14 @@ export function planTactics(chance: Chance): Tactics {
   const some = (...families: (readonly [probability: number, from: readonly Strike[]])[]) =>
     families.flatMap(([share, from]) => (chance.happens(share) ? chance.pick(from) : []));
   return {
-    first: some([0.5, DEATHS], [0.6, RIVALS], [0.6, LAGS], [0.8, DOUBTS], [0.7, ALL]),
+    first: some(
+      [0.5, DEATHS],
+      [0.6, RIVALS],
+      [0.5, ["hold"]],
+      [0.6, ["stale"]],
+      [0.8, DOUBTS],
+      [0.7, ALL],
+    ),
     second: some(
       [0.6, DEATHS],
       [0.3, REFUSALS],

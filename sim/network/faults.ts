@@ -43,6 +43,8 @@ export interface Aim {
   readonly on: string;
   /** The length of a delay. Default: random. */
   readonly ms?: number;
+  /** How many of the last changes of its range a stale read lacks. Default 1. */
+  readonly changes?: number;
 }
 
 /** Nothing goes wrong. */

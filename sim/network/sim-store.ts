@@ -46,6 +46,8 @@ export class SimStore implements Store {
   readonly #network: Network;
   readonly #process: Process;
   #closed = false;
+  /** Whether a part of its last commit was refused. */
+  #wasRefused = false;
   #underWay = 0;
   #idle: (() => void) | undefined;
 
@@ -84,7 +86,7 @@ export class SimStore implements Store {
   get(key: string): Promise<Entry | undefined> {
     const { storage } = this.#network;
     const what = `read ${key}`;
-    this.#network.observe?.([readMoment(this.#process.name, what, key)]);
+    this.#network.observe?.([readMoment(this.#process.name, what, key, this.#wasRefused)]);
     const act = () => {
       this.#network.database?.reveal(keyRange(key));
       this.inbox?.reads(key);
@@ -103,7 +105,7 @@ export class SimStore implements Store {
       ? { ...asked, limit: Math.min(linesPage, asked.limit ?? linesPage) }
       : asked;
     const what = `read ${range.start}`;
-    this.#network.observe?.([readMoment(this.#process.name, what, range.start)]);
+    this.#network.observe?.([readMoment(this.#process.name, what, range.start, this.#wasRefused)]);
     const act = () => {
       if (options.revision === undefined) this.#network.database?.reveal(range);
       this.inbox?.reads(range.start);
@@ -132,6 +134,7 @@ export class SimStore implements Store {
     const act = (late: boolean) => {
       const results = this.#network.commit(this.#process, parts, late);
       this.#note(parts, results);
+      this.#wasRefused = results.some(({ applied }) => !applied);
       wasUsed = this.#network.database?.isUsed === true;
       observe(
         "apply",
@@ -257,7 +260,8 @@ export class SimStore implements Store {
     if (oldest >= storage.revision) return undefined;
     const stale = this.#network.strike("stale", { process: this.#process, what });
     if (!stale) return undefined;
-    if (stale.on !== undefined) return Math.max(oldest, beforeLastChange(storage, range));
+    if (stale.on !== undefined)
+      return Math.max(oldest, beforeChanges(storage, range, stale.changes));
     return oldest + this.#network.chance.below(storage.revision - oldest);
   }
 
@@ -275,10 +279,10 @@ function textOf({ writes }: Part): string {
   return writes.map(({ op, key }) => `${op === "put" ? "+" : "-"}${key}`).join(" ");
 }
 
-/** The last revision at which a range differed from its present state. */
-function beforeLastChange({ log, revision }: MemoryStorage, range: KeyRange): Revision {
-  const last = log.findLast(({ events }) => events.some(({ key }) => inRange(range, key)));
-  return (last?.revision ?? revision + 1) - 1;
+/** The revision before the last `count` changes of a range, or before all if it had fewer. */
+function beforeChanges({ log, revision }: MemoryStorage, range: KeyRange, count = 1): Revision {
+  const changes = log.filter(({ events }) => events.some(({ key }) => inRange(range, key)));
+  return (changes.slice(-count)[0]?.revision ?? revision + 1) - 1;
 }
 
 type Answered<Answer> = { readonly value: Answer } | { readonly error: unknown };
