@@ -120,12 +120,12 @@ export function checkKey(key: string): void {
   }
 }
 
-/** The commit that is on its way to a driver, so that the hot path checks each part once. */
-let checkedCommit: readonly Part[] | undefined;
+/** Commits that were assembled from checked parts, so that the hot path checks each part once. */
+const checkedCommits = new WeakSet<readonly Part[]>();
 
-/** Lets the next {@link checkCommit} skip `parts`: the caller has checked each, and their total. */
+/** Marks `parts` as checked: the caller has checked each part and their total. */
 export function markChecked(parts: readonly Part[]): void {
-  checkedCommit = parts;
+  checkedCommits.add(parts);
 }
 
 function checkKeys({ guards, writes, otherwise = NO_KEYS }: Part): void {
@@ -140,9 +140,7 @@ function checkKeys({ guards, writes, otherwise = NO_KEYS }: Part): void {
  * @throws InvalidCommitError (`INVALID_COMMIT`) naming the rule that is broken.
  */
 export function checkCommit(parts: readonly Part[], limits: AllLimits = ETCD_LIMITS): void {
-  const isChecked = parts === checkedCommit;
-  checkedCommit = undefined;
-  if (!isChecked) checkedBytes(parts, limits);
+  if (!checkedCommits.has(parts)) checkedBytes(parts, limits);
 }
 
 /**
