@@ -5,7 +5,9 @@
  * part that writes it applies only if the task has not ended, and wakes a task that sleeps on it.
  * For a running task it also writes the bell, so that the task reads again before it sleeps.
  *
- * A signal with an id leaves a record of its acceptance, which makes every repetition a no-op.
+ * A signal leaves a record of its acceptance, which makes every repetition of its id a no-op. One
+ * without an id gets a generated one: if the answer to its commit is lost, the task may consume the
+ * signal before the commit is sent again.
  *
  * Unread signals are deleted with the task. If the task has no steps, nothing shows that it has
  * mail, so Beat checks from time to time whether the mail is still needed.
@@ -31,7 +33,7 @@ import type { SendSignalOptions, Signal } from "../../task/define/signal.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
-import { bellKey, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
+import { bellKey, GENERATED_ID, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
@@ -55,6 +57,8 @@ export interface SentSignal {
   readonly name: string;
   readonly value: unknown;
   readonly id: string | undefined;
+  /** Its sender gave no id, so only this call can have sent it. */
+  readonly hasGeneratedId?: true;
   readonly author?: ActionOptions;
   /** Its sender waits for an answer, so it has an id. */
   readonly asks?: true;
@@ -62,13 +66,13 @@ export interface SentSignal {
   readonly starts?: true;
 }
 
-/** The key of the record that a signal with an id leaves. */
+/** The key of the record that a signal leaves. */
 export function keyOfSent(task: string, signal: SentSignal): string {
   return sentKey(task, digestOfSent(signal));
 }
 
-function digestOfSent({ name, id }: SentSignal): string {
-  return digestOf([name, id]);
+function digestOfSent({ name, id, hasGeneratedId }: SentSignal): string {
+  return (hasGeneratedId ? GENERATED_ID : "") + digestOf([name, id]);
 }
 
 /**
@@ -116,14 +120,18 @@ export async function sendSignal(
   clock: Clock,
   nextSequence: IdSource,
   id: string,
-  signal: SentSignal,
+  given: SentSignal,
   extras?: Extras,
 ): Promise<Revision> {
-  const { name, id: signalId } = signal;
+  const { name } = given;
   const sequence = nextSequence();
-  const sent = signalId === undefined ? undefined : keyOfSent(id, signal);
+  const signal: SentSignal =
+    given.id === undefined ? { ...given, id: sequence, hasGeneratedId: true } : given;
+  const sent = keyOfSent(id, signal);
+  let mayBeStored = !signal.hasGeneratedId;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    const before = sent === undefined ? undefined : await readSent(store, sent, task);
+    const before = mayBeStored ? await readSent(store, sent, task) : undefined;
+    mayBeStored = true;
     // An earlier task with the same id may have left the record.
     if (before && before.modRevision >= task.createRevision) {
       if (signal.asks) await refuseForgottenAsks(store, clock, task);
@@ -137,9 +145,9 @@ export async function sendSignal(
       );
     }
     if (signal.value !== undefined) requireKey(task.spec, "send it a value");
-    const { key, writes } = signalWrites(task, state, signal, { at, sequence });
-    const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
-    const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };
+    const { writes } = signalWrites(task, state, signal, { at, sequence });
+    const once = keyUnchanged(sent, before?.modRevision ?? 0);
+    const part = { guards: [...taskAsRead(task), once], writes, witness: sent };
     return { part, answer: undefined, extras };
   };
   const action = { action: "signal", at: clock.now(), ...signal.author, detail: name } as const;
@@ -147,7 +155,7 @@ export async function sendSignal(
   return answer ?? revision;
 }
 
-/** The record that a signal with an id has left, unless that signal was discarded. */
+/** The record that a signal has left, unless that signal was discarded. */
 export async function readSent(
   store: Store,
   key: string,

@@ -118,6 +118,14 @@ export function sentKey(id: string, digest: string): string {
   return `${sentRange(id).start}${digest}`;
 }
 
+/** Starts the digest of a signal that was sent without an id. */
+export const GENERATED_ID = "-";
+
+/** A key of a task that is never written. */
+export function unusedKey(id: string): string {
+  return sentKey(id, GENERATED_ID);
+}
+
 /** All such records of a task. */
 export function sentRange(id: string): KeyRange {
   return inputsRange(id, "~sent");

@@ -13,7 +13,14 @@ import { deleteRange } from "../../../store/delete-range.ts";
 import { del, type Part } from "../../../store/part.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { taskAsRead } from "../../../task/changes/change.ts";
-import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
+import {
+  GENERATED_ID,
+  inputsRange,
+  mailRange,
+  recordKey,
+  sentKey,
+  sentRange,
+} from "../../../task/keys/step-keys.ts";
 import { outlineOf } from "../../../task/read/outline.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
@@ -55,16 +62,25 @@ export async function removeForgotten(
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
     if (!left.has(key)) keys.push(recordKey(attempt.id, key));
   }
-  if (roundOf(spec) % SENT_ROUNDS === 0) {
-    const { entries } = await listAll(store, sentRange(attempt.id));
-    const newestFirst = entries.toSorted((one, other) => other.modRevision - one.modRevision);
-    for (const { key } of newestFirst.slice(SENT_KEPT)) keys.push(key);
-  }
+  if (roundOf(spec) % SENT_ROUNDS === 0) keys.push(...(await oldSignalIds(host)));
   await commitAll(
     host,
     keys.map((key) => ({ guards: [], writes: [del(key)] })),
   );
   return left.size === 0;
+}
+
+/** The keys of the signal ids that a loop may forget. Generated ids displace none of the user's. */
+async function oldSignalIds({ store, attempt }: StepsHost): Promise<string[]> {
+  const { entries } = await listAll(store, sentRange(attempt.id));
+  const newestFirst = entries
+    .toSorted((one, other) => other.modRevision - one.modRevision)
+    .map(({ key }) => key);
+  const isGenerated = (key: string) => key.startsWith(sentKey(attempt.id, GENERATED_ID));
+  return [
+    ...newestFirst.filter((key) => !isGenerated(key)).slice(SENT_KEPT),
+    ...newestFirst.filter(isGenerated).slice(SENT_KEPT),
+  ];
 }
 
 /** Returns the keys of the steps that still have tasks. */
