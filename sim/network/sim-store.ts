@@ -1,4 +1,4 @@
-import type { Epochs } from "../../src/store/epochs.ts";
+import { DriverEpochs, type Epochs } from "../../src/store/epochs.ts";
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import { inRange, type KeyRange, keyRange } from "../../src/store/range.ts";
@@ -58,7 +58,9 @@ export class SimStore implements Store {
     this.limits = storage.limits;
     this.hasLosslessWatches = network.isLossless;
     process.link = network.restores?.connect(process, (request) => this.#exchange(request));
-    this.epochs = process.link?.epochs;
+    // Like etcd's driver, one with stale reads has epochs, even if none of them ends.
+    const unending = network.isLossless ? undefined : new DriverEpochs(async () => {});
+    this.epochs = process.link?.epochs ?? unending;
     const ask: Ask = (what, act) => this.#ask({ what, writes: false, act });
     this.inbox = database && new SimInbox(network, database, process, ask);
     this.upkeep = {

@@ -27,6 +27,7 @@ import { DEFAULT_STORE } from "../env/default-store.ts";
 import { storeWarning } from "../env/store-warnings.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
 import { Schedules } from "../schedule/schedules.ts";
+import { withFreshReads } from "../store/fresh-reads.ts";
 import { isOpenStore, openStore } from "../store/open-store.ts";
 import { openSharedStore } from "../store/shared-store.ts";
 import type { Store } from "../store/store.ts";
@@ -184,7 +185,7 @@ export class App implements AsyncDisposable {
   /** @internal Use {@link createApp}. */
   constructor(opened: Store, plan: AppPlan, release: Release, { layout, declared }: Opened) {
     const { clock, random, registry, payloadBytesMax, middleware } = plan;
-    const store = withCheckedWatches(opened, clock, readyRange());
+    const store = withCheckedWatches(withFreshReads(opened), clock, readyRange());
     this.store = opened;
     this.checkedStore = store;
     this.registry = registry;
@@ -589,9 +590,10 @@ async function openApp(plan: AppPlan): Promise<App> {
     else store = isOpenStore(given) ? given : await openStoreAt(given, { clock, random });
     stopReports = reportLosses(store, { clock, random }, () => Boolean(app?.ownWorkers.length));
     if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
-    const layout = new LayoutMonitor(withCheckedWatches(store, clock), { clock, random });
+    const fresh = withFreshReads(store);
+    const layout = new LayoutMonitor(withCheckedWatches(fresh, clock), { clock, random });
     await layout.open(plan.layoutNeeds);
-    const declared = await declareApp(store, withCodec(store, plan), plan, definitions);
+    const declared = await declareApp(fresh, withCodec(fresh, plan), plan, definitions);
     app = new App(store, plan, release, { layout, declared });
     for (const { options } of schedules) {
       const { task } = options;

@@ -62,12 +62,11 @@ async function* watchOnce(
   const range = taskRange(id);
   const ended = store.epochs?.current.ended;
   const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
-  if (position.ended?.aborted) position.revision = undefined;
+  // The store has gone back in time.
+  if (position.ended?.aborted || after < (position.revision ?? 0)) position.revision = undefined;
   position.ended = ended;
   function* taskAt(revision: Revision, records: readonly Entry[]): Generator<StoredTask> {
     ended?.throwIfAborted();
-    // A stale read may begin before what has been shown.
-    if (revision < (position.revision ?? 0)) return;
     position.revision = revision;
     const task = joinTask(records, after);
     const isGone = !task || isBeingRemoved(task);

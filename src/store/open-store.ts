@@ -7,6 +7,7 @@ import { replaced, throwReplaced, unloadable } from "../base/package-folder.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
+import { withFreshReads } from "./fresh-reads.ts";
 import { createGroupCommitStore } from "./group-commit-store.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
@@ -84,7 +85,8 @@ async function openDecorated(url: string | StoreConfig, options: DriverOptions):
   const location = storeLocationOf(url);
   const driver = await openDriver(location, isStoreConfig(url) ? url.url : url, options);
   // Separate variables: webpack 5.114 loses `driver` when it minifies nested calls.
-  const resolving = createResolvingStore(driver, { clock, random });
+  const fresh = withFreshReads(driver);
+  const resolving = createResolvingStore(fresh, { clock, random });
   // Placed here to measure the actual calls, each of which serves many callers.
   const measured = new MeasuredStore(resolving, clock);
   const configured = isStoreConfig(url) ? new ConfiguredStore(measured, url) : measured;

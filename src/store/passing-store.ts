@@ -67,6 +67,11 @@ export class PassingStore implements Store {
     return this.below.hasLosslessWatches;
   }
 
+  /** @internal */
+  get hasFreshReads(): boolean | undefined {
+    return this.below.hasFreshReads;
+  }
+
   get(key: string): Promise<Entry | undefined> {
     return this.below.get(key);
   }

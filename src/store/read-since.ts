@@ -5,7 +5,7 @@
 import { PassingStore } from "./passing-store.ts";
 import { type KeyRange, keyRange } from "./range.ts";
 import type { Entry, RangeOptions, RangePage, Revision, Store } from "./store.ts";
-import { StoreUnavailableError } from "./store-errors.ts";
+import { staleRead } from "./store-errors.ts";
 
 /**
  * The entry at `key` as of revision `since` or later.
@@ -72,9 +72,5 @@ export class MonotonicStore extends PassingStore {
 
 /** @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`. */
 export function requireSince(since: Revision, readAt: Revision): void {
-  if (readAt >= since) return;
-  throw new StoreUnavailableError(
-    `A read returned revision ${readAt}, but the store had already been at ${since}.`,
-    "no",
-  );
+  if (readAt < since) throw staleRead(readAt, since);
 }

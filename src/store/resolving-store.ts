@@ -166,7 +166,8 @@ function resolvedResult(part: Part | undefined, result: PartResult): PartResult 
   return asked === -1 ? { ...result, reads: result.reads.slice(0, otherwise.length) } : result;
 }
 
-function isOwnValue(part: Part, { key, value }: Entry): boolean {
+/** Whether `part` writes this value to this key. */
+export function isOwnValue(part: Part, { key, value }: Entry): boolean {
   const write = part.writes.find((each) => each.key === key);
   return write?.op === "put" && Buffer.compare(write.value, value) === 0;
 }

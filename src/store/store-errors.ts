@@ -159,3 +159,11 @@ export function asUnknown(error: unknown): unknown {
     error,
   );
 }
+
+/** The error for a read that is older than a revision which the store had already reached. */
+export function staleRead(readAt: number, known: number): StoreUnavailableError {
+  return new StoreUnavailableError(
+    `A read returned revision ${readAt}, but the store had already been at ${known}.`,
+    "no",
+  );
+}

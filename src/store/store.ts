@@ -68,6 +68,9 @@ export interface Store extends AsyncDisposable {
    */
   readonly hasLosslessWatches?: boolean | undefined;
 
+  /** @internal Whether `fresh-reads.ts` has wrapped it. */
+  readonly hasFreshReads?: boolean | undefined;
+
   /** The current entry at `key`, or `undefined`, also for text that cannot be a key. */
   get(key: string): Promise<Entry | undefined>;
 

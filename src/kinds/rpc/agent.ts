@@ -39,6 +39,7 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import { programStoreWarning } from "../../env/default-store.ts";
 import { storeWarning } from "../../env/store-warnings.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
+import { withFreshReads } from "../../store/fresh-reads.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { isUnavailable } from "../../store/store-errors.ts";
@@ -473,7 +474,9 @@ export async function serveAgent(given: ServeAgentOptions): Promise<Agent> {
   const ofProgram = given.store === undefined ? programStoreWarning() : undefined;
   const warning = ofProgram ?? storeWarning(given, named, process.env);
   if (warning !== undefined) consoleLogger.warn?.(warning, {});
-  const store = isOpenStore(named) ? named : await openStore(named, { clock, random });
+  const store = isOpenStore(named)
+    ? withFreshReads(named)
+    : await openStore(named, { clock, random });
   return new Agent(options, store, dialByGrpc).start(listenByGrpc);
 }
 

@@ -1,0 +1,103 @@
+/**
+ * # A read is never older than what its process has seen
+ *
+ * Old versions of etcd may answer a read from a member that lags, and so may a user's own store.
+ * This wrapper keeps the highest revision that any read, commit or watch has returned, and repeats
+ * a read that is older. So code above it trusts its reads, except against a revision that another
+ * process or thread has seen (`read-since.ts`), or an event that arrives while the read is under
+ * way.
+ *
+ * A restore makes all reads older. A store with epochs notices that, and each epoch has its own
+ * revision. For other stores, a read that fails lowers the revision to that of its answers.
+ */
+import type { Epoch } from "./epochs.ts";
+import { isKey } from "./limits.ts";
+import type { Part } from "./part.ts";
+import { PassingStore } from "./passing-store.ts";
+import { type KeyRange, keyRange } from "./range.ts";
+import type {
+  Entry,
+  PartResult,
+  RangeOptions,
+  RangePage,
+  Revision,
+  Store,
+  WatchBatch,
+  WatchOptions,
+} from "./store.ts";
+import { staleRead } from "./store-errors.ts";
+
+/** A read fails after this many old answers in a row. */
+export const STALE_ANSWERS_MAX = 4;
+
+/** The highest revision that this process has seen of one history. */
+interface Seen {
+  revision: Revision;
+}
+
+const SEEN = new WeakMap<Epoch | Store, Seen>();
+
+/** The store, wrapped unless its reads are already fresh. */
+export function withFreshReads(store: Store): Store {
+  return store.hasLosslessWatches || store.hasFreshReads ? store : new FreshReadsStore(store);
+}
+
+class FreshReadsStore extends PassingStore {
+  override get hasFreshReads(): true {
+    return true;
+  }
+
+  /** Only a page says at which revision it was read. */
+  override async get(key: string): Promise<Entry | undefined> {
+    if (!isKey(key)) return this.below.get(key);
+    return (await this.range(keyRange(key), { limit: 1 })).entries[0];
+  }
+
+  override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    if (options?.revision !== undefined) return this.below.range(range, options);
+    let newest = 0;
+    const seen = this.#seen();
+    const least = seen.revision;
+    for (let answers = 0; answers < STALE_ANSWERS_MAX; answers += 1) {
+      const page = await this.below.range(range, options);
+      if (seen !== this.#seen()) return this.range(range, options);
+      if (page.revision >= least) {
+        raise(seen, page.revision);
+        return page;
+      }
+      newest = Math.max(newest, page.revision);
+    }
+    if (!this.epochs) seen.revision = newest;
+    throw staleRead(newest, least);
+  }
+
+  override async commit(parts: readonly Part[]): Promise<PartResult[]> {
+    const seen = this.#seen();
+    const results = await this.below.commit(parts);
+    for (const { revision } of results) raise(seen, revision);
+    return results;
+  }
+
+  override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
+    const seen = this.#seen();
+    for await (const batch of this.below.watch(range, options)) {
+      // A batch may repeat the start of its watch, which may be any number that a client has sent.
+      if (batch.revision > options.after) raise(seen, batch.revision);
+      yield batch;
+    }
+  }
+
+  /** Take it before a call, so that an answer from before a restore stays in its own epoch. */
+  #seen(): Seen {
+    const history = this.epochs?.current ?? this.origin;
+    const known = SEEN.get(history);
+    if (known) return known;
+    const seen = { revision: 0 };
+    SEEN.set(history, seen);
+    return seen;
+  }
+}
+
+function raise(seen: Seen, revision: Revision): void {
+  seen.revision = Math.max(seen.revision, revision);
+}
