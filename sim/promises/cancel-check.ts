@@ -1,6 +1,6 @@
 /** After a cancel, nothing new starts in a task or below it, and what runs there stops. */
 import { callsOf, wasCalled } from "./calls.ts";
-import { disturbances, hadFault, isDisturbed, isLost, lateExcuse } from "./faults.ts";
+import { disturbances, isDisturbed, isLost, lateExcuse } from "./faults.ts";
 import type { Call, Journal, Phase, Run, Task } from "./journal.ts";
 import type { Rule } from "./manual.ts";
 import { msOf } from "./options.ts";
@@ -27,9 +27,6 @@ export function checkCancels(journal: Journal, verdicts: Verdicts): void {
     const task = journal.tasks.find((each) => each.id === call.subject && covers(each, call.from));
     const end = task?.phases.find((phase) => isEnd(phase) && phase.until >= call.from);
     if (!task || (end && end.from <= call.from)) continue;
-    // After a stale read, the answer may be that an earlier run has ended, which confirms nothing.
-    const hasEndedBefore = task.phases.some((phase) => isEnd(phase) && phase.from <= call.from);
-    if (hasEndedBefore && hadFault(journal, "stale", call, call.process)) continue;
     const until = Math.min(end?.until ?? task.until, journal.endedAt);
     const graceMs = graceOf(journal, task, call);
     if (until > call.until)

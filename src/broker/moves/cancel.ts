@@ -86,7 +86,7 @@ export async function cancelTask(
     return decideCancel(store, task, facts, graceMs);
   };
   const action = { action: "cancel", at: clock.now(), ...(isAction && author) } as const;
-  const act = async (task: StoredTask) => ({ ...(await decide(task)), extras });
+  const act = async (task: StoredTask) => ({ ...(await decide(task)), extras, confirm: isAction });
   const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
   if (skipsUndos) await terminateBelow(store, clock, id, revision).catch(leaveToBeat);
   if (skipsUndos && found) {

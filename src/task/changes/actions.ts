@@ -80,8 +80,8 @@ export async function actOnTask<T>(
   const list = action.action === "signal" ? "signals" : "changes";
   let followUp: { readonly prefix: string; readonly writes: readonly Write[] } | undefined;
   const withRecord = async (task: StoredTask): Promise<Decision<T>> => {
-    const { part, answer, extras } = await decide(task);
-    if (!part) return { answer };
+    const { part, answer, extras, confirm } = await decide(task);
+    if (!part) return { answer, confirm };
     const prefix = actionsPrefix(id, task.createRevision, list);
     // The key must be unique. Of two changes that have read the task at the same revision, only one
     // applies, unless both are signals. Each signal writes a key of its own, the part's witness.

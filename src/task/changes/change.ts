@@ -4,13 +4,15 @@
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { commitWith, type Extras } from "../../store/extras.ts";
-import { type Guard, keyUnchanged, type Part } from "../../store/part.ts";
+import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { TaskEndedError, TaskNotFoundError, TaskRunningError } from "../failure.ts";
 import { taskKey } from "../keys/keyspace.ts";
+import { unusedKey } from "../keys/step-keys.ts";
 import { readTask, type StoredTask, type TaskRecords } from "../read/task-reader.ts";
 import { currentState } from "../records/current.ts";
 import type { WaitingState } from "../records/state-record.ts";
+import { revisionOfEarlierCopy } from "./earlier-copy.ts";
 import { type IfRevision, requireUnchanged } from "./if-revision.ts";
 import { LoopHold } from "./loop-hold.ts";
 
@@ -38,6 +40,8 @@ export interface Decision<T> {
   readonly record?: Extras;
   /** What the caller of the operation adds. */
   readonly extras?: Extras | undefined;
+  /** Even without a part, the answer must not rest on a stale read. */
+  readonly confirm?: boolean | undefined;
   /** The answer, once the part has been applied. */
   readonly answer: T;
 }
@@ -69,15 +73,29 @@ export async function changeTask<T>(
     const changedAt = Math.max(task.specRevision, task.stateRevision);
     const { state } = currentState(task.spec, task.state);
     requireUnchanged(seen, `Task ${id}`, changedAt, `it has been ${state}`);
-    const { part, answer, record, extras } = await decide(task);
+    const { part, answer, record, extras, confirm } = await decide(task);
+    if (!part && confirm && !(await isCurrent(store, task))) return AGAIN;
     if (!part) return { answer, revision: task.readRevision };
     const [result] = await commitWith(store, [part], record, extras);
     if (result?.applied) return { answer, revision: result.revision };
+    if (result?.resent) {
+      const span = { builtAt: task.readRevision, refusedAt: result.revision };
+      const revision = await revisionOfEarlierCopy(store, part, span);
+      if (revision !== undefined) return { answer, revision };
+    }
     await hold.lost(task.spec);
     return AGAIN;
   };
   const busy = `Task ${id} kept changing during the operation. Try again later.`;
   return await untilHeld(change, () => new TaskRunningError(busy));
+}
+
+/** Whether a read shows the task as it is. Only a commit proves that; this one changes nothing. */
+async function isCurrent(store: Store, task: StoredTask): Promise<boolean> {
+  if (store.hasLosslessWatches) return true;
+  const writes = [del(unusedKey(task.id))];
+  const [result] = await store.commit([{ guards: taskAsRead(task), writes }]);
+  return result?.applied === true;
 }
 
 /**
