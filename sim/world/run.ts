@@ -14,7 +14,9 @@ import {
   LEADER_KEY,
   META_KEY,
   RESTORED_KEY,
+  taskKey,
 } from "../../src/task/keys/keyspace.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
 import { encodeLayout } from "../../src/task/records/meta.ts";
 import { Agenda } from "../aim/agenda.ts";
 import { handlerMoment } from "../aim/moments.ts";
@@ -377,6 +379,12 @@ class World {
     return this.#oracle.limits.stuck(this.#scheduler.now);
   }
 
+  /** Whether a manual retry has forgotten steps of this workflow. */
+  repeatsSteps(id: string): boolean {
+    const spec = this.#network.storage.get(taskKey(id, "spec"));
+    return spec !== undefined && decodeSpec(spec.value).forgot !== undefined;
+  }
+
   /** A forgotten step may stay half removed until its workflow runs again, or is removed. */
   async #removals(): Promise<void> {
     const begun = [...this.#runs.removing].filter((id) => !id.includes("/"));
@@ -455,7 +463,7 @@ function calmFrom({ rates, incidents, restores, tactics }: Plan): number {
  * request that the store refuses for good, is a finding.
  */
 export function noteErrors(
-  world: Pick<World, "fail">,
+  world: Pick<World, "fail"> & Partial<Pick<World, "repeatsSteps">>,
   /** Only in a world whose handlers change, which judges divergences itself. */
   deploys?: { warns(id: string, step: string): void },
 ): Disposable {
@@ -474,7 +482,9 @@ export function noteErrors(
   const passed = (event: unknown) => {
     const { id, step } = event as Events["etask:task:step-passed-by"];
     if (deploys) deploys.warns(id, step);
-    else world.fail("W3", id, `it no longer requests its step ${step}`);
+    // A step that a retry repeats may lose a race that it had won, and then leaves its branch out.
+    else if (!world.repeatsSteps?.(id))
+      world.fail("W3", id, `it no longer requests its step ${step}`);
   };
   const paused = (event: unknown) => {
     const { id, failure } = event as Events["etask:task:paused"];
