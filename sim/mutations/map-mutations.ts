@@ -1,5 +1,6 @@
 import { all, definePlan, flow } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 /** Bugs in steps that are many tasks. */
 export const MAP_MUTATIONS: readonly Mutation[] = [
@@ -8,6 +9,7 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
     bug: "A step with many tasks ends before these do, without results.",
     source: "found by this simulation; etcd 3.4 stale reads",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/worker/steps/map/map.ts",
         find: "tasks.read(this.#begun, since,",

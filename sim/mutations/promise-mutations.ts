@@ -9,6 +9,7 @@ import {
   worker,
 } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 const PLANTED = "planted in etask 0.7.0, whose simulation missed it";
 const PLANTED_LATER = "planted in etask 0.8.0";
@@ -141,6 +142,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     bug: "The watch of a task that has just been enqueued throws `TASK_NOT_FOUND`.",
     source: "etask 0.7.0",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/backend/watch-task.ts",
         find: "    if (isOver && revision < (openAt() ?? 0)) return;",

@@ -3,6 +3,7 @@ import { at, enqueue } from "../sagas/define-sagas.ts";
 import { type Program, strict } from "../sagas/program.ts";
 import { definePlan, order } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 const SUCCESSOR = "src/worker/take/limits/successor.ts";
 const PERMIT_BOOK = "src/broker/limits/permit-book.ts";
@@ -110,6 +111,7 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     bug: "A woken workflow reads its steps beside its spec, misses the last ones, and runs them again.",
     source,
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/worker/run/attempt-spec.ts",
         find: "id, fence).catch(",

@@ -1,5 +1,6 @@
 import { all, beat, definePlan, first, flow, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 /** Bugs in how steps start, are remembered and are removed. */
 export const STEP_MUTATIONS: readonly Mutation[] = [
@@ -154,6 +155,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     bug: "A workflow has ended, a stale read shows no steps of it, and these continue forever.",
     source: "found by this simulation; etcd 3.4 stale reads",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/broker/moves/cancel-steps.ts",
         find: "tasksBelow(store, id, { since })",
@@ -242,6 +244,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     bug: "The records of a removed workflow stay forever, and the next task with its id uses them.",
     source: "found by this simulation; etcd 3.4 stale reads",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/task/removal/belongings.ts",
         find: "requireSince(since, revision)",

@@ -1,6 +1,7 @@
 import { NARROW_MAX } from "../../src/coordination/topic-watches.ts";
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 /** These checks would make up for a bug that makes the wide watch skip changes. */
 const WITHOUT_TOPIC_CHECKS = {
@@ -195,6 +196,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     bug: "A caller that waits for a result reads an old state after the watch has passed the end.",
     source: "found by this simulation; BullMQ #383, Celery #4561 (result() hangs)",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/backend/waiters.ts",
         find: "    const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));",
@@ -277,6 +279,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     bug: "A rescuer reads a dead worker's task as it was before the take, and skips it.",
     source: "found by this simulation; Oban #862, graphile-worker #204 (stuck after a crash)",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/broker/moves/task-rescue.ts",
         find: "  requireSince(since, readRevision);\n",

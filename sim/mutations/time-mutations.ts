@@ -1,5 +1,6 @@
 import { definePlan, order } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 /** Bugs in delays, schedules, and what may exist only once. */
 export const TIME_MUTATIONS: readonly Mutation[] = [
@@ -46,6 +47,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     bug: "A stale read shows a task as it was before it was scheduled, and its entry is deleted: it waits forever.",
     source: "found by this simulation; etcd 3.4 stale reads",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/broker/moves/promote.ts",
         find: "  return { guards: asRead(due, read), writes: [del(due.key)] };",
@@ -60,6 +62,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     bug: "A stale read lacks the spec of a large task, which then fails as damaged.",
     source: "found by this simulation; etcd 3.4 stale reads",
     edits: [
+      NO_FRESH_READS,
       {
         file: "src/worker/run/attempt-spec.ts",
         find: 'getSince(store, taskKey(id, "spec"), fence)',
