@@ -142,8 +142,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/signal.ts",
-        find: "guards: [...taskAsRead(task), ...once],",
-        replace: "guards: [...taskAsRead(task).slice(0, 1), ...once],",
+        find: "guards: [...taskAsRead(task), once],",
+        replace: "guards: [...taskAsRead(task).slice(0, 1), once],",
       },
     ],
     caughtBy: ["W4"],
