@@ -8,7 +8,7 @@ import { GUARANTEES } from "./guarantees.mjs";
 /** The CPU seconds of each file's long tests, with their servers, on a 2 GHz core. */
 const TABLE = join(ROOT, "test/cpu-seconds.json");
 /** Chosen so that `.ci/run` takes less than 30 minutes on two such cores. */
-const CPU_SECONDS_MAX = 8;
+const CPU_SECONDS_MAX = 6;
 /** A fault that only these show loses no data: it is in a page, a cost, the manual or our tools. */
 const LEAST_HARM = /^test\/(repo\/(bench|ci|docs)|system\/cost)\/|\.browser\.test\.ts$/;
 const LEAST_HARM_CPU_SECONDS_MAX = 4;
