@@ -40,7 +40,7 @@ export function readMoment(
   return { kind: "read", process, what, shape, ...subjectsIn([key]) };
 }
 
-/** The moment at which a handler begins. `how` tells handlers apart that do different things. */
+/** The moment at which a handler begins or outlives its attempt. `how` tells handlers apart that do different things. */
 export function handlerMoment(process: string, id: string, how: string): Moment {
   return { kind: "handle", process, what: id, shape: how, ...subjectsIn([`task/${id}#`]) };
 }
@@ -63,6 +63,6 @@ function familyOf(key: string): string {
 }
 
 function subjectsIn(keys: readonly string[]): Pick<Moment, "tasks" | "words"> {
-  const tasks = new Set(keys.flatMap((key) => /^task\/([^/#]+)/.exec(key)?.[1] ?? []));
+  const tasks = new Set(keys.flatMap((key) => /^(?:task|log)\/([^/#~]+)/.exec(key)?.[1] ?? []));
   return { tasks: [...tasks], words: new Set(keys.flatMap((key) => key.split(/[^\w.]+/))) };
 }

@@ -13,7 +13,7 @@ import type { Aim } from "../network/faults.ts";
 import { ANSWER, type Network } from "../network/network.ts";
 import type { Incidents, Victim } from "../world/incidents.ts";
 import type { Moment } from "./moments.ts";
-import { LIGHT, type MomentKind, STRIKES, type Strike, type Tactics } from "./tactics.ts";
+import { LIGHT, type MomentKind, RESENDS, STRIKES, type Strike, type Tactics } from "./tactics.ts";
 
 /** The world in which a striker acts. */
 export interface StrikerWorld {
@@ -32,7 +32,7 @@ interface Wound {
 }
 
 /** Reads are many, and most are harmless. So are the commits that concern no task. */
-const READ_WEIGHT = 0.3;
+const WEIGHTS: Readonly<Record<MomentKind, number>> = { read: 0.3, send: 1, apply: 1, handle: 2 };
 const NO_TASK_WEIGHT = 0.4;
 /** The probabilities of a second fault at a moment of the same task, and of the same process. */
 const FOLLOWS = { task: 0.4, process: 0.15 };
@@ -42,6 +42,12 @@ const LIGHT_WOUNDS = 0.1;
 const FOLLOW_MS = 8_000;
 /** With more, little work would get done. */
 const HEAVY_STRIKES_MAX = 30;
+/** A fault finds little to break in an idle world, so this many changes of tasks precede the next. */
+const CHANGES_BETWEEN = 10;
+
+/** Nothing happens during an outage, so a world has few, and they end in time for a recovery. */
+const OUTAGES: readonly Strike[] = ["outage", "blackout"];
+const OUTAGES_MAX = 2;
 
 /** A fault begins at most this long after its moment. */
 export const STRIKE_MS_MAX = 2_000;
@@ -54,6 +60,9 @@ export class Striker {
   readonly #seen = new Map<string, number>();
   #wounds: Wound[] = [];
   #heavyStrikes = 0;
+  #outages = 0;
+  /** Since the last first fault that may have stopped a process. */
+  #changes = CHANGES_BETWEEN / 2;
 
   constructor(world: StrikerWorld, tactics: Tactics, chance: Chance) {
     this.#world = world;
@@ -74,15 +83,25 @@ export class Striker {
     const { kind, shape, tasks, process } = moment;
     const seen = (this.#seen.get(kind + shape) ?? 0) + 1;
     this.#seen.set(kind + shape, seen);
-    const weight = (kind === "read" ? READ_WEIGHT : 1) * (tasks.length > 0 ? 1 : NO_TASK_WEIGHT);
+    const weight = WEIGHTS[kind] * (tasks.length > 0 ? 1 : NO_TASK_WEIGHT);
     const strike = this.#choose(first, moment);
+    if (kind === "apply" && tasks.length > 0) this.#changes += 1;
     if (!strike) return false;
     const isLight = LIGHT.includes(strike);
-    const probability = isLight ? rate / Math.sqrt(seen) : (rate * weight) / (seen + 1);
+    const stops = !isLight && !RESENDS.includes(strike);
+    const isNew = seen === 1 && tasks.length > 0 && kind !== "read";
+    if (stops && !isNew && this.#changes < CHANGES_BETWEEN) return false;
+    const probability =
+      rate * (isLight ? 1 / Math.sqrt(seen) : weight * this.#rarity(strike, seen));
     if (!this.#chance.happens(probability) || !this.#strike(strike, moment)) return false;
+    if (stops) this.#changes = 0;
     if (isLight && !this.#chance.happens(LIGHT_WOUNDS)) return true;
     this.#wounds.push({ tasks, process, until: this.#world.network.scheduler.now + FOLLOW_MS });
     return true;
+  }
+
+  #rarity(strike: Strike, seen: number): number {
+    return RESENDS.includes(strike) ? 1 / (2 * Math.sqrt(seen)) : 1 / (seen + 1);
   }
 
   #strikesAgain(moment: Moment): boolean {
@@ -103,6 +122,7 @@ export class Striker {
       (strike) =>
         (STRIKES[strike] as readonly MomentKind[]).includes(kind) &&
         (LIGHT.includes(strike) || this.#heavyStrikes < HEAVY_STRIKES_MAX) &&
+        (!OUTAGES.includes(strike) || this.#outages < OUTAGES_MAX) &&
         !(strike === "stale" && this.#world.network.isLossless),
     );
     return possible.length > 0 ? this.#chance.pick(possible) : undefined;
@@ -112,35 +132,38 @@ export class Striker {
     const victim = this.#world.actors.get(moment.process.replace(/\.\d+$/, ""));
     if (victim?.process?.name !== moment.process) return false;
     if (!LIGHT.includes(strike)) this.#heavyStrikes += 1;
+    if (OUTAGES.includes(strike)) this.#outages += 1;
     return this.#cause(strike, moment, victim);
   }
 
   #cause(strike: Strike, moment: Moment, victim: Victim): boolean {
     const chance = this.#chance;
     const { network, incidents } = this.#world;
-    const aim = (kind: Aim["kind"], on: string, ms?: number) => {
-      network.aims = [...network.aims, { kind, actor: victim.name, on, ...(ms && { ms }) }];
+    const aim = (kind: Aim["kind"], on: string, how?: Pick<Aim, "ms" | "changes">) => {
+      network.aims = [...network.aims, { kind, actor: victim.name, on, ...how }];
     };
     const befall = (kind: Parameters<Incidents["befall"]>[0]["kind"], ms: number) =>
-      incidents.befall({ kind, actor: victim.name, ms });
+      incidents.befall({ kind, actor: victim.name, ms, refuses: this.#tactics.refuses });
     // In an event of its own: the code that has caused the moment is still running.
     const after = (ms: number, action: () => void) => network.scheduler.after(ms, action);
     const soonMs = moment.kind === "handle" ? chance.pick([0, 50, 400, 1_200]) : 0;
-    const downMs = chance.pick([200, 200, 3_000, 9_000]);
+    const downMs = chance.pick([200, 200, 200, 3_000, 9_000]);
     switch (strike) {
       case "rival":
         if (!this.#world.rival(moment)) return false;
-        if (moment.kind === "send") aim("slow", moment.what, chance.pick([40, 40, 300]));
+        if (moment.kind === "send") aim("slow", moment.what, { ms: chance.pick([40, 40, 300]) });
         return true;
       case "hold": {
         const on = (moment.kind === "read" ? ANSWER : "") + moment.what;
-        aim("slow", on, chance.pick([10, 50, 350]));
+        aim("slow", on, { ms: chance.pick([10, 50, 350]) });
         return true;
       }
       case "slow":
-      case "slow answer":
-        aim("slow", (strike === "slow" ? "" : ANSWER) + moment.what, chance.between(100, 2_900));
+      case "slow answer": {
+        const on = (strike === "slow" ? "" : ANSWER) + moment.what;
+        aim("slow", on, { ms: chance.between(100, 2_900) });
         return true;
+      }
       case "late":
       case "dropRequest":
       case "dropReply":
@@ -148,14 +171,9 @@ export class Striker {
       case "full":
         aim(strike, moment.what);
         return true;
-      case "stale": {
-        const changes = chance.pick([1, 2, Number.POSITIVE_INFINITY]);
-        network.aims = [
-          ...network.aims,
-          { kind: strike, actor: victim.name, on: moment.what, changes },
-        ];
+      case "stale":
+        aim(strike, moment.what, { changes: chance.pick([1, 2, Number.POSITIVE_INFINITY]) });
         return true;
-      }
       case "vanish": {
         const lastMs = chance.pick([0, 20, 500]) + soonMs;
         befall("mute", lastMs + 1);
@@ -166,8 +184,10 @@ export class Striker {
         aim("late", moment.what);
         after(0, () => befall("kill", downMs));
         return true;
+      case "outage":
       case "blackout":
-        after(soonMs, () => befall("outage", chance.pick([2_500, 6_000])));
+        after(soonMs, () => befall("outage", chance.pick([500, 2_500, 4_000, 6_000])));
+        if (strike === "outage") return true;
         after(soonMs + chance.pick([0, 500]), () => befall("kill", downMs));
         return true;
       case "kill":

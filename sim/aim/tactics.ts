@@ -7,7 +7,7 @@ import type { Chance } from "../engine/chance.ts";
  * - `read`: a process sends a read.
  * - `send`: it sends a commit, so it may be between two commits, or just after an effect.
  * - `apply`: the store has applied the commit, and has not answered yet.
- * - `handle`: a handler has begun.
+ * - `handle`: a handler has begun, or goes on after its attempt has ended.
  */
 export type MomentKind = "read" | "send" | "apply" | "handle";
 
@@ -35,7 +35,7 @@ export const STRIKES = {
   stale: ["read"],
   pause: ["read", "apply", "handle"],
   "cut off": ["send", "apply", "handle"],
-  outage: ["apply", "handle"],
+  outage: ["send", "apply", "handle"],
   restart: ["send", "apply", "handle"],
   "end a lease": ["apply", "handle"],
   compact: ["apply"],
@@ -51,26 +51,22 @@ export interface Tactics {
   readonly second: readonly Strike[];
   /** The probability of a strike at a kind of moment that is new. It falls as the kind recurs. */
   readonly rate: number;
+  /** A store that cannot be reached refuses requests, instead of leaving them unanswered. */
+  readonly refuses: boolean;
 }
 
 const ALL = Object.keys(STRIKES) as readonly Strike[];
 /** These stop no process and no task for long, so a world can have many of them. */
 export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse"];
+/** Any commit must survive these, so they also strike at shapes that have become usual. */
+export const RESENDS: readonly Strike[] = ["dropReply", "late"];
 const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous", "blackout"];
 /** A server that has lost an answer is often gone when the request is sent again. */
 const REFUSALS: readonly Strike[] = ["refuse", "refuse", "full"];
 const RIVALS: readonly Strike[] = ["rival"];
 const LAGS: readonly Strike[] = ["hold", "stale"];
 /** After these, a process does not know what has happened meanwhile. */
-const DOUBTS: readonly Strike[] = [
-  "dropReply",
-  "late",
-  "late",
-  "slow",
-  "pause",
-  "outage",
-  "cut off",
-];
+const DOUBTS: readonly Strike[] = ["slow", "pause", "outage", "cut off", "cut off"];
 
 /** Chooses the tactics of a world: at most one fault of each family. */
 export function planTactics(chance: Chance): Tactics {
@@ -78,11 +74,12 @@ export function planTactics(chance: Chance): Tactics {
     families.flatMap(([share, from]) => (chance.happens(share) ? chance.pick(from) : []));
   return {
     first: some(
-      [0.5, DEATHS],
+      [0.6, DEATHS],
       [0.6, RIVALS],
       [0.5, ["hold"]],
       [0.6, ["stale"]],
-      [0.8, DOUBTS],
+      [0.55, RESENDS],
+      [0.6, DOUBTS],
       [0.7, ALL],
     ),
     second: some(
@@ -90,9 +87,11 @@ export function planTactics(chance: Chance): Tactics {
       [0.3, REFUSALS],
       [0.4, RIVALS],
       [0.2, LAGS],
-      [0.4, DOUBTS],
+      [0.2, RESENDS],
+      [0.3, DOUBTS],
       [0.5, ALL],
     ),
     rate: chance.pick([0.4, 0.7, 1]),
+    refuses: chance.happens(0.5),
   };
 }

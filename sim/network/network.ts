@@ -26,6 +26,8 @@ export interface Process extends Life {
   mutedUntil: number;
   /** Until this time nothing that is sent to it arrives. */
   deafUntil: number;
+  /** Until this time its requests are refused at once. */
+  refusedUntil?: number;
   readonly watches: Set<OpenWatch>;
   /** Number of its commits of which it does not know whether they were applied. */
   doubts?: number;

@@ -233,7 +233,7 @@ export class SimStore implements Store {
     const network = this.#network;
     const { scheduler } = network;
     const asked = { process: this.#process, what };
-    if (network.strike("refuse", asked)) {
+    if (network.strike("refuse", asked) || (this.#process.refusedUntil ?? 0) > scheduler.now) {
       const error = new StoreUnavailableError("Nobody listens.", "no");
       replied(() => ({ error }));
       return;

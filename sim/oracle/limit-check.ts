@@ -15,6 +15,7 @@ import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { SAGAS } from "../sagas/program.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
+import { Budgets } from "./budgets.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
 import { LimitNumbers } from "./limit-numbers.ts";
@@ -60,6 +61,7 @@ export class LimitCheck {
   readonly #history: HistoryCheck;
   readonly #ledger: Ledger;
   readonly #numbers = new LimitNumbers();
+  readonly #budgets = new Budgets();
   readonly #permits = new Map<string, Permit>();
   /** By task and fence. */
   readonly #takes = new Map<string, Take>();
@@ -105,7 +107,11 @@ export class LimitCheck {
         task.spec?.limits?.some((limit) => poolOf(limit) === permit.pool);
       this.#checkGiven(revision, key, permit, permit.id ?? steps.find(its)?.id ?? "nobody");
     }
-    for (const event of events) this.#numbers.apply(event);
+    for (const event of events) {
+      this.#numbers.apply(event);
+      const lack = this.#budgets.apply(event, now.at + now.skewMs + ROUNDING_MS);
+      if (lack) this.#find("W8", revision, event.key, lack);
+    }
     for (const step of steps) {
       if (step.next?.state === "running" && !isNoted(step)) this.#noteTake(step);
       touched.add(step.id);
@@ -115,9 +121,11 @@ export class LimitCheck {
   }
 
   /** A handler starts. */
-  started({ id, fence, byHand }: Run): void {
+  started({ id, fence, byHand, given }: Run): void {
     const take = this.#takes.get(`${id}@${fence}`);
     if (!take) return;
+    // A workflow resumes for free.
+    if (!byHand && !take.stands) this.#budgets.started(take.limits, this.#now.at, given?.realCost);
     if (!byHand && this.#history.isAlive(take.worker)) {
       for (const key of take.permits) {
         if (this.#permits.get(key)?.id === id) continue;
@@ -270,6 +278,8 @@ export class LimitCheck {
     if (this.#numbers.isPaused(limit, EPOCH_MS + at - skewMs)) return false;
     if (limit.kind === "ready") return true;
     const { count, perMs } = this.#numbers.of(limit);
+    if (limit.cost !== undefined)
+      return this.#budgets.held(limit, EPOCH_MS + at - skewMs) + limit.cost <= count;
     const givenBack = isIdle ? 0 : this.#givenBack(poolOf(limit));
     return this.#out(poolOf(limit), perMs, -skewMs) - givenBack < count;
   }

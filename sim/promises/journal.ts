@@ -160,6 +160,8 @@ export interface Run extends Span {
   readonly isBatched: boolean;
   /** It has called `ctx.race`, which undoes its losers while the handler goes on. */
   hasRace?: boolean;
+  /** What it has passed to `ctx.setCost`. */
+  realCost?: number;
   readonly steps: Step[];
   end?: RunEnd;
 }

@@ -115,7 +115,10 @@ function checkRate(journal: Journal, start: Start, verdicts: Verdicts): void {
   const { run, limit, earlier, numbers, since } = start;
   if (costOf(start) === 0) return;
   const counted = [...earlier.filter((use) => use.run.phase.from > since), start];
-  const units = counted.flatMap((use) => Array<number>(costOf(use)).fill(use.run.from));
+  // A refund makes room for later starts. A higher real cost may be stored too late to stop them.
+  const paid = (use: Use) =>
+    Math.min(costOf(use), (use === start ? NEVER : use.run.realCost) ?? NEVER);
+  const units = counted.flatMap((use) => Array<number>(paid(use)).fill(use.run.from));
   // A start must come a whole period after the one that is `count` starts before it.
   const earlyMs = Math.min(
     ...numbers.map(({ count, perMs = 0 }) => (units.at(-count - 1) ?? -perMs) + perMs - run.from),

@@ -45,6 +45,10 @@ export function recordHandler(witness: Witness, task: BaseTask): void {
     phase.runs.push(run);
     phase.task.runs.push(run);
     recordSteps({ witness, run, ctx, isKept: witness.span() });
+    around(ctx, "setCost", (setCost, args) => {
+      run.realCost = Number(args[0]);
+      return setCost(...args);
+    });
     const end = (how: RunEnd) => Object.assign(run, { until: recorder.now, end: how });
     return observed(
       () => original(input, ctx),

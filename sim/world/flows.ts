@@ -58,14 +58,36 @@ export interface Means {
   readonly crowd: number;
   /** Whether functions may have an undo. */
   readonly undos?: boolean;
+  /** The kinds of steps, and the ways to wait for them. Default: all. */
+  readonly kinds?: readonly PartKind["kind"][];
+  readonly waits?: readonly Stage["waits"][];
 }
 
 const WAITS: readonly Stage["waits"][] = ["all", "together", "first", "race", "branches"];
 
+const STEP_KINDS: readonly PartKind["kind"][] = [
+  "task",
+  "function",
+  "sleep",
+  "signal",
+  "many",
+  "chain",
+  "fork",
+  "flow",
+];
+
+/** Chooses a few kinds of steps and of waits, so that each is frequent in its world. */
+export function fewMeans(chance: Chance): Pick<Means, "kinds" | "waits"> {
+  return {
+    kinds: Array.from({ length: 3 }, () => chance.pick(STEP_KINDS)),
+    waits: Array.from({ length: 2 }, () => chance.pick(WAITS)),
+  };
+}
+
 /** Creates a random program. */
 export function planStages(chance: Chance, means: Means, depth = 0): Stage[] {
   return Array.from({ length: 1 + chance.below(3) }, () => ({
-    waits: chance.pick(WAITS),
+    waits: chance.pick(means.waits ?? WAITS),
     parts: [
       ...Array.from({ length: 1 + chance.below(3) }, () => planPart(chance, means, depth)),
       // A function that takes long overlaps with what the handler does besides its steps.
@@ -79,7 +101,10 @@ function planFunction(chance: Chance, { undos }: Means, moves: readonly Move[]):
 }
 
 function planPart(chance: Chance, means: Means, depth: number): Part {
-  const part = planKind(chance, means, depth);
+  let part = planKind(chance, means, depth);
+  // Programs nest only once, and have a sleep in place of a deeper one.
+  const kinds = means.kinds?.map((kind) => (kind === "flow" && depth > 0 ? "sleep" : kind));
+  while (kinds && !kinds.includes(part.kind)) part = planKind(chance, means, depth);
   if (!chance.happens(0.3)) return part;
   return { ...part, lateMs: chance.below(chance.pick([50, 500, 1_500])) };
 }

@@ -46,6 +46,10 @@ export interface Input {
   readonly n: number;
   /** What successive calls do; later ones succeed. */
   readonly moves: readonly Move[];
+  /** The handler reports and logs before and after its move, even if it was told to stop. */
+  readonly reports?: true;
+  /** Replaces the estimate of the task's budget. */
+  readonly realCost?: number;
   /** Makes the input large. */
   readonly padding?: string;
   /** Written by the handler into its own copy of the input; nobody else may ever see it. */
@@ -108,8 +112,22 @@ export function aroundFor(process: string, clock: Clock, ledger: Ledger): Around
 export function defineTasks(clock: Clock, ledger: Ledger, around: Around): RegisteredTask[] {
   return kindsOf((input, ctx) => {
     const calls = ledger.runsOf.get(ctx.id)?.length ?? 0;
-    return around(input, ctx, () => make(input.moves[calls] ?? "succeed", ctx, clock, PACE));
+    return around(input, ctx, async () => {
+      if (input.realCost !== undefined) ctx.setCost(input.realCost);
+      if (input.reports) report(ctx, 1);
+      try {
+        return await make(input.moves[calls] ?? "succeed", ctx, clock, PACE);
+      } finally {
+        if (input.reports) report(ctx, 5);
+      }
+    });
   });
+}
+
+function report(ctx: TaskContext, step: number): void {
+  const { fence, attempt } = ctx;
+  ctx.progress(step * 20, { fence });
+  ctx.log(`step ${step} fence=${fence} attempt=${attempt}`);
 }
 
 /** The tasks of all {@link KINDS}, with a common handler. */
@@ -157,8 +175,7 @@ export async function make(
       return void (await clock.sleep(pace.deaf));
     case "report":
       for (let step = 1; step <= 4; step += 1) {
-        ctx.progress(step * 20, { fence });
-        ctx.log(`step ${step} ${says}`);
+        report(ctx, step);
         await clock.sleep(200, signal);
       }
       return undefined;

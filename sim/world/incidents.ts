@@ -34,7 +34,7 @@ export class Incidents {
     else this.befall(incident);
   }
 
-  befall({ kind, actor: name, ms }: Accident): void {
+  befall({ kind, actor: name, ms, refuses = false }: Accident): void {
     const actor = this.#actors.get(name);
     if (!actor) return;
     const { scheduler, storage } = this.#network;
@@ -66,10 +66,10 @@ export class Incidents {
         if (process) process.deafUntil = until;
         return;
       case "cut off":
-        cutOff(actor, until);
+        cutOff(actor, until, refuses);
         return;
       case "outage":
-        for (const each of this.#actors.values()) cutOff(each, until);
+        for (const each of this.#actors.values()) cutOff(each, until, refuses);
         return;
       case "skew":
         this.#skew(actor, Math.round(ms));
@@ -149,8 +149,9 @@ function apart(skews: readonly number[]): number {
   return Math.max(0, ...skews) - Math.min(0, ...skews);
 }
 
-function cutOff({ process }: Victim, until: number): void {
+function cutOff({ process }: Victim, until: number, refuses: boolean): void {
   if (!process) return;
+  process.refusedUntil = refuses ? until : 0;
   process.mutedUntil = until;
   process.deafUntil = until;
 }

@@ -25,7 +25,12 @@ export interface Run {
   readonly process: string;
   readonly startedAt: number;
   /** Its input at the start. */
-  readonly given?: Readonly<{ n: number; moves: readonly string[]; spoilt?: boolean }>;
+  readonly given?: Readonly<{
+    n: number;
+    moves: readonly string[];
+    spoilt?: boolean;
+    realCost?: number;
+  }>;
   /** There was no handler: somebody has taken the task by hand. */
   readonly byHand?: true;
   over: boolean;

@@ -8,6 +8,10 @@ import { DECLARED } from "./handlers.ts";
 import type { Step } from "./plan-data.ts";
 
 const WORLDS = 0.35;
+const FOCUSED_WORLDS = 0.6;
+/** The share of the worlds with limits in which most tasks also have a budget. */
+const BUDGET_WORLDS = 0.35;
+const COST = 3;
 const BY_NAME_WORLDS = 0.15;
 const SINGLE_PERMIT_WORLDS = 0.25;
 const TASKS = 0.75;
@@ -28,13 +32,21 @@ export interface SharedLimits {
 }
 
 /** In some of the worlds, gives tasks limits and adds actions of users on these. */
-export function withLimits(seed: number, steps: readonly Step[]): readonly Step[] {
+export function withLimits(
+  seed: number,
+  steps: readonly Step[],
+  isFocused: boolean,
+): readonly Step[] {
   const chance = chanceFor(seed, "limits");
-  if (!chance.happens(WORLDS)) return steps;
+  if (!chance.happens(isFocused ? FOCUSED_WORLDS : WORLDS)) return steps;
   const shared = planLimits(chance);
   const limited = steps.flatMap((step) =>
     withLimit(chance, step.act, shared).map((act) => ({ ...step, act })),
   );
+  if (chance.happens(BUDGET_WORLDS)) {
+    const starts = chance.pick(["12/2s", "60/5s", "200/10s"]);
+    return limited.map((step) => ({ ...step, act: meteredAct(chance, step.act, starts) }));
+  }
   const idle = chanceFor(seed, "idle");
   if (!idle.happens(IDLE_WORLDS)) return limited;
   return limited.map((step) => ({ ...step, act: idleAct(idle, step.act) }));
@@ -59,7 +71,7 @@ export function withSinglePermit(seed: number, steps: readonly Step[]): readonly
   if (!chance.happens(SINGLE_PERMIT_WORLDS)) return steps;
   return steps.flatMap((step): Step[] => {
     const { act } = step;
-    if (act.kind !== "enqueue" || !chance.happens(0.85)) return [step];
+    if (act.kind !== "enqueue" || act.options.limit || !chance.happens(0.85)) return [step];
     const key = act.options.queue ?? "";
     const options = { ...act.options, limit: { across: "single", key, running: 1 } };
     const input = { n: act.input.n, moves: ["work"] as const };
@@ -68,6 +80,15 @@ export function withSinglePermit(seed: number, steps: readonly Step[]): readonly
       acts.push({ ...planLimitAct(chance, "running", [key]), limit: "single" });
     return acts.map((each) => ({ ...step, act: each }));
   });
+}
+
+/** Puts a budget in place of all limits but one. Most handlers then correct their estimate. */
+function meteredAct(chance: Chance, act: Act, starts: string): Act {
+  if (act.kind !== "enqueue") return act;
+  const others = [act.options.limit || []].flat().slice(0, chance.pick([0, 0, 1]));
+  const limit = [...others, { across: "budget", starts, cost: COST } as FixedLimit];
+  const real = chance.happens(0.7) && { realCost: chance.below(COST + 2) };
+  return { ...act, input: { ...act.input, ...real }, options: { ...act.options, limit } };
 }
 
 function idleAct(chance: Chance, act: Act): Act {

@@ -40,6 +40,8 @@ export interface Accident {
   readonly actor: string;
   /** Its duration, or the error of a clock. */
   readonly ms: number;
+  /** An unreachable store refuses new requests at once. The answers to earlier ones are lost. */
+  readonly refuses?: boolean;
 }
 
 /** Each kind of {@link Accident}. */

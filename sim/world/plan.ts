@@ -9,6 +9,8 @@ import { restoresOf } from "../restores/plan.ts";
 import { hasSagas, withSagas } from "../sagas/plan-sagas.ts";
 import { planAct, type Uses } from "./acts.ts";
 import { withBacklog } from "./backlog.ts";
+import { fewMeans } from "./flows.ts";
+import { withHabits, withShortPauses } from "./habits.ts";
 import { withByName, withLimits, withSinglePermit } from "./limits.ts";
 import type { AccidentKind, Cast, Incident, Plan, Role, Step } from "./plan-data.ts";
 
@@ -43,6 +45,7 @@ const FOCUSED_WORLDS = 0.6;
 /** Faults that no single moment causes. An aimed world may have one of them, at a high rate. */
 const LASTING_FAULTS = ["watchLag", "watchLag", "watchSilent", "stale", "leaseLate"] as const;
 const BACKLOGS_WITH_FAULTS = 0.4;
+const LEASES = ["2s", "3s", "5s", "30s"] as const;
 const AT_MOST_ONCE = 0.1;
 const PAUSE_MS_MAX = 16_000;
 const SKEW_MS_MAX = 20_000;
@@ -52,24 +55,27 @@ export function planOf(seed: number): Plan {
   const chance = chanceFor(seed, "plan");
   const busyMs = chance.between(10_000, 25_000);
   const queues = chance.happens(0.5) ? QUEUES : QUEUES.slice(0, 1);
-  const cast = planCast(chance, queues, chanceFor(seed, "awake"));
   const calm = chance.happens(CALM_WORLDS);
   const isAimed = !calm && chance.happens(AIMED_WORLDS);
   const isRandom = !calm && !isAimed;
   const isFocused = isAimed && chance.happens(FOCUSED_WORLDS);
+  // The tasks of a dead worker should return while faults still strike.
+  const leases = isFocused ? LEASES.slice(0, -1) : LEASES;
+  const cast = planCast(chance, { queues, leases }, chanceFor(seed, "awake"));
   const planned = planSteps(chance, { cast, queues, busyMs, isFocused });
   const plain: Plan = {
     seed,
     cast,
     rates: isRandom ? planRates(chance) : NO_FAULTS,
-    steps: withByName(seed, withLimits(seed, planned)),
+    steps: withByName(seed, withLimits(seed, planned, isFocused)),
     incidents: isRandom ? planIncidents(chance, cast, busyMs) : [],
     busyMs,
     clean: chance.happens(0.3),
   };
   const plan = isFocused ? plain : withSagas(plain);
-  const steps = hasSagas(plan) ? plan.steps : withSinglePermit(seed, plan.steps);
-  const onceShare = isFocused ? chance.pick([0, 0, AT_MOST_ONCE, 0.6]) : AT_MOST_ONCE;
+  const lined = hasSagas(plan) ? plan.steps : withSinglePermit(seed, plan.steps);
+  const steps = isFocused ? withShortPauses(seed, withHabits(seed, lined)) : lined;
+  const onceShare = isFocused ? chance.pick([0, AT_MOST_ONCE, 0.6]) : AT_MOST_ONCE;
   const mixed = { ...plan, steps: withAtMostOnce(chanceFor(seed, "once"), steps, onceShare) };
   const backlogs = isAimed && !hasSagas(plan) ? 1 : BACKLOGS_WITH_FAULTS;
   const hasBacklog = calm || (!isFocused && chance.happens(backlogs));
@@ -99,9 +105,14 @@ function withAtMostOnce(chance: Chance, steps: readonly Step[], share: number): 
   });
 }
 
+interface CastBounds {
+  readonly queues: readonly string[];
+  readonly leases: readonly (typeof LEASES)[number][];
+}
+
 /** `patience` decides how long handlers stay awake, from not at all to the end. */
-function planCast(chance: Chance, queues: readonly string[], patience: Chance): Cast[] {
-  const workers = 1 + chance.below(4);
+function planCast(chance: Chance, { queues, leases }: CastBounds, patience: Chance): Cast[] {
+  const workers = chance.pick([1, 2, 2, 2, 3, 3, 4]);
   const beats = chance.below(3);
   const producers = 1 + chance.below(2);
   const beatInWorkers = beats === 0 || chance.happens(0.5);
@@ -111,7 +122,7 @@ function planCast(chance: Chance, queues: readonly string[], patience: Chance): 
       const options: WorkerOptions = {
         concurrency: 1 + chance.below(6),
         queues,
-        leaseTtl: chance.pick(["2s", "3s", "5s", "30s"]),
+        leaseTtl: chance.pick(leases),
         drain: chance.pick(["500ms", "3s"]),
         awake: patience.pick([0, 0, "200ms", "2s", "5s", "1h"]),
       };
@@ -139,12 +150,15 @@ interface StepBounds extends Pick<Plan, "cast" | "busyMs"> {
 }
 
 function planSteps(chance: Chance, { cast, queues, busyMs, isFocused }: StepBounds): Step[] {
-  const count = 50 + chance.below(70);
+  const count = isFocused ? 40 + chance.below(50) : 50 + chance.below(70);
   const uses: Uses = { queues, crowd: 0, undos: true, orders: 0, ids: [], schedules: [] };
-  const nextAct = isFocused ? focusedActs(chance, uses) : () => planAct(chance, uses);
+  const nextAct = isFocused
+    ? focusedActs(chance, { ...uses, ...fewMeans(chance) })
+    : () => planAct(chance, uses);
   const bursty = chance.happens(0.5);
   const times = Array.from({ length: count }, () => {
-    const at = chance.between(0, busyMs * 0.9);
+    // The faults of a focused world go on while its tasks are worked off and rescued.
+    const at = chance.between(0, busyMs * (isFocused ? 0.6 : 0.9));
     return bursty ? Math.floor(at / 4_000) * 4_000 : at;
   });
   return times

@@ -1,6 +1,6 @@
-/** Faults for the worlds that have no plan. */
-import { Striker } from "../aim/striker.ts";
-import { planTactics } from "../aim/tactics.ts";
+/** Faults that no plan lists. */
+import { Striker, type StrikerWorld } from "../aim/striker.ts";
+import { planTactics, type Tactics } from "../aim/tactics.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import type { Network } from "../network/network.ts";
@@ -33,18 +33,19 @@ export function planFaults(
   }
 }
 
-/** Aims faults for `withinMs`. Calls are frequent in these worlds, so a held commit meets one. */
+/** Aims faults for `withinMs`. A world without rivals has so many calls that a held commit meets one. */
 export function aimFaults(
   network: Network,
   actors: readonly Actor[],
   seed: number,
   withinMs: number,
+  own?: Pick<StrikerWorld, "incidents" | "rival"> & { readonly tactics: Tactics },
 ): void {
   const chance = chanceFor(seed, "strikes");
   const victims = new Map(actors.map((each) => [each.name, each]));
   const incidents = new Incidents(network, victims, chance);
-  const world = { network, incidents, actors: victims, rival: () => true };
-  const striker = new Striker(world, planTactics(chance), chance);
+  const world = { network, incidents, actors: victims, rival: () => true, ...own };
+  const striker = new Striker(world, own?.tactics ?? planTactics(chance), chance);
   network.observe = (moments) => striker.observe(moments);
   network.scheduler.after(withinMs, () => {
     network.observe = undefined;

@@ -20,7 +20,7 @@ import { decodeSpec } from "../../src/task/records/decode.ts";
 import { encodeLayout } from "../../src/task/records/meta.ts";
 import { Agenda } from "../aim/agenda.ts";
 import { handlerMoment } from "../aim/moments.ts";
-import { STRIKE_MS_MAX, Striker } from "../aim/striker.ts";
+import { STRIKE_MS_MAX } from "../aim/striker.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -30,6 +30,7 @@ import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
 import { checkCounts } from "../oracle/count-check.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
+import type { TaskStep } from "../oracle/task-step.ts";
 import type { Journal } from "../promises/journal.ts";
 import { judge } from "../promises/judge.ts";
 import type { Restore } from "../restores/plan.ts";
@@ -47,6 +48,7 @@ import { Ledger } from "./ledger.ts";
 import { resumeLimits } from "./limits.ts";
 import { QUEUES } from "./plan.ts";
 import type { Plan, Step } from "./plan-data.ts";
+import { aimFaults } from "./random-faults.ts";
 
 /** The result of a run. */
 export interface Report {
@@ -168,7 +170,9 @@ class World {
       for (const key of plan.codec ? plainKeysIn(stored) : []) this.fail("C1", key, "it is plain");
       const batch = plan.codec ? decodedBatch(stored) : stored;
       const { skewRangeMs } = this.#incidents;
-      this.#runs.step(batch, this.#oracle.step(batch, this.#scheduler.now, skewRangeMs));
+      const steps = this.#oracle.step(batch, this.#scheduler.now, skewRangeMs);
+      this.#runs.step(batch, steps);
+      for (const step of steps) this.#observeZombie(step);
     });
     this.#ledger.onRun = (run) => {
       this.#oracle.attempts.started(run);
@@ -179,6 +183,15 @@ class World {
       this.#network.observe?.([handlerMoment(run.process, run.id, how)]);
     };
     this.#ledger.onOtherwise = (id, what) => this.fail("W3", id, what);
+  }
+
+  /** A workflow's handler that is left standing does nothing, so it is no zombie. */
+  #observeZombie({ id, before, next }: TaskStep): void {
+    const run = this.#ledger.runsOf.get(id)?.at(-1);
+    if (before?.state !== "running" || next?.state === "running" || run?.over !== false) return;
+    if ("stages" in Object(run.given)) return;
+    const how = `outlives ${Object.keys(before).sort()}`;
+    this.#network.observe?.([handlerMoment(run.process, id, how)]);
   }
 
   #setLayout(schema: number): void {
@@ -251,26 +264,34 @@ class World {
     for (const { name, from = 0 } of cast) {
       this.#scheduler.after(from, () => this.#actors.get(name)?.start());
     }
-    const chance = chanceFor(seed, "strikes");
+    const chance = chanceFor(seed, "rivals");
     const agenda = new Agenda(this.#plan, this.#scheduler, chance, (step) => this.#do(step));
-    const world = { network: this.#network, incidents: this.#incidents, actors: this.#actors };
-    const rival = agenda.rival.bind(agenda);
-    const striker = tactics && new Striker({ ...world, rival }, tactics, chance);
-    this.#network.observe = striker?.observe.bind(striker);
+    if (tactics) {
+      const own = { tactics, incidents: this.#incidents, rival: agenda.rival.bind(agenda) };
+      aimFaults(this.#network, [...this.#actors.values()], seed, busyMs, own);
+    }
     for (const incident of incidents) {
       this.#scheduler.after(incident.at, () => this.#incidents.happen(incident));
     }
     await this.#until(busyMs, () => false);
-    this.#network.observe = undefined;
-    if (striker) await this.#until(STRIKE_MS_MAX, () => false);
+    if (tactics) await this.#until(STRIKE_MS_MAX, () => false);
     const { restores } = this.#network;
     if (!restores) return;
     this.#network.rates = NO_FAULTS;
     await this.#until(restores.endsAt + LOST_HANDLER_MS_MAX - busyMs, () => false);
   }
 
+  /** Aimed faults keep processes down for much of the time, so another one acts in their place. */
+  #performer(name: string): Actor | undefined {
+    const named = this.#actors.get(name);
+    if (!named || !this.#plan.tactics || hasSagas(this.#plan)) return named;
+    const isWell = ({ app, process }: Actor) =>
+      app && Math.max(process?.pausedUntil ?? 0, process?.mutedUntil ?? 0) <= this.#scheduler.now;
+    return [named, ...this.#actors.values()].find(isWell) ?? named;
+  }
+
   #do({ actor: name, act }: Step): void {
-    const actor = this.#actors.get(name);
+    const actor = this.#performer(name);
     const { app, clock, process } = actor ?? {};
     if (!app || !clock || !process) return;
     const doer: Doer = {
