@@ -257,6 +257,7 @@ export class Incarnation {
         this.#following.assign();
       },
       vanished: (other, known) => this.#rescuer.vanished(other, known),
+      listed: () => this.#rescuer.rosterListed(),
       retryLeft: (other) => this.#turns.retryLeftBy(other),
       outcomesReported: () => this.#recent?.wake(),
     });

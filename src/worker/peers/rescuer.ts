@@ -6,10 +6,10 @@
  * guarded by the worker's absence and by the task's fence. So several rescuers and a late outcome
  * of the vanished worker do no harm: only one of their writes succeeds.
  *
- * Every 10 to 20 seconds the entries under `hand/` and `signal/` are compared with the live
- * workers. This finds tasks of workers that vanished unseen or whose rescuer died half-way. The
- * leading Beat does the same, in case there is no worker at all. The audit is skipped while neither
- * the entries nor the workers change.
+ * Every 10 to 20 seconds, and after a gap in the roster, the entries under `hand/` and `signal/`
+ * are compared with the live workers. This finds tasks of workers that vanished unseen or whose
+ * rescuer died half-way. The leading Beat does the same, in case there is no worker at all. The
+ * audit is skipped while neither the entries nor the workers change.
  *
  * If tasks were spared (`broker/moves/rescue-grace.ts`), the rescue is repeated when their grace
  * ends, and whenever their worker's key under `reclaimed/` changes.
@@ -58,6 +58,7 @@ export class Rescuer {
   readonly #spared = new Map<string, WorkerRecord | undefined>();
   readonly #hasSpared = createDeferred<void>();
   readonly #audits: AuditWhenChanged;
+  #auditAt = 0;
 
   constructor(deps: RescuerDeps) {
     this.#deps = deps;
@@ -77,21 +78,29 @@ export class Rescuer {
     this.#wakeup.wake();
   }
 
+  /** Looks for workers that the roster has missed. At the start, the first audit does that. */
+  rosterListed(): void {
+    const now = this.#deps.runtime.clock.monotonic();
+    if (now - this.#startedAt < FOLLOW_MS.min) return;
+    this.#auditAt = now;
+    this.#audits.require();
+    this.#wakeup.wake();
+  }
+
   /** Rescues until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    let auditAt = 0;
-    while (!signal.aborted) {
+    for (let isFirst = true; !signal.aborted; isFirst = false) {
       const now = this.#deps.runtime.clock.monotonic();
-      if (now >= auditAt) {
+      if (isFirst || now >= this.#auditAt) {
+        this.#auditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
         // The first audit opens no watches, which would delay the worker's start.
-        if (auditAt === 0) await this.#audit(this.#deps.store);
+        if (isFirst) await this.#audit(this.#deps.store);
         else await this.#audits.run(signal, (store) => this.#audit(store));
-        auditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
       }
       for (const [worker, { at }] of this.#vanished) {
         if (at <= now) await this.#rescue(worker, signal);
       }
-      const next = Math.min(auditAt, ...Array.from(this.#vanished.values(), ({ at }) => at));
+      const next = Math.min(this.#auditAt, ...Array.from(this.#vanished.values(), ({ at }) => at));
       await this.#wakeup.waitFor(Math.max(0, next - now), this.#deps.runtime.clock, signal);
     }
   }

@@ -17,6 +17,8 @@ export interface RosterEvents {
   changed(): void;
   /** Called when a known worker is gone, with its last record. */
   vanished(worker: string, known: WorkerRecord): void;
+  /** Called after each read of all workers. Others may have come and gone unseen before it. */
+  listed?(): void;
   /** Called when another worker has left a retry to the others. */
   retryLeft?(worker: string): void;
   /** Called when a worker reports its recent outcomes. */
@@ -99,6 +101,7 @@ export class Roster implements FollowerSink {
     for (const [worker, { record }] of this.#workers) {
       if (record.handoffs && worker !== this.#self) this.#events.retryLeft?.(worker);
     }
+    this.#events.listed?.();
     this.#events.changed();
   }
 

@@ -1,4 +1,9 @@
 import { expect, test } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
+import type { Store } from "../../../src/store/store.ts";
+import { HistoryLostError } from "../../../src/store/store-errors.ts";
+import { WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
 import { laggingStore } from "../../support/lagging-store.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { dropSessions } from "../../support/sessions.ts";
@@ -66,6 +71,36 @@ test("lost workers: tasks return within 2 s although their first rescuer is cut 
   for (const { end } of calls) end.resolve("done");
   expect(waitedMs).toBeGreaterThanOrEqual(1_000);
   expect(waitedMs).toBeLessThan(2_000);
+});
+
+test("lost workers: one that came and went during a gap in the history is found at once", async () => {
+  await using world = createWorld();
+  const { task, calls } = defineHeldTask<number>("held");
+  const gap = createDeferred<void>();
+  let isInGap = true;
+  class StoreWithGap extends PassingStore {
+    override async *watch(...[range, options]: Parameters<Store["watch"]>) {
+      if (isInGap && range.start === WORKERS_RANGE.start) {
+        await gap.promise;
+        throw new HistoryLostError("The history is compacted.", 0);
+      }
+      yield* this.below.watch(range, options);
+    }
+  }
+  const decorate = (store: Store) => new StoreWithGap(store);
+  const app = await world.app([task], { beat: false, decorate });
+  await world.drive(app.createWorker({ queues: ["other"] }).start());
+  const { kill } = await startMortalWorker(world, [task]);
+  const handle = await task.delay(1);
+  await world.until(() => calls.length === 1);
+  await world.drive(world.clock.sleep(2_000));
+  await kill();
+  isInGap = false;
+  gap.resolve();
+  await world.drive(world.clock.sleep(2_000));
+  const state = (await world.drive(app.tasks.get(handle.id)))?.state;
+  for (const { end } of calls) end.resolve("done");
+  expect(state).toBe("pending");
 });
 
 test("lost workers: the store refuses the log of an attempt that has lost its task", async () => {
