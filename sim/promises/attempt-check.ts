@@ -1,8 +1,8 @@
 /** A task gets the attempts of its policy, no more and no fewer, and with `atMostOnce` one. */
 import { type Attempt, attemptsOf } from "./attempts.ts";
-import { disturbances, hadFault, isLost, isRescued, lateExcuse } from "./faults.ts";
+import { disturbances, hadFault, isLost, isRescued } from "./faults.ts";
 import type { Journal, Phase, Process, Task } from "./journal.ts";
-import { overlaps, type Span, timeText, without } from "./spans.ts";
+import { longest, type Span, timeText, within, without } from "./spans.ts";
 import { isEnd, isWorkflow } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -61,31 +61,24 @@ function checkAtMostOnce(journal: Journal, task: Task, verdicts: Verdicts): void
   }
 }
 
-/** Any live worker returns the tasks of a lost one. */
+/** Any live worker returns the tasks of a lost one, whatever happens to the others. */
 function checkRescue(journal: Journal, phase: Phase, verdicts: Verdicts): void {
   const until = Math.min(phase.until, journal.endedAt);
   const wait = { from: phase.holder?.lease.until ?? until, until };
   if (wait.from > until || phase.runs.length === 0) return;
-  verdicts.expect("attempts: lost worker", phase.task.id, until - wait.from <= RESCUE_MS, () => {
-    const workers = journal.processes.filter(({ slots }) => slots > 0);
-    const others = workers.filter((each) => each !== phase.holder?.process);
-    const serving = others.map(({ readyAt, stopsAt }) => ({ from: readyAt, until: stopsAt }));
-    const disturbed = disturbances(journal, others, "rescue");
-    return [
-      `its worker was lost at ${timeText(wait.from)}, and had it until ${timeText(until)}`,
-      !others.some((each) => couldRescue(journal, each, wait.from)) &&
-        lateExcuse(wait, RESCUE_MS, [...disturbed, ...without(wait, serving)]),
-    ];
-  });
+  const chances = journal.processes.flatMap((each) => chancesToRescue(journal, each, wait));
+  const isInTime = longest(chances) <= RESCUE_MS;
+  const hasDeadline = longest([wait]) <= RESCUE_MS || chances.some((it) => it.until === until);
+  verdicts.expect("attempts: lost worker", phase.task.id, isInTime && hasDeadline, () => [
+    `its worker was lost at ${timeText(wait.from)}, and had it until ${timeText(until)}`,
+    isInTime && "slow store",
+  ]);
 }
 
-/** One worker that has seen the loss is enough, whatever happens to the others. */
-function couldRescue(journal: Journal, worker: Process, lostAt: number): boolean {
-  const span = { from: lostAt - RESCUE_MS, until: lostAt + RESCUE_MS };
-  const lasts = ({ from, until }: Span) => from <= span.from && span.until <= until;
-  return (
-    lasts({ from: worker.readyAt, until: worker.stopsAt }) &&
-    worker.leases.some(lasts) &&
-    !disturbances(journal, [worker], "rescue").some((each) => overlaps(each, span))
-  );
+/** The parts of a wait in which a worker is listed, and no fault hinders it. */
+function chancesToRescue(journal: Journal, worker: Process, wait: Span): Span[] {
+  if (worker.slots === 0) return [];
+  const serving = { from: worker.readyAt, until: Math.min(worker.stopsAt, worker.until) };
+  const hindered = disturbances(journal, [worker], "rescue");
+  return within(wait, within(serving, worker.leases)).flatMap((it) => without(it, hindered));
 }

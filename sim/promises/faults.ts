@@ -12,6 +12,10 @@ const RECOVERY_MS = 3_000;
 /** The same after a delay, or after one of its first refusals, while its backoff is short. */
 const QUICK_RECOVERY_MS = 1_000;
 const QUICK_REFUSALS_MAX = 3;
+/** The same after a stale read, which the process repeats without a pause. */
+const STALE_RECOVERY_MS = 250;
+/** This many stale answers in a row fail the read. They come within this time. */
+const STALE_ROW = { count: 4, ms: 250 };
 /** A process catches up with a delay within this many times its length. */
 const DELAY_FACTOR = 4;
 /** A worker that has met a slow answer expects more of them for this long. */
@@ -19,7 +23,7 @@ const WARY_MS = 5_000;
 /** These only hold up one message. */
 const DELAYS = ["slow", "watchLag"];
 /** These fail one request at once. */
-const REFUSALS = ["stale", "refuse", "full"];
+const REFUSALS = ["refuse", "full"];
 /** These hit one lease, and the journal does not say whose. */
 const OF_A_LEASE = ["end a lease", "delete a worker"];
 /** These delay nothing that the judge measures. */
@@ -40,6 +44,12 @@ const DUTIES_OF_RANGE: Readonly<Record<string, readonly Duty[]>> = {
   expire: ["timer"],
   schedule: ["timer"],
   stat: ["timer"],
+  cleanup: ["timer"],
+  expired: ["timer"],
+  forgotten: ["timer"],
+  lost: ["timer"],
+  paused: ["timer"],
+  retry: ["timer"],
 };
 
 /** The faults that touch any of these processes. */
@@ -56,26 +66,41 @@ export function hadFault(journal: Journal, kind: string, span: Span, process?: P
 
 /** The times that do not count towards a deadline of these processes; by default, of any duty. */
 export function disturbances(journal: Journal, processes: readonly Process[], duty?: Duty): Span[] {
-  const faults = faultsOf(journal, processes).filter(({ kind }) => !HARMLESS.includes(kind));
+  const faults = noticedFaults(journal, processes);
   if (!duty) return faults.map((fault) => withRecovery(fault, RECOVERY_MS));
-  const failures = faults.filter(({ kind }) => !DELAYS.includes(kind) && kind !== "leaseLate");
+  const failures = faults.filter(({ kind }) => ![...DELAYS, "stale", "leaseLate"].includes(kind));
   const firstLong = failures.find(
     ({ kind }, index) => index >= QUICK_REFUSALS_MAX || !REFUSALS.includes(kind),
   );
   const recoveryMs = ({ kind, request, from, until }: Fault) => {
     if (request?.includes("keep alive")) return RECOVERY_MS;
     if (DELAYS.includes(kind)) return Math.min(QUICK_RECOVERY_MS, DELAY_FACTOR * (until - from));
-    const isQuick = REFUSALS.includes(kind) && from < (firstLong?.from ?? NEVER);
-    return isQuick ? QUICK_RECOVERY_MS : RECOVERY_MS;
+    const isBackoffShort = from < (firstLong?.from ?? NEVER);
+    if (kind === "stale") return isBackoffShort ? STALE_RECOVERY_MS : QUICK_RECOVERY_MS;
+    return REFUSALS.includes(kind) && isBackoffShort ? QUICK_RECOVERY_MS : RECOVERY_MS;
   };
   return faults
     .filter((fault) => processes.some((process) => hinders(fault, process, duty)))
     .map((fault) => withRecovery(fault, recoveryMs(fault)));
 }
 
+/** The faults that may delay these processes. A row of stale answers amounts to a refusal. */
+function noticedFaults(journal: Journal, processes: readonly Process[]): Fault[] {
+  const faults = faultsOf(journal, processes).filter(({ kind }) => !HARMLESS.includes(kind));
+  const stale = faults.filter(({ kind }) => kind === "stale");
+  const endsRow = ({ process, request, from }: Fault) =>
+    stale.filter(
+      (each) =>
+        each.process === process &&
+        each.request === request &&
+        overlaps(each, { from: from - STALE_ROW.ms, until: from }),
+    ).length >= STALE_ROW.count;
+  return faults.map((it) => (it.kind === "stale" && endsRow(it) ? { ...it, kind: "refuse" } : it));
+}
+
 /** When a worker takes the store for slow, and so gives its peers and its starts more time. */
 export function warySpans(journal: Journal, worker: Process): Span[] {
-  return faultsOf(journal, [worker])
+  return noticedFaults(journal, [worker])
     .filter(({ kind }) => kind === "slow" || REFUSALS.includes(kind))
     .filter((fault) => hinders(fault, worker, "take"))
     .map((fault) => extended(fault, WARY_MS));
@@ -88,7 +113,7 @@ function withRecovery(fault: Fault, ms: number): Span {
 function hinders({ kind, request = "", from }: Fault, { leases }: Process, duty: Duty): boolean {
   // The journal shows when a worker's lease really ends.
   if (kind === "leaseLate") return false;
-  if (kind === "skew") return duty !== "watch";
+  if (kind === "skew") return duty === "take" || duty === "timer";
   if (OF_A_LEASE.includes(kind) && duty !== "timer") {
     const held = leases.filter((lease) => overlaps(lease, { from, until: from }));
     const isSpared = held.length > 0 && held.every(({ until }) => until > from + ROUNDING_MS);

@@ -40,6 +40,8 @@ export class Room {
   readonly waits: readonly Phase[];
   /** All running phases, in order. */
   readonly takes: readonly Phase[];
+  /** The queues that have tasks under each limit. */
+  readonly #queuesOf = new Map<string, Set<string>>();
   readonly #known = new Map<string | Phase, readonly Span[]>();
 
   constructor(journal: Journal) {
@@ -47,6 +49,11 @@ export class Room {
     const phases = journal.tasks.flatMap((task) => task.phases).sort(byStart);
     this.waits = phases.filter(({ state, task }) => state === "pending" && !task.isIdle);
     this.takes = phases.filter(({ holder }) => holder);
+    for (const { queue, limits } of phases) {
+      for (const { name } of limits) {
+        this.#queuesOf.set(name, (this.#queuesOf.get(name) ?? new Set<string>()).add(queue));
+      }
+    }
   }
 
   /** The workers of a phase's queue, whether or not they know its type. */
@@ -133,7 +140,7 @@ export class Room {
     return Math.min(MARGIN_MS_MAX, Math.max(MARGIN_MS_MIN, 2 * longest(waits)));
   }
 
-  /** When faults may delay a worker's take of a task. Any worker may hold up a permit. */
+  /** When faults may delay a worker's take of a task. */
   disturbed(worker: Process, wait: Phase): Span[] {
     const peers = this.unresponsivePeers(worker, wait);
     const unlisted = this.#once(`gaps of ${worker.name}`, () =>
@@ -142,18 +149,53 @@ export class Room {
     return [
       ...this.#disturbances(worker),
       ...unlisted,
-      ...(this.workersOf(wait).length > 1 ? this.#wary(worker) : []),
-      ...atLeast(wait.limits.length > 0 ? 1 : 2, peers),
+      ...this.#waryOfPeers(worker, wait),
+      ...atLeast(2, peers),
+      ...this.#stuckPermits(worker, wait),
     ];
+  }
+
+  /** A wary worker waits longer only for peers that are listed. */
+  #waryOfPeers(worker: Process, wait: Phase): readonly Span[] {
+    const peers = this.#peersOf(worker, wait);
+    return this.#once(`${worker.name} wary of ${peers.map(({ name }) => name)}`, () =>
+      atLeast(1, peers.flatMap(listedSpans)).flatMap((span) => within(span, this.#wary(worker))),
+    );
+  }
+
+  /** When another worker that has had a permit of one of the task's limits cannot give it back. */
+  #stuckPermits(worker: Process, { limits }: Phase): Span[] {
+    return limits.flatMap(({ name }) =>
+      this.#once(`permits of ${name} for ${worker.name}`, () =>
+        this.journal.processes.flatMap((peer) => {
+          const first = this.takes.find(
+            (take) => take.holder?.process === peer && hasLimit(take, name),
+          );
+          if (!first || peer === worker) return [];
+          return within({ from: first.from - REQUEST_MS, until: NEVER }, this.#unresponsive(peer));
+        }),
+      ),
+    );
   }
 
   /** When other workers of the queue may be unresponsive, with separate spans for each. */
   unresponsivePeers(worker: Process, wait: Phase): Span[] {
-    const { processes } = this.journal;
-    const peers = wait.limits.length > 0 ? processes : this.workersOf(wait);
-    return peers
-      .filter((peer) => peer !== worker && peer.leases.length > 0)
-      .flatMap((peer) => this.#disturbances(peer));
+    return this.#peersOf(worker, wait).flatMap((peer) => this.#unresponsive(peer));
+  }
+
+  /** The other workers of the task's queue, and of each queue that shares a limit with it. */
+  #peersOf(worker: Process, { queue, limits }: Phase): Process[] {
+    const queues = [queue, ...limits.flatMap(({ name }) => [...(this.#queuesOf.get(name) ?? [])])];
+    return this.journal.processes.filter(
+      (peer) => peer !== worker && peer.slots && queues.some((it) => peer.queues.includes(it)),
+    );
+  }
+
+  /** The faults of a worker concern its peers only while it is listed. */
+  #unresponsive(peer: Process): readonly Span[] {
+    return this.#once(`unresponsive ${peer.name}`, () =>
+      listedSpans(peer).flatMap((span) => within(span, this.#disturbances(peer))),
+    );
   }
 
   #disturbances(worker: Process): readonly Span[] {
@@ -214,6 +256,16 @@ export function servingSpan({ readyAt, stopsAt, types }: Process, { name }: Task
 /** Whether the task had lost several workers before this phase. */
 export function isSuspect({ task, from }: Phase): boolean {
   return task.phases.filter((each) => each.from < from && isLost(each)).length >= SUSPECT_FROM;
+}
+
+/** While others count on a worker, and until they have freed what it held. */
+function listedSpans({ leases }: Process): Span[] {
+  const spans = leases.map((lease) => extended(lease, UNRESPONSIVE_MS));
+  return atLeast(1, spans);
+}
+
+function hasLimit({ limits }: Phase, name: string): boolean {
+  return limits.some((limit) => limit.name === name);
 }
 
 function hadError({ next, runs }: Phase): boolean {
