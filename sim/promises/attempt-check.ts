@@ -1,12 +1,10 @@
 /** A task gets the attempts of its policy, no more and no fewer, and with `atMostOnce` one. */
 import { type Attempt, attemptsOf } from "./attempts.ts";
-import { disturbances, hadFault, isLost, isRescued } from "./faults.ts";
-import type { Journal, Phase, Process, Task } from "./journal.ts";
-import { longest, type Span, timeText, within, without } from "./spans.ts";
+import { chancesToRescue, hadFault, isLost, isRescued, RESCUE_MS } from "./faults.ts";
+import type { Journal, Phase, Task } from "./journal.ts";
+import { longest, timeText } from "./spans.ts";
 import { isEnd, isWorkflow } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
-
-const RESCUE_MS = 2_000;
 
 /** Judges what has followed each attempt. */
 export function checkAttempts(journal: Journal, verdicts: Verdicts): void {
@@ -66,19 +64,11 @@ function checkRescue(journal: Journal, phase: Phase, verdicts: Verdicts): void {
   const until = Math.min(phase.until, journal.endedAt);
   const wait = { from: phase.holder?.lease.until ?? until, until };
   if (wait.from > until || phase.runs.length === 0) return;
-  const chances = journal.processes.flatMap((each) => chancesToRescue(journal, each, wait));
+  const chances = chancesToRescue(journal, wait);
   const isInTime = longest(chances) <= RESCUE_MS;
   const hasDeadline = longest([wait]) <= RESCUE_MS || chances.some((it) => it.until === until);
   verdicts.expect("attempts: lost worker", phase.task.id, isInTime && hasDeadline, () => [
     `its worker was lost at ${timeText(wait.from)}, and had it until ${timeText(until)}`,
     isInTime && "slow store",
   ]);
-}
-
-/** The parts of a wait in which a worker is listed, and no fault hinders it. */
-function chancesToRescue(journal: Journal, worker: Process, wait: Span): Span[] {
-  if (worker.slots === 0) return [];
-  const serving = { from: worker.readyAt, until: Math.min(worker.stopsAt, worker.until) };
-  const hindered = disturbances(journal, [worker], "rescue");
-  return within(wait, within(serving, worker.leases)).flatMap((it) => without(it, hindered));
 }

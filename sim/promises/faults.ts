@@ -1,10 +1,12 @@
 /** Whom a fault touches, and for how long. No fault excuses anything outside of that time. */
 import type { Fault, Journal, Phase, Process } from "./journal.ts";
 import type { Excuse } from "./manual.ts";
-import { covers, extended, longest, NEVER, overlaps, type Span, without } from "./spans.ts";
+import { covers, extended, longest, NEVER, overlaps, type Span, within, without } from "./spans.ts";
 
 /** Clocks show whole milliseconds. */
 export const ROUNDING_MS = 2;
+/** The time in which a worker returns the tasks and permits of a lost one. */
+export const RESCUE_MS = 2_000;
 /** A Beat whose clock is further ahead steps down, so that clock excuses nothing. */
 const LEAP_MS = 60_000;
 /** After a fault, a process repeats its requests and registers again within this time. */
@@ -144,6 +146,24 @@ export function unlistedSpans(journal: Journal, worker: Process): Span[] {
     }))
     .filter((gap) => gap.from < gap.until && disturbed.some((span) => covers(span, gap.from)))
     .map((gap) => extended(gap, RECOVERY_MS));
+}
+
+/** For each worker, the parts of a wait in which it is listed, and no fault hinders a rescue. */
+export function chancesToRescue(journal: Journal, wait: Span): Span[] {
+  const workers = journal.processes.filter(({ slots }) => slots > 0);
+  return workers.flatMap((worker) => {
+    const serving = { from: worker.readyAt, until: Math.min(worker.stopsAt, worker.until) };
+    const hindered = disturbances(journal, [worker], "rescue");
+    return within(wait, within(serving, worker.leases)).flatMap((it) => without(it, hindered));
+  });
+}
+
+/** From the end of a lease until a rescuer has had its time. */
+export function rescueSpan(journal: Journal, lostAt: number): Span {
+  const ends = chancesToRescue(journal, { from: lostAt, until: NEVER })
+    .filter((chance) => longest([chance]) >= RESCUE_MS)
+    .map(({ from }) => from + RESCUE_MS);
+  return { from: lostAt, until: Math.min(NEVER, ...ends) };
 }
 
 /** The disturbances for the duties of a Beat, which also wait for an election. */

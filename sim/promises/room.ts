@@ -3,12 +3,13 @@
  * remaining time is certain.
  */
 import type { Possible } from "./calls.ts";
-import { disturbances, isLost, unlistedSpans, warySpans } from "./faults.ts";
+import { disturbances, isLost, rescueSpan, unlistedSpans, warySpans } from "./faults.ts";
 import type { Journal, Limit, Phase, Process, Task } from "./journal.ts";
 import { limitNumbers, limitPauses, poolOf, queuePauses, queueSlots } from "./settings.ts";
 import {
   atLeast,
   byStart,
+  covers,
   extended,
   longest,
   NEVER,
@@ -151,7 +152,7 @@ export class Room {
       ...unlisted,
       ...this.#waryOfPeers(worker, wait),
       ...atLeast(2, peers),
-      ...this.#stuckPermits(worker, wait),
+      ...this.#stuckPermits(wait),
     ];
   }
 
@@ -163,16 +164,17 @@ export class Room {
     );
   }
 
-  /** When another worker that has had a permit of one of the task's limits cannot give it back. */
-  #stuckPermits(worker: Process, { limits }: Phase): Span[] {
+  /** When a worker that has had a permit of one of the task's limits cannot give it back. */
+  #stuckPermits({ limits }: Phase): Span[] {
     return limits.flatMap(({ name }) =>
-      this.#once(`permits of ${name} for ${worker.name}`, () =>
+      this.#once(`permits of ${name}`, () =>
         this.journal.processes.flatMap((peer) => {
           const first = this.takes.find(
             (take) => take.holder?.process === peer && hasLimit(take, name),
           );
-          if (!first || peer === worker) return [];
-          return within({ from: first.from - REQUEST_MS, until: NEVER }, this.#unresponsive(peer));
+          if (!first) return [];
+          const stuck = [...this.#unresponsive(peer), ...this.#unrescued(peer)];
+          return within({ from: first.from - REQUEST_MS, until: NEVER }, stuck);
         }),
       ),
     );
@@ -195,6 +197,15 @@ export class Room {
   #unresponsive(peer: Process): readonly Span[] {
     return this.#once(`unresponsive ${peer.name}`, () =>
       listedSpans(peer).flatMap((span) => within(span, this.#disturbances(peer))),
+    );
+  }
+
+  /** The permits of a lost worker stay taken until its rescue. */
+  #unrescued(worker: Process): readonly Span[] {
+    return this.#once(`rescues of ${worker.name}`, () =>
+      worker.leases
+        .filter(({ until }) => this.#disturbances(worker).some((span) => covers(span, until)))
+        .map(({ until }) => rescueSpan(this.journal, until)),
     );
   }
 
