@@ -63,6 +63,7 @@ export class Striker {
   #outages = 0;
   /** Since the last first fault that may have stopped a process. */
   #changes = CHANGES_BETWEEN / 2;
+  #stoppedAt = 0;
 
   constructor(world: StrikerWorld, tactics: Tactics, chance: Chance) {
     this.#world = world;
@@ -89,15 +90,23 @@ export class Striker {
     if (!strike) return false;
     const isLight = LIGHT.includes(strike);
     const stops = !isLight && !RESENDS.includes(strike);
-    const isNew = seen === 1 && tasks.length > 0 && kind !== "read";
-    if (stops && !isNew && this.#changes < CHANGES_BETWEEN) return false;
+    if (stops && !this.#mayStop(moment, seen)) return false;
     const probability =
       rate * (isLight ? 1 / Math.sqrt(seen) : weight * this.#rarity(strike, seen));
     if (!this.#chance.happens(probability) || !this.#strike(strike, moment)) return false;
-    if (stops) this.#changes = 0;
+    if (stops) [this.#changes, this.#stoppedAt] = [0, this.#world.network.scheduler.now];
     if (isLight && !this.#chance.happens(LIGHT_WOUNDS)) return true;
     this.#wounds.push({ tasks, process, until: this.#world.network.scheduler.now + FOLLOW_MS });
     return true;
+  }
+
+  /** A new shape may not come again, so it need not wait for other work. */
+  #mayStop({ kind, tasks }: Moment, seen: number): boolean {
+    const { calmMs } = this.#tactics;
+    const sinceMs = this.#world.network.scheduler.now - this.#stoppedAt;
+    const isNew = seen === 1 && tasks.length > 0 && kind !== "read";
+    if (isNew && kind === "handle") return sinceMs >= calmMs / 2;
+    return sinceMs >= calmMs && (isNew || this.#changes >= CHANGES_BETWEEN);
   }
 
   #rarity(strike: Strike, seen: number): number {
@@ -139,7 +148,7 @@ export class Striker {
   #cause(strike: Strike, moment: Moment, victim: Victim): boolean {
     const chance = this.#chance;
     const { network, incidents } = this.#world;
-    const aim = (kind: Aim["kind"], on: string, how?: Pick<Aim, "ms" | "changes">) => {
+    const aim = (kind: Aim["kind"], on: string, how?: Pick<Aim, "ms" | "resetMs" | "changes">) => {
       network.aims = [...network.aims, { kind, actor: victim.name, on, ...how }];
     };
     const befall = (kind: Parameters<Incidents["befall"]>[0]["kind"], ms: number) =>
@@ -170,6 +179,9 @@ export class Striker {
       case "refuse":
       case "full":
         aim(strike, moment.what);
+        return true;
+      case "reset":
+        aim("dropReply", moment.what, { resetMs: chance.pick([1, 50, 400]) });
         return true;
       case "stale":
         aim(strike, moment.what, { changes: chance.pick([1, 2, Number.POSITIVE_INFINITY]) });

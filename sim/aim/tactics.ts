@@ -30,6 +30,8 @@ export const STRIKES = {
   late: ["send"],
   dropRequest: ["read", "send"],
   dropReply: ["send"],
+  /** The connection breaks after the commit is applied, so the process sends it again soon. */
+  reset: ["send"],
   refuse: ["read", "send"],
   full: ["send"],
   stale: ["read"],
@@ -51,15 +53,17 @@ export interface Tactics {
   readonly second: readonly Strike[];
   /** The probability of a strike at a kind of moment that is new. It falls as the kind recurs. */
   readonly rate: number;
+  /** The least time between two faults that stop a process, in which slow handlers get on. */
+  readonly calmMs: number;
   /** A store that cannot be reached refuses requests, instead of leaving them unanswered. */
   readonly refuses: boolean;
 }
 
 const ALL = Object.keys(STRIKES) as readonly Strike[];
 /** These stop no process and no task for long, so a world can have many of them. */
-export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse"];
+export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse", "reset"];
 /** Any commit must survive these, so they also strike at shapes that have become usual. */
-export const RESENDS: readonly Strike[] = ["dropReply", "late"];
+export const RESENDS: readonly Strike[] = ["dropReply", "late", "late"];
 const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous", "blackout"];
 /** A server that has lost an answer is often gone when the request is sent again. */
 const REFUSALS: readonly Strike[] = ["refuse", "refuse", "full"];
@@ -78,7 +82,8 @@ export function planTactics(chance: Chance): Tactics {
       [0.6, RIVALS],
       [0.5, ["hold"]],
       [0.6, ["stale"]],
-      [0.55, RESENDS],
+      [0.4, ["reset"]],
+      [0.5, RESENDS],
       [0.6, DOUBTS],
       [0.7, ALL],
     ),
@@ -92,6 +97,7 @@ export function planTactics(chance: Chance): Tactics {
       [0.5, ALL],
     ),
     rate: chance.pick([0.4, 0.7, 1]),
+    calmMs: chance.pick([0, 0, 3_000, 5_000]),
     refuses: chance.happens(0.5),
   };
 }

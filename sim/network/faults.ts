@@ -43,6 +43,8 @@ export interface Aim {
   readonly on: string;
   /** The length of a delay. Default: random. */
   readonly ms?: number;
+  /** The sender learns of a lost answer after this time, instead of waiting for it in vain. */
+  readonly resetMs?: number;
   /** How many of the last changes of its range a stale read lacks. Default 1. */
   readonly changes?: number;
 }

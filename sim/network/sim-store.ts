@@ -248,8 +248,10 @@ export class SimStore implements Store {
       if (network.restores?.outage === "silent") return;
       const answer =
         full && network.chance.happens(0.5) ? FULL : attempt(() => act(late !== undefined));
-      const lost = network.strike("dropReply", asked) || this.#process.deafUntil > scheduler.now;
-      if (!lost) replied(() => (full ? FULL : answer));
+      const dropped = network.strike("dropReply", asked);
+      if (this.#process.deafUntil > scheduler.now) return;
+      if (!dropped) replied(() => (full ? FULL : answer));
+      else if (dropped.resetMs) scheduler.after(dropped.resetMs, () => replied(() => RESET));
     };
     scheduler.after(delayMs, arrive, { what: `${this.#process.name} > ${what}`, wakes: false });
   }
@@ -291,6 +293,8 @@ type Answered<Answer> = { readonly value: Answer } | { readonly error: unknown }
 
 /** etcd's answer after its alarm was raised, whether or not it has applied the request. */
 const FULL = { error: new StoreFullError("The store is out of space.", "unknown") };
+
+const RESET = { error: new StoreUnavailableError("The connection was reset.", "unknown") };
 
 function raise(error: Error): never {
   throw error;

@@ -2,6 +2,7 @@ import type { WatchEvent } from "../../src/store/store.ts";
 import { budgetKey, poolOf } from "../../src/task/keys/limit-keys.ts";
 import { type BudgetRecord, decodeBudget } from "../../src/task/records/budget-record.ts";
 import type { LimitRecord } from "../../src/task/records/limit-record.ts";
+import { EPOCH_MS } from "../engine/life-clock.ts";
 
 /** The least that the start of a handler costs, and until when that counts. */
 interface Debt {
@@ -24,16 +25,21 @@ export class Budgets {
     }
   }
 
-  /** Applies an event, and says what its budget lacks. No clock has shown more than `at`. */
-  apply(event: WatchEvent, at: number): string | undefined {
+  /** Applies an event, and says what its budget lacks. No clock was wrong by more than `errorMs`. */
+  apply(event: WatchEvent, at: number, errorMs: number): string | undefined {
     const { key } = event;
     if (!key.startsWith(budgetKey(""))) return undefined;
     if (event.type === "put") this.#stored.set(key, decodeBudget(event.entry.value));
     else this.#stored.delete(key);
-    const debts = (this.#debts.get(key) ?? []).filter(({ until }) => until > at);
-    const owed = debts.reduce((sum, { cost }) => sum + cost, 0);
-    const counted = this.#used(key, 0);
-    return counted < owed ? `it counts ${counted}, but its handlers have cost ${owed}` : undefined;
+    const debts = (this.#debts.get(key) ?? []).filter(({ until }) => until > at + errorMs);
+    // It must count enough now, and also when the earlier starts have ceased to count.
+    let owed = 0;
+    for (const { cost, until } of debts.toReversed()) {
+      owed += cost;
+      const counted = this.#used(key, EPOCH_MS + until - errorMs);
+      if (counted < owed) return `it counts ${counted} for handlers that have cost ${owed}`;
+    }
+    return undefined;
   }
 
   /** How much of a budget is used or reserved at a wall time. */

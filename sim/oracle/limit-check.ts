@@ -109,7 +109,7 @@ export class LimitCheck {
     }
     for (const event of events) {
       this.#numbers.apply(event);
-      const lack = this.#budgets.apply(event, now.at + now.skewMs + ROUNDING_MS);
+      const lack = this.#budgets.apply(event, now.at, now.skewMs + ROUNDING_MS);
       if (lack) this.#find("W8", revision, event.key, lack);
     }
     for (const step of steps) {

@@ -4,10 +4,11 @@
  */
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import { chanceFor } from "../engine/chance.ts";
-import { MOVES, type Move } from "./handlers.ts";
+import { DECLARED, MOVES, type Move } from "./handlers.ts";
 import type { Step } from "./plan-data.ts";
 
 const TASKS = 0.6;
+const LIMIT_WORLDS = 0.6;
 const PAUSE_MS_MAX = 2_000;
 const TIMEOUT_WORLDS = 0.35;
 const RETRY_WORLDS = 0.3;
@@ -41,6 +42,9 @@ export function withHabits(seed: number, steps: readonly Step[]): readonly Step[
   const timeout = chance.happens(TIMEOUT_WORLDS) && { timeout: { soft: 1_000, hard: 2_000 } };
   const retry = chance.happens(RETRY_WORLDS) && { retry: chance.pick(RETRIES) };
   const reports = chance.happens(REPORT_WORLDS) && ({ reports: true } as const);
+  // A handler that outlives its attempt keeps its permit.
+  const limit = timeout &&
+    chance.happens(LIMIT_WORLDS) && { limit: { across: "slow", running: 4 } };
   const few = [
     chance.pick(timeout || reports ? SLOW_MOVES : USUAL_MOVES),
     chance.pick(USUAL_MOVES),
@@ -51,7 +55,12 @@ export function withHabits(seed: number, steps: readonly Step[]): readonly Step[
     const moves = [chance.pick(few), ...act.input.moves.slice(1)];
     const input = { ...act.input, ...reports, moves };
     // A batch has one timeout for all its tasks.
-    const options = { ...act.options, ...retry, ...(act.name !== "batched" && timeout) };
+    const options = {
+      ...(act.name !== DECLARED && limit),
+      ...act.options,
+      ...retry,
+      ...(act.name !== "batched" && timeout),
+    };
     return { ...step, act: { ...act, input, options } };
   });
 }
