@@ -6,6 +6,9 @@ import { NEVER, overlaps, type Span } from "./spans.ts";
 /** How long a request may be on its way or be repeated. */
 export const UNSETTLED_MS = 30_000;
 
+/** The last request of a process that dies may arrive this much later, without any fault. */
+const IN_FLIGHT_MS = 10;
+
 /** A value that a setting may have had during a span. */
 export interface Possible<Value> extends Span {
   readonly value: Value;
@@ -19,7 +22,7 @@ export function isTouched(journal: Journal, call: Call): boolean {
 /** When a call may have taken effect. A transaction does so at any time after its commit. */
 export function effectOf(journal: Journal, call: Call): Span {
   if (call.options.tx) return { from: call.from, until: NEVER };
-  const until = Math.min(call.until, call.process.until);
+  const until = Math.min(call.until, call.process.until + IN_FLIGHT_MS);
   return { from: call.from, until: isTouched(journal, call) ? until + UNSETTLED_MS : until };
 }
 
