@@ -99,23 +99,28 @@ async function play({ n, stages, laps, variant }: SagaInput, scene: Scene): Prom
 function request(scene: Scene, part: SagaPart, as: string): Promise<unknown> {
   const { ctx, variant, saga, leg } = scene;
   const how = { as, queue: ctx.queue };
+  const undo = "undo" in part && part.undo ? { undo: undoOf(scene, as, part.undo) } : undefined;
   // Each value of `undoIfUnsure` has an overload of its own, and none accepts both.
-  const undo =
-    "undo" in part && part.undo
-      ? { undo: undoOf(scene, as, part.undo), undoIfUnsure: (part.undoIfUnsure === true) as false }
-      : {};
-  const child = { ...how, ...undo, streams: isShown(as) };
+  const isUnsure = "undoIfUnsure" in part && part.undoIfUnsure === true;
+  const unsure = undo && isUnsure ? ({ ...undo, undoIfUnsure: true } as const) : undefined;
+  const child = { ...how, streams: isShown(as) };
+  const runChild = (task: BaseTask, input: unknown) =>
+    unsure
+      ? ctx.run(task, input, { ...child, ...unsure })
+      : ctx.run(task, input, { ...child, ...undo });
   switch (part.kind) {
-    case "function":
-      return ctx.step(as, (step) => work(scene, as, part.tries, step), undo);
+    case "function": {
+      const fn = (step: StepContext) => work(scene, as, part.tries, step);
+      return unsure ? ctx.step(as, fn, unsure) : ctx.step(as, fn, { ...undo });
+    }
     case "task":
-      return ctx.run(leg, { n: 0, moves: part.moves, variant }, child);
+      return runChild(leg, { n: 0, moves: part.moves, variant });
     case "map": {
       const inputs = Array(part.count).fill({ n: 0, moves: part.moves, variant });
       return ctx.map(leg, inputs, { ...how, open: 4 }).then(({ count }) => count);
     }
     case "saga":
-      return ctx.run(saga, { n: 0, moves: [], ...part.program, variant }, child);
+      return runChild(saga, { n: 0, moves: [], ...part.program, variant });
     case "crowd":
       return ctx.all(Array.from({ length: CROWD }, (_, at) => ctx.step(`${as}-${at}`, () => at)));
     case "sleep":
