@@ -162,6 +162,8 @@ export interface Run extends Span {
   hasRace?: boolean;
   /** What it has passed to `ctx.setCost`. */
   realCost?: number;
+  /** When `ctx.signal` has aborted. */
+  abortedAt?: number;
   readonly steps: Step[];
   end?: RunEnd;
 }

@@ -2,6 +2,7 @@
  * Judges a journal by the manual. Nothing in this folder imports the product, so a bug there cannot
  * make the judge agree with it.
  */
+import { checkAborts } from "./abort-check.ts";
 import { checkAttempts } from "./attempt-check.ts";
 import { checkCancels } from "./cancel-check.ts";
 import type { Journal } from "./journal.ts";
@@ -25,6 +26,7 @@ export function judge(journal: Journal): Verdicts {
   checkTimes(journal, verdicts);
   checkAttempts(journal, verdicts);
   checkCancels(journal, verdicts);
+  checkAborts(journal, verdicts);
   checkKeys(journal, verdicts);
   checkLimits(journal, verdicts);
   checkSteps(journal, verdicts);

@@ -20,6 +20,7 @@ export const RULES = {
   "attempts: lost worker": ["guides/failure.md", "return to their queues within 2 s more"],
   "at most once: start": ["reliability.md", "task begins once"],
   "cancel: task": ["guides/failure.md", "A running handler has the `grace` period to stop"],
+  "cancel: signal": ["guides/failure.md", "the task is running, and its signal aborts"],
   "cancel: steps": ["guides/workflows.md", "After a cancel, no further step starts"],
   "cancel: children": ["guides/failure.md", "stops all its steps and runs their undos"],
   "keys: unique": ["guides/unique.md", "no second task until the first has ended"],

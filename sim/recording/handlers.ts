@@ -1,4 +1,5 @@
 /** Records the calls of a task's handler, and the steps that it requests. */
+import { onAbort } from "../../src/base/async/aborted.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../src/task/define/outcome.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
@@ -44,6 +45,7 @@ export function recordHandler(witness: Witness, task: BaseTask): void {
     };
     phase.runs.push(run);
     phase.task.runs.push(run);
+    onAbort(ctx.signal, () => Object.assign(run, { abortedAt: recorder.now }));
     recordSteps({ witness, run, ctx, isKept: witness.span() });
     around(ctx, "setCost", (setCost, args) => {
       run.realCost = Number(args[0]);
@@ -60,10 +62,10 @@ export function recordHandler(witness: Witness, task: BaseTask): void {
 }
 
 /** The call whose options a task has got. */
-function callerOf({ calls }: Journal, { order, tick }: Task): Call | undefined {
+function callerOf({ calls }: Journal, { id, order }: Task): Call | undefined {
   const isOfSchedule = (call: Call) =>
-    call.method === "schedules.upsert" && call.subject === tick?.schedule;
-  return order?.call ?? (tick && calls.findLast(isOfSchedule));
+    call.method === "schedules.upsert" && id.startsWith(`${call.subject}@`);
+  return order?.call ?? calls.findLast(isOfSchedule);
 }
 
 function endByResult(result: unknown): RunEnd {
