@@ -38,7 +38,7 @@ type Modes = Omit<SeedsTask, "first" | "count">;
 /** The worlds that a seed may have besides the usual one, each with its share of the seeds. */
 const MIX: readonly (readonly [share: number, modes: Modes])[] = [
   [0.08, { restores: true }],
-  [0.05, { replace: true, aimed: true }],
+  [0.1, { replace: true, aimed: true }],
   [0.05, { hooks: true, aimed: true }],
   [0.03, { operator: true, aimed: true }],
   [0.02, { deploys: true, aimed: true }],

@@ -186,6 +186,10 @@ export class Striker {
       case "stale":
         aim(strike, moment.what, { changes: chance.pick([1, 2, Number.POSITIVE_INFINITY]) });
         return true;
+      case "compact":
+        network.count(strike);
+        network.compact(network.storage.revision);
+        return true;
       case "vanish": {
         const lastMs = chance.pick([0, 20, 500]) + soonMs;
         befall("mute", lastMs + 1);

@@ -40,6 +40,7 @@ export const STRIKES = {
   outage: ["send", "apply", "handle"],
   restart: ["send", "apply", "handle"],
   "end a lease": ["apply", "handle"],
+  /** The history ends with this commit, so each watch that waits for it must list its range anew. */
   compact: ["apply"],
 } as const satisfies Record<string, readonly MomentKind[]>;
 
@@ -61,7 +62,7 @@ export interface Tactics {
 
 const ALL = Object.keys(STRIKES) as readonly Strike[];
 /** These stop no process and no task for long, so a world can have many of them. */
-export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse", "reset"];
+export const LIGHT: readonly Strike[] = ["rival", "hold", "stale", "refuse", "reset", "compact"];
 /** Any commit must survive these, so they also strike at shapes that have become usual. */
 export const RESENDS: readonly Strike[] = ["dropReply", "late", "late"];
 const DEATHS: readonly Strike[] = ["kill", "vanish", "posthumous", "blackout"];
@@ -86,6 +87,7 @@ export function planTactics(chance: Chance): Tactics {
       [0.5, RESENDS],
       [0.6, DOUBTS],
       [0.7, ALL],
+      [0.3, ["compact"]],
     ),
     second: some(
       [0.6, DEATHS],

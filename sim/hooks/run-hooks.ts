@@ -16,7 +16,7 @@ import { Restores } from "../restores/restores.ts";
 import { Actor, type SimLife } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
 import type { Role } from "../world/plan-data.ts";
-import { aimFaults, planFaults } from "../world/random-faults.ts";
+import { aimFaults, planFaults, rivalsCalling } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { HookCheck } from "./hook-check.ts";
 import { ORDERED, tasksOf } from "./tasks.ts";
@@ -67,13 +67,18 @@ export async function runHooks(
   const hasFailed = () => check.findings.length > 0;
   // The workers publish their definitions first.
   await scheduler.run(1_000, hasFailed);
-  if (options.aimed) aimFaults(network, actors, seed, CALLS_MS);
+  const rival = (id: string, chance: Chance) => {
+    const { app } = chance.pick(users);
+    if (app && IDS.includes(id)) call(app, customer, id, chance).catch(() => {});
+  };
+  if (options.aimed)
+    aimFaults(network, actors, seed, CALLS_MS, rivalsCalling(network, seed, rival));
   else if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
   const chance = chanceFor(seed, "calls");
   for (let count = 0; count < 120; count += 1) {
     scheduler.after(chance.between(0, CALLS_MS), () => {
       const { app } = chance.pick(users);
-      if (app) call(app, customer, chance).catch(() => {});
+      if (app) call(app, customer, chance.pick(IDS), chance).catch(() => {});
     });
   }
   await scheduler.run(2 * CALLS_MS, hasFailed);
@@ -89,8 +94,7 @@ export async function runHooks(
 }
 
 /** `customer` is the definition of the producer that has one. */
-function call({ tasks }: App, customer: BaseTask, chance: Chance): Promise<unknown> {
-  const id = chance.pick(IDS);
+function call({ tasks }: App, customer: BaseTask, id: string, chance: Chance): Promise<unknown> {
   const options = { id, ...chance.pick(OPTIONS) };
   return chance.pick<() => Promise<unknown>>([
     () => tasks.enqueue("job", id, options),

@@ -10,7 +10,7 @@ import type { HistoryCheck } from "./history-check.ts";
 /**
  * Checks that a schedule handles every instant exactly once: it creates a task or counts the
  * instant as skipped. It may only go back to the current time, after a clock that was ahead; no
- * instant creates a second task.
+ * instant creates a second task. A run changes nothing that users have set.
  */
 export class ScheduleCheck {
   readonly findings: Finding[] = [];
@@ -62,6 +62,9 @@ export class ScheduleCheck {
         this.findings.push({ invariant: "I10", revision, subject: name, what });
       };
       this.#checkMade(name, events, find);
+      if (events.some((each) => isRunOf(name, each)) && settingsOf(before) !== settingsOf(next)) {
+        find("a run has taken back its edit, pause or removal");
+      }
       if (before && isRealigned(before, next)) this.#since.set(name, next.reckonedAt ?? 0);
       else if (before) this.#checkStep(name, before, next, events, find);
     }
@@ -128,6 +131,11 @@ function instantsIn(from: number, to: number, everyMs: number): number[] {
 function isRealigned(before: ScheduleRecord, next: ScheduleRecord): boolean {
   const same = rhythmOf(before) === rhythmOf(next) && count(before) === count(next);
   return same && next.reckonedAt !== before.reckonedAt;
+}
+
+/** What only users change. */
+function settingsOf(record: ScheduleRecord | undefined): string | undefined {
+  return record && JSON.stringify([record.definition, record.paused, record.createdAt]);
 }
 
 function rhythmOf({ definition }: ScheduleRecord): string {

@@ -19,8 +19,15 @@ const BRIEF: Post = { n: 0, ms: 20, work: "obeys" };
 /** Makes a call after `ms`, in one of the producers. */
 type Later = (ms: number, call: (app: App) => Promise<unknown>) => void;
 
-/** Plans the calls of a seed. Each may be refused, or fail with the store. */
-export function planCalls(seed: number, scheduler: Scheduler, producers: readonly Actor[]): void {
+/**
+ * Plans the calls of a seed. Each may be refused, or fail with the store. Returns a rival, who at
+ * once changes or replaces one of the posts.
+ */
+export function planCalls(
+  seed: number,
+  scheduler: Scheduler,
+  producers: readonly Actor[],
+): (id: string) => void {
   const chance = chanceFor(seed, "calls");
   const later: Later = (ms, call) => {
     const producer = chance.pick(producers);
@@ -28,6 +35,7 @@ export function planCalls(seed: number, scheduler: Scheduler, producers: readonl
   };
   // The key "b" has both kinds of `replace`.
   const kindOfA = chance.pick([true, true, "always"] as const);
+  const replacements = new Map<string, (app: App) => Promise<unknown>>();
   for (let index = 0; index < POSTS; index += 1) {
     const id = `post-${index}`;
     const at = BURST_MS * chance.below(CALLS_MS / BURST_MS);
@@ -37,6 +45,7 @@ export function planCalls(seed: number, scheduler: Scheduler, producers: readonl
     const options = { id, unique: { key, replace }, in: chance.pick([0, 0, 0, 2_000]) };
     const enqueue = (app: App) => app.tasks.enqueue("post", input, options);
     later(at, enqueue);
+    replacements.set(id, (app) => app.tasks.enqueue("post", BRIEF, { unique: options.unique }));
     if (chance.happens(0.2)) later(at + 900, enqueue);
     for (let count = chance.pick([0, 0, 1, 2]); count > 0; count -= 1) {
       later(at + chance.pick([200, 1_000, 2_000]), changeOf(chance, id));
@@ -52,6 +61,12 @@ export function planCalls(seed: number, scheduler: Scheduler, producers: readonl
   if (chance.happens(0.4)) planTimer(chance, later);
   if (chance.happens(0.5)) planUploads(chance, later);
   if (chance.happens(0.4)) planUnkept(chance, later);
+  return (id) => {
+    const replace = replacements.get(id);
+    const hasten = ({ tasks }: App) => tasks.edit(id, { in: 0 });
+    const cancel = ({ tasks }: App) => tasks.cancel(id);
+    if (replace) later(0, chance.pick([replace, hasten, cancel, changeOf(chance, id)]));
+  };
 }
 
 /** Replaces work that outlasts the grace of its cancel, or never ends. */

@@ -8,7 +8,7 @@ import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
 import { HookCheck } from "../hooks/hook-check.ts";
-import { FAULTS, NO_FAULTS } from "../network/faults.ts";
+import { NO_FAULTS } from "../network/faults.ts";
 import { Network } from "../network/network.ts";
 import type { Finding, Invariant } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
@@ -16,10 +16,9 @@ import { restoresOf, type WorldOptions } from "../restores/plan.ts";
 import { Restores } from "../restores/restores.ts";
 import { awaitingRestart } from "../sagas/restarts.ts";
 import { Actor, type SimLife } from "../world/actor.ts";
-import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
 import type { Role } from "../world/plan-data.ts";
-import { aimFaults } from "../world/random-faults.ts";
+import { aimFaults, planFaults, rivalsCalling } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { CALLS_MS, planCalls } from "./calls.ts";
 import { ReplaceCheck } from "./replace-check.ts";
@@ -31,7 +30,6 @@ const READY_MS = 1_000;
 const WAIT_MS_MAX = 600_000;
 /** When the operator steps in: during the grace of the cancel, after it, or after all slow work. */
 const RELEASES_MS = [8_000, 16_000, 22_000, 22_000];
-const ACCIDENTS = ["kill", "restart", "pause", "mute", "deafen", "outage", "compact"] as const;
 const WORKER: Role = {
   kind: "worker",
   options: { concurrency: 5, drain: "1s", leaseTtl: "6s", idle: false },
@@ -64,9 +62,10 @@ export async function runReplace(
   }
   for (const each of actors) each.start();
   await scheduler.run(READY_MS, hasFailed);
-  planCalls(seed, scheduler, producers);
-  if (options.aimed) aimFaults(network, actors, seed, CALLS_MS);
-  else if (seed % 2 === 1) planFaults(seed, network, actors);
+  const rival = planCalls(seed, scheduler, producers);
+  if (options.aimed)
+    aimFaults(network, actors, seed, CALLS_MS, rivalsCalling(network, seed, rival));
+  else if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
   await scheduler.run(READY_MS + CALLS_MS + 2_000, hasFailed);
   network.rates = NO_FAULTS;
   await network.restores?.expectRescued(hasFailed);
@@ -121,22 +120,4 @@ function checksOf(network: Network, ledger: Ledger) {
     return oracle.findings.length > 0;
   };
   return { oracle, hooks, replacing, works, hasFailed };
-}
-
-function planFaults(seed: number, network: Network, actors: readonly Actor[]): void {
-  const { scheduler } = network;
-  const chance = chanceFor(seed, "faults");
-  const rates = FAULTS.filter(() => chance.happens(0.3)).map((each) => [
-    each,
-    chance.between(0, 0.05),
-  ]);
-  network.rates = { ...NO_FAULTS, ...Object.fromEntries(rates) };
-  const victims = new Map(actors.map((each) => [each.name, each]));
-  const incidents = new Incidents(network, victims, chanceFor(seed, "incidents"));
-  for (let count = chance.below(5); count > 0; count -= 1) {
-    const ms = chance.pick([200, 2_000, 7_000]);
-    const incident = { kind: chance.pick(ACCIDENTS), actor: chance.pick(actors).name, ms };
-    const at = chance.between(200, CALLS_MS);
-    scheduler.after(at, () => incidents.happen({ ...incident, at: scheduler.now }));
-  }
 }

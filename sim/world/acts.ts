@@ -100,7 +100,9 @@ export interface Uses extends Means {
 /** Makes a spec too large to be copied into an index. */
 export const PADDING: string = "x".repeat(5_000);
 const WAIT_MS_MAX = 900_000;
-const INTERVALS_MS = [1_000, 3_000, 7_000];
+const INTERVALS_MS = [1_000, 1_000, 3_000, 7_000];
+const OVERLAPS = ["allow", "skip", "skip", "bufferOne", "bufferAll", "cancelOther"] as const;
+const SCHEDULES_MAX = 2;
 
 /** Chooses the next act. */
 export function planAct(chance: Chance, uses: Uses): Act {
@@ -207,11 +209,17 @@ function planSettings(chance: Chance): QueueOptions {
   ]);
 }
 
-function planSchedule(chance: Chance, uses: Uses): Act {
-  const name = `s${chance.below(2)}`;
+/** Creates or redefines a schedule. */
+export function planSchedule(chance: Chance, uses: Uses): Act {
+  // Each name keeps its `overlap`, which the judge relies on.
+  const known = OVERLAPS.filter((each) => uses.schedules.includes(each));
+  const name = chance.pick(new Set(known).size < SCHEDULES_MAX ? OVERLAPS : known);
   uses.schedules.push(name);
   uses.orders += 1;
-  return { kind: "schedule", name, everyMs: chance.pick(INTERVALS_MS), n: uses.orders };
+  const everyMs = chance.pick(INTERVALS_MS);
+  const move = name === "allow" ? "succeed" : chance.pick(["work", "dawdle", "dawdle"] as const);
+  const options = { overlap: name };
+  return { kind: "schedule", name, everyMs, n: uses.orders, moves: [move], options };
 }
 
 function planScheduleChange(chance: Chance, name: string): Act {

@@ -7,7 +7,7 @@ import { type Chance, chanceFor } from "../engine/chance.ts";
 import { FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
 import { restoresOf } from "../restores/plan.ts";
 import { hasSagas, withSagas } from "../sagas/plan-sagas.ts";
-import { planAct, type Uses } from "./acts.ts";
+import { planAct, planSchedule, type Uses } from "./acts.ts";
 import { withBacklog } from "./backlog.ts";
 import { fewMeans } from "./flows.ts";
 import { withHabits, withShortPauses } from "./habits.ts";
@@ -44,8 +44,13 @@ const AIMED_WORLDS = 0.85;
 const FOCUSED_WORLDS = 0.6;
 /** Faults that no single moment causes. An aimed world may have one of them, at a high rate. */
 const LASTING_FAULTS = ["watchLag", "watchLag", "watchSilent", "stale", "leaseLate"] as const;
+/** The share of the focused worlds that have a schedule from the start, in place of some other acts. */
+const SCHEDULED_WORLDS = 0.35;
+const ACTS_PER_SCHEDULE = 10;
 const BACKLOGS_WITH_FAULTS = 0.4;
 const LEASES = ["2s", "3s", "5s", "30s"] as const;
+/** By then the processes have started. */
+const READY_MS = 300;
 const AT_MOST_ONCE = 0.1;
 const PAUSE_MS_MAX = 16_000;
 const SKEW_MS_MAX = 20_000;
@@ -150,8 +155,11 @@ interface StepBounds extends Pick<Plan, "cast" | "busyMs"> {
 }
 
 function planSteps(chance: Chance, { cast, queues, busyMs, isFocused }: StepBounds): Step[] {
-  const count = isFocused ? 40 + chance.below(50) : 50 + chance.below(70);
+  const isScheduled = isFocused && chance.happens(SCHEDULED_WORLDS);
+  const usual = isFocused ? 40 + chance.below(50) : 50 + chance.below(70);
+  const count = usual - (isScheduled ? ACTS_PER_SCHEDULE : 0);
   const uses: Uses = { queues, crowd: 0, undos: true, orders: 0, ids: [], schedules: [] };
+  const opening = isScheduled ? [planSchedule(chance, uses)] : [];
   const nextAct = isFocused
     ? focusedActs(chance, { ...uses, ...fewMeans(chance) })
     : () => planAct(chance, uses);
@@ -161,9 +169,11 @@ function planSteps(chance: Chance, { cast, queues, busyMs, isFocused }: StepBoun
     const at = chance.between(0, busyMs * (isFocused ? 0.6 : 0.9));
     return bursty ? Math.floor(at / 4_000) * 4_000 : at;
   });
-  return times
+  const first = opening.map((act) => ({ at: READY_MS, actor: chance.pick(cast).name, act }));
+  const others = times
     .sort((one, other) => one - other)
     .map((at) => ({ at, actor: chance.pick(cast).name, act: nextAct() }));
+  return [...first, ...others].sort((one, other) => one.at - other.at);
 }
 
 function planIncidents(chance: Chance, cast: readonly Cast[], busyMs: number): Incident[] {

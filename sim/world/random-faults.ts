@@ -33,13 +33,36 @@ export function planFaults(
   }
 }
 
+/** The tactics of a world that has rivals. */
+export interface Rivalry extends Pick<StrikerWorld, "rival"> {
+  readonly tactics: Tactics;
+}
+
+/** Rivals who make a `call` on each task that a moment concerns. */
+export function rivalsCalling(
+  { scheduler }: Network,
+  seed: number,
+  call: (id: string, chance: Chance) => void,
+): Rivalry {
+  const chance = chanceFor(seed, "rivals");
+  const tactics = planTactics(chance);
+  return {
+    tactics: { ...tactics, first: [...tactics.first, "rival"] },
+    rival: ({ tasks }) => {
+      // In an event of its own: the code that has caused the moment is still running.
+      for (const id of tasks) scheduler.after(0, () => call(id, chance));
+      return tasks.length > 0;
+    },
+  };
+}
+
 /** Aims faults for `withinMs`. A world without rivals has so many calls that a held commit meets one. */
 export function aimFaults(
   network: Network,
   actors: readonly Actor[],
   seed: number,
   withinMs: number,
-  own?: Pick<StrikerWorld, "incidents" | "rival"> & { readonly tactics: Tactics },
+  own?: Rivalry & Partial<Pick<StrikerWorld, "incidents">>,
 ): void {
   const chance = chanceFor(seed, "strikes");
   const victims = new Map(actors.map((each) => [each.name, each]));
