@@ -191,7 +191,10 @@ export class AttemptCheck {
     // The failure of a step quotes the attempt of that step.
     if (fence !== undefined && next.error !== before.error && next.error?.code !== "STEP_FAILED") {
       const own = Number(fence) === holder.fence && Number(attempt) === holder.attempt;
-      if (!own) find("I5", `attempt ${attempt} (fence ${fence}) ended attempt ${holder.attempt}`);
+      // The undos end with the error that began them, also after a rescue.
+      const isCause = isUndoing(before) && Number(fence) < holder.fence;
+      if (!own && !isCause)
+        find("I5", `attempt ${attempt} (fence ${fence}) ended attempt ${holder.attempt}`);
     }
     if (next.reason === "invalid") find("I6", "it failed as invalid although it is valid");
     const rescued = next.by !== undefined && next.by !== before.by;
