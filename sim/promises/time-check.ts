@@ -52,7 +52,13 @@ class TaskTimes {
       .filter((each) => each.method !== "edit" || each.options.in !== undefined)
       .filter((each) => overlaps(effectOf(journal, each), task));
     const dueOf = (move: Call) => [move, move.from + (msOf(move.options.in) ?? 0)] as const;
-    const dues = possibleValues(journal, dueAt, moves.map(dueOf));
+    // A further debounced call replaces the time of an edit; `key-check.ts` judges that one.
+    const debounced = journal.orders
+      .filter((each) => each.asked.claim?.kind === "debounce" && each.call !== call)
+      .filter((each) => each.asked.claim?.key === asked.claim?.key)
+      .filter((each) => (each.answer?.id ?? task.id) === task.id && moves.length > 0)
+      .map((each) => [each.call, each.call.from] as const);
+    const dues = possibleValues(journal, dueAt, [...moves.map(dueOf), ...debounced]);
     // A signal or a finished child wakes a sleeping workflow before a time that it was given.
     const resumes = (phase: Phase) => phase.isUndoing || (isWorkflow(task) && hasStarted(phase));
     for (const { phase, from } of task.runs.filter((run) => !resumes(run.phase))) {

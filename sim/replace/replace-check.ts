@@ -12,6 +12,8 @@ import type { Post } from "./tasks.ts";
 
 /** A task with `replace`, from its creation or retry until it and its children have ended. */
 interface Holder {
+  /** The revision at which a task that had itself been replaced was refused for it. */
+  namedAt?: number;
   readonly spec: SpecRecord;
   /** The holders for which it must wait, and by whose ends it may be refused. */
   earlier: readonly Holder[];
@@ -76,7 +78,7 @@ export class ReplaceCheck {
     holder.hasStarted = true;
     const open = holder.earlier.find(({ hasStopped }) => !hasStopped);
     if (open) this.#find("U1", id, `it began before ${open.spec.id} had stopped`);
-    const out = holder.inherits ?? holder.earlier.find((each) => this.#mustRefuse(each));
+    const out = holder.inherits ?? holder.earlier.find((each) => this.#mustRefuse(each, holder));
     if (!out) return;
     if (holder.spec.replace?.always) this.#count("always after a doubt");
     else this.#find("U2", id, `it began, but ${out.spec.id} may be out`);
@@ -139,7 +141,10 @@ export class ReplaceCheck {
     }
     if (!this.#isOutItself(named)) this.#count("refused for a child");
     // The call that has replaced it came before the refusal, and so has taken the doubt along.
-    if (holder.isReplaced) return;
+    if (holder.isReplaced) {
+      named.namedAt ??= this.#revision;
+      return;
+    }
     named.refusal ??= { revision: this.#revision, dueAt };
     holder.refusedFor = named;
     for (const each of holder.earlier) each.isReported = true;
@@ -163,8 +168,9 @@ export class ReplaceCheck {
     return this.#isOutItself(holder) || this.#lateSends(holder).length > 0;
   }
 
-  #mustRefuse(holder: Holder): boolean {
+  #mustRefuse(holder: Holder, successor: Holder): boolean {
     if (holder.isReported || holder.refusal) return false;
+    if (holder.namedAt !== undefined && holder.namedAt < successor.revision) return false;
     if (holder.isReplaced && this.#isOutItself(holder)) return true;
     return !holder.isChanged && this.#lateSends(holder).some(({ state }) => state === "succeeded");
   }

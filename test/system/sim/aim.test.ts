@@ -11,7 +11,8 @@ function runWith(first: Strike[], second: Strike[] = []) {
     const act = { kind: "enqueue", name: "plain", input, options, wait: false } as const;
     return { at: 500 + 1_000 * n, act };
   });
-  return runPlan({ ...definePlan({ steps }), tactics: { first, second, rate: 1 } });
+  const tactics = { first, second, rate: 1, calmMs: 0, refuses: false };
+  return runPlan({ ...definePlan({ steps }), tactics });
 }
 
 test("aim: a second fault follows only where the tactics have one", async () => {
