@@ -2,7 +2,7 @@
  * # A read is never older than what its process has seen
  *
  * Old versions of etcd may answer a read from a member that lags, and so may a user's own store.
- * This wrapper keeps the highest revision that any read, commit or watch has returned, and repeats
+ * This wrapper keeps the highest revision that any read, commit or event has shown, and repeats
  * a read that is older. So code above it trusts its reads, except against a revision that another
  * process or thread has seen (`read-since.ts`), or an event that arrives while the read is under
  * way.
@@ -10,6 +10,7 @@
  * A restore makes all reads older. A store with epochs notices that, and each epoch has its own
  * revision. For other stores, a read that fails lowers the revision to that of its answers.
  */
+import { mapIterable } from "../base/async/map-iterable.ts";
 import type { Epoch } from "./epochs.ts";
 import { isKey } from "./limits.ts";
 import type { Part } from "./part.ts";
@@ -78,13 +79,13 @@ class FreshReadsStore extends PassingStore {
     return results;
   }
 
-  override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
+  /** Only events count: a batch without any may repeat a revision that a client has made up. */
+  override watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch> {
     const seen = this.#seen();
-    for await (const batch of this.below.watch(range, options)) {
-      // A batch may repeat the start of its watch, which may be any number that a client has sent.
-      if (batch.revision > options.after) raise(seen, batch.revision);
-      yield batch;
-    }
+    return mapIterable(this.below.watch(range, options), (batch) => {
+      raise(seen, batch.events.at(-1)?.modRevision ?? 0);
+      return batch;
+    });
   }
 
   /** Take it before a call, so that an answer from before a restore stays in its own epoch. */

@@ -1,3 +1,4 @@
+import { mapIterable } from "../base/async/map-iterable.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
 import { checkCommit, limitsOf } from "./limits.ts";
@@ -118,26 +119,5 @@ function prefixedPart(prefix: string, part: Part): Part {
     writes,
     ...(otherwise !== undefined && { otherwise: otherwise.map(outer) }),
     ...(witness !== undefined && { witness: prefix + witness }),
-  };
-}
-
-/** Not a generator: its `return` would wait for a pending `next`, which the store's own may not. */
-function mapIterable<In, Out>(
-  source: AsyncIterable<In>,
-  map: (item: In) => Out,
-): AsyncIterable<Out> {
-  return {
-    [Symbol.asyncIterator]() {
-      const iterator = source[Symbol.asyncIterator]();
-      const step = (result: IteratorResult<In>): IteratorResult<Out> =>
-        result.done ? { done: true, value: undefined } : { done: false, value: map(result.value) };
-      return {
-        next: async () => step(await iterator.next()),
-        return: async () => {
-          await iterator.return?.();
-          return { done: true, value: undefined };
-        },
-      };
-    },
   };
 }

@@ -5,8 +5,8 @@
  * part that writes it applies only if the task has not ended, and wakes a task that sleeps on it.
  * For a running task it also writes the bell, so that the task reads again before it sleeps.
  *
- * A signal leaves a record of its acceptance, which makes every repetition of its id a no-op. One
- * without an id gets a generated one: if the answer to its commit is lost, the task may consume the
+ * A signal with an id leaves a record of its acceptance, which makes every repetition a no-op. One
+ * without an id leaves a receipt: if the answer to its commit is lost, the task may consume the
  * signal before the commit is sent again.
  *
  * Unread signals are deleted with the task. If the task has no steps, nothing shows that it has
@@ -33,7 +33,7 @@ import type { SendSignalOptions, Signal } from "../../task/define/signal.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
-import { bellKey, GENERATED_ID, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
+import { bellKey, mailKey, mailRange, receiptKey, sentKey } from "../../task/keys/step-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
@@ -57,8 +57,6 @@ export interface SentSignal {
   readonly name: string;
   readonly value: unknown;
   readonly id: string | undefined;
-  /** Its sender gave no id, so only this call can have sent it. */
-  readonly hasGeneratedId?: true;
   readonly author?: ActionOptions;
   /** Its sender waits for an answer, so it has an id. */
   readonly asks?: true;
@@ -66,13 +64,13 @@ export interface SentSignal {
   readonly starts?: true;
 }
 
-/** The key of the record that a signal leaves. */
+/** The key of the record that a signal with an id leaves. */
 export function keyOfSent(task: string, signal: SentSignal): string {
   return sentKey(task, digestOfSent(signal));
 }
 
-function digestOfSent({ name, id, hasGeneratedId }: SentSignal): string {
-  return (hasGeneratedId ? GENERATED_ID : "") + digestOf([name, id]);
+function digestOfSent({ name, id }: SentSignal): string {
+  return digestOf([name, id]);
 }
 
 /**
@@ -120,15 +118,14 @@ export async function sendSignal(
   clock: Clock,
   nextSequence: IdSource,
   id: string,
-  given: SentSignal,
+  signal: SentSignal,
   extras?: Extras,
 ): Promise<Revision> {
-  const { name } = given;
+  const { name, id: signalId } = signal;
   const sequence = nextSequence();
-  const signal: SentSignal =
-    given.id === undefined ? { ...given, id: sequence, hasGeneratedId: true } : given;
-  const sent = keyOfSent(id, signal);
-  let mayBeStored = !signal.hasGeneratedId;
+  const hasId = signalId !== undefined;
+  const sent = hasId ? keyOfSent(id, signal) : receiptKey(id, sequence);
+  let mayBeStored = hasId;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
     const before = mayBeStored ? await readSent(store, sent, task) : undefined;
     mayBeStored = true;
@@ -145,7 +142,8 @@ export async function sendSignal(
       );
     }
     if (signal.value !== undefined) requireKey(task.spec, "send it a value");
-    const { writes } = signalWrites(task, state, signal, { at, sequence });
+    const mail = signalWrites(task, state, signal, { at, sequence });
+    const writes = hasId ? mail.writes : [...mail.writes, put(sent, WITH_STEPS.encode({ at }))];
     const once = keyUnchanged(sent, before?.modRevision ?? 0);
     const part = { guards: [...taskAsRead(task), once], writes, witness: sent };
     return { part, answer: undefined, extras };
@@ -155,7 +153,7 @@ export async function sendSignal(
   return answer ?? revision;
 }
 
-/** The record that a signal has left, unless that signal was discarded. */
+/** The record that a signal with an id has left, unless that signal was discarded. */
 export async function readSent(
   store: Store,
   key: string,

@@ -118,17 +118,24 @@ export function sentKey(id: string, digest: string): string {
   return `${sentRange(id).start}${digest}`;
 }
 
-/** Starts the digest of a signal that was sent without an id. */
-export const GENERATED_ID = "-";
-
-/** A key of a task that is never written. */
-export function unusedKey(id: string): string {
-  return sentKey(id, GENERATED_ID);
-}
-
 /** All such records of a task. */
 export function sentRange(id: string): KeyRange {
   return inputsRange(id, "~sent");
+}
+
+/** `mail/{id}#/~once/{sequence}`: a signal without an id was accepted. */
+export function receiptKey(id: string, sequence: string): string {
+  return `${receiptsRange(id).start}${sequence}`;
+}
+
+/** All such records of a task. */
+export function receiptsRange(id: string): KeyRange {
+  return inputsRange(id, "~once");
+}
+
+/** A key of a task that is never written. */
+export function unusedKey(id: string): string {
+  return receiptKey(id, "none");
 }
 
 /** The index of the first input under such a key. */

@@ -11,14 +11,14 @@ import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
 import { del, type Part } from "../../../store/part.ts";
+import type { KeyRange, Store } from "../../../store/store.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { taskAsRead } from "../../../task/changes/change.ts";
 import {
-  GENERATED_ID,
   inputsRange,
   mailRange,
+  receiptsRange,
   recordKey,
-  sentKey,
   sentRange,
 } from "../../../task/keys/step-keys.ts";
 import { outlineOf } from "../../../task/read/outline.ts";
@@ -35,9 +35,11 @@ import { openAsksIn, refuseAsks } from "../../../task/steps/open-asks.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "./host.ts";
 
-/** A loop keeps the ids and answers of this many signals; it checks that in every n-th round. */
+/** A loop keeps the ids and answers of this many signals, and as many receipts. */
 const SENT_KEPT = 1_000;
+/** It checks that in every n-th round, and after each round with many signals. */
 const SENT_ROUNDS = 64;
+const MANY_SIGNALS = 100;
 
 /**
  * Returns whether all is gone. A task stays as long as an undo of it, or below it, has failed.
@@ -62,7 +64,12 @@ export async function removeForgotten(
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
     if (!left.has(key)) keys.push(recordKey(attempt.id, key));
   }
-  if (roundOf(spec) % SENT_ROUNDS === 0) keys.push(...(await oldSignalIds(host)));
+  const signals = kinds.filter((kind) => kind === "signal").length;
+  if (roundOf(spec) % SENT_ROUNDS === 0 || signals >= MANY_SIGNALS) {
+    for (const range of [sentRange(attempt.id), receiptsRange(attempt.id)]) {
+      for (const key of await oldKeysIn(store, range)) keys.push(key);
+    }
+  }
   await commitAll(
     host,
     keys.map((key) => ({ guards: [], writes: [del(key)] })),
@@ -70,17 +77,11 @@ export async function removeForgotten(
   return left.size === 0;
 }
 
-/** The keys of the signal ids that a loop may forget. Generated ids displace none of the user's. */
-async function oldSignalIds({ store, attempt }: StepsHost): Promise<string[]> {
-  const { entries } = await listAll(store, sentRange(attempt.id));
-  const newestFirst = entries
-    .toSorted((one, other) => other.modRevision - one.modRevision)
-    .map(({ key }) => key);
-  const isGenerated = (key: string) => key.startsWith(sentKey(attempt.id, GENERATED_ID));
-  return [
-    ...newestFirst.filter((key) => !isGenerated(key)).slice(SENT_KEPT),
-    ...newestFirst.filter(isGenerated).slice(SENT_KEPT),
-  ];
+/** The keys of a range without its newest {@link SENT_KEPT}. */
+async function oldKeysIn(store: Store, range: KeyRange): Promise<string[]> {
+  const { entries } = await listAll(store, range);
+  const newestFirst = entries.toSorted((one, other) => other.modRevision - one.modRevision);
+  return newestFirst.slice(SENT_KEPT).map(({ key }) => key);
 }
 
 /** Returns the keys of the steps that still have tasks. */
