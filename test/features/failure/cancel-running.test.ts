@@ -1,5 +1,9 @@
 import { expect, test } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import type { Store } from "../../../src/store/store.ts";
+import { HistoryLostError, StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { workerKey } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
@@ -54,6 +58,40 @@ test("cancel: a running task is told from another app, obeys and is cancelled", 
   expect(view?.cancel).toMatchObject({ ...WHO, forced: false });
   await world.clock.advance(60_000);
   expect(await left(world)).toEqual([]);
+});
+
+test.each([
+  ["loses its history", new HistoryLostError("Compacted.", 0), {}],
+  ["fails", new StoreUnavailableError("Away.", "no"), {}],
+  ["loses its history, without undos", new HistoryLostError("Compacted.", 0), { undo: false }],
+])("cancel: a handler is told although its worker's watch %s", async (_, error, options) => {
+  await using world = createWorld();
+  const cancelled = createDeferred<void>();
+  let isBroken = true;
+  class BrokenWatchStore extends PassingStore {
+    override async *watch(...[range, options]: Parameters<Store["watch"]>) {
+      if (isBroken && range.start.startsWith("signal/")) {
+        await cancelled.promise;
+        throw error;
+      }
+      yield* this.below.watch(range, options);
+    }
+  }
+  const { task, reasons } = defineObedient(world);
+  const app = await world.app([task], { decorate: (store) => new BrokenWatchStore(store) });
+  const worker = app.createWorker();
+  await world.drive(worker.start());
+  const { id } = await task.delay(undefined);
+  await world.until(() => worker.running === 1);
+  const elsewhere = await world.app();
+  await world.drive(elsewhere.broker.cancel(id, options));
+  await world.clock.advance(1_000);
+  const toldBefore = [...reasons];
+  isBroken = false;
+  cancelled.resolve();
+  await world.clock.advance(3_000);
+  expect([toldBefore, reasons]).toEqual([[], ["cancelled"]]);
+  expect(await elsewhere.tasks.get(id)).toMatchObject({ state: "cancelled" });
 });
 
 test("cancel: twice, or after the end, says so and changes nothing", async () => {

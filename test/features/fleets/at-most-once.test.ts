@@ -5,7 +5,7 @@ import { snooze } from "../../../src/task/define/task-kind.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
-import { createWorld } from "../../support/world.ts";
+import { createWorld, type World } from "../../support/world.ts";
 
 const ONCE = { atMostOnce: true, retry: { attempts: 5 } } as const;
 const UNKNOWN = { state: "failed", error: { code: "OUTCOME_UNKNOWN" } };
@@ -64,6 +64,39 @@ test("at most once: a worker that stops does not give the task back", async () =
   await world.drive(worker.stop());
   expect(await handle.state()).toMatchObject(UNKNOWN);
   calls[0]?.end.resolve(undefined);
+});
+
+type Pay = (signal?: AbortSignal) => Promise<void>;
+
+/** Stops the worker of a workflow during its payment of a minute, and starts another worker. */
+async function stopDuringPayment(world: World, flow: (ctx: TaskContext, pay: Pay) => unknown) {
+  let payments = 0;
+  const pay: Pay = (signal) => {
+    payments += 1;
+    return world.clock.sleep(60_000, signal);
+  };
+  const run = async (_: undefined, ctx: TaskContext) => {
+    await ctx.step("check", () => true);
+    await flow(ctx, pay);
+  };
+  const order = defineTask({ name: "order", ...ONCE, run });
+  const app = await world.app([order]);
+  const worker = app.createWorker({ drain: "1s" });
+  await world.drive(worker.start());
+  const handle = await world.drive(order.delay(undefined));
+  await world.until(() => payments === 1);
+  await world.drive(worker.stop());
+  await world.drive(app.createWorker().start());
+  return { end: await world.drive(handle.settle()), payments };
+}
+
+test.each<[string, (ctx: TaskContext, pay: Pay) => unknown]>([
+  ["a step that obeys its signal", (ctx, pay) => ctx.step("pay", () => pay(ctx.signal))],
+  ["a step that ignores its signal", (ctx, pay) => ctx.step("pay", () => pay())],
+  ["code after a step", (_, pay) => pay()],
+])("at most once: a workflow fails if its worker stops during %s", async (_, flow) => {
+  await using world = createWorld();
+  expect(await stopDuringPayment(world, flow)).toMatchObject({ end: UNKNOWN, payments: 1 });
 });
 
 test("at most once: an error is not retried, but a snooze runs again", async () => {

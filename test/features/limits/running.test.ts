@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { defineHeldTask } from "../../support/tasks.ts";
+import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 import { byTenant, countingTask, type Order, permitsIn } from "./support.ts";
 
@@ -128,6 +130,35 @@ test("limits: a handler that goes on after its time keeps its permit until it ha
   expect(events.slice(0, 3)).toEqual(["first begins", "first ends a", "second begins"]);
   await world.until(() => permitsIn(world).length === 0);
 });
+
+test.each([
+  ["a cancel", {}, { grace: "1s" }, "cancelled"],
+  ["a cancel without undos", {}, { undo: false }, "cancelled"],
+  ["its total timeout", { totalTimeout: "2s" }, undefined, "failed"],
+] as const)(
+  "limits: a handler whose worker is cut off keeps its permit after %s",
+  async (_, options, cancel, state) => {
+    await using world = createWorld();
+    const { task, calls, runningMax } = defineHeldTask<string>("slow", { limit: { running: 1 } });
+    const cutOff = await troubledApp(world, [task], { beat: false });
+    await world.drive(cutOff.app.createWorker({ leaseTtl: "2m" }).start());
+    const { id } = await task.delay("first", options);
+    await world.until(() => calls.length === 1);
+    cutOff.store.away = true;
+    const app = await world.app([task]);
+    await world.drive(app.createWorker().start());
+    await world.drive(app.enqueue("slow", "second"));
+    if (cancel) await world.drive(app.broker.cancel(id, cancel));
+    await world.clock.advance(20_000);
+    const end = await app.tasks.get(id);
+    cutOff.store.away = false;
+    await world.clock.advance(20_000);
+    calls[0]?.end.resolve(undefined);
+    await world.until(() => calls.length === 2);
+    calls[1]?.end.resolve(undefined);
+    expect([end?.state, runningMax()]).toEqual([state, 1]);
+  },
+);
 
 test("limits: a changed number holds at once, and nothing starts while it is exceeded", {
   tags: "long",
