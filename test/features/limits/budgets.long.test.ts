@@ -8,6 +8,7 @@ import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { createVirtualClock, runHandler, testApp } from "../../../src/testing/index.ts";
 import { useFirstLayout } from "../../support/first-layout.ts";
+import { losingAnswer } from "../../support/lost-answer.ts";
 import { troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 import { permitsIn } from "./support.ts";
@@ -99,6 +100,34 @@ describe("budgets", () => {
     await t.calls(70, 1);
     await t.skip("5m");
     expect(t.starts).toEqual(["100@0", "70@0", "1@60"]);
+  });
+
+  test("a lower real cost frees the difference once, also if the answer is lost", async () => {
+    await using world = createWorld();
+    const starts: number[] = [];
+    const call = defineTask({
+      name: "call",
+      limit: LLM,
+      run({ tokens, real }: Call, ctx) {
+        starts.push(tokens);
+        if (real !== undefined) ctx.setCost(real);
+      },
+    });
+    const decorate = losingAnswer(world, "permit/$/", () => starts.length > 0);
+    await (await world.app([call], { decorate })).createWorker().start();
+    const app = await world.app([call]);
+    await app.createWorker({ queues: ["other"] }).start();
+    await app.enqueue("call", { tokens: 60, real: 10 });
+    await world.clock.advance(10);
+    // Another worker charges the budget before the refund is sent again.
+    await app.enqueue("call", { tokens: 80 }, { queue: "other" });
+    await world.clock.advance(10);
+    expect(starts).toEqual([60, 80]);
+    await world.clock.advance(5_000);
+    await app.enqueue("call", { tokens: 20 });
+    await world.clock.advance(30_000);
+    expect(starts).toEqual([60, 80]);
+    expect((await app.limits.get("llm")).used).toBe(90);
   });
 
   test("a lower real cost frees nothing of a later period", async () => {

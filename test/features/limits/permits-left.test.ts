@@ -5,16 +5,17 @@ import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { readOr } from "../../../src/task/read/task-reader.ts";
 import { decodePermit } from "../../../src/task/records/decode-limit.ts";
+import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { permitsIn } from "./support.ts";
 
 /** A task of which one runs at once, and whose handler heeds nothing. */
-function deafTask({ clock }: World, order: string[]) {
+function deafTask({ clock }: World, order: string[], hard = 2_000) {
   return defineTask<number>({
     name: "deaf",
     limit: { running: 1 },
-    timeout: { soft: "1s", hard: "2s" },
+    timeout: { soft: hard / 2, hard },
     run: async (ms, { id }) => {
       order.push(id);
       await new Promise<void>((resolve) => clock.after(ms, resolve));
@@ -56,6 +57,31 @@ test("limits: a permit comes back from a dead worker whose task is gone by then"
   await world.drive(second.result());
   expect(order).toEqual(["first", "second"]);
 });
+
+test.each([
+  ["timeout", "failed"],
+  ["cancel", "cancelled"],
+])(
+  "limits: a crash frees the permit of a handler that has ignored its %s",
+  async (cause, state) => {
+    await using world = createWorld();
+    const order: string[] = [];
+    const task = deafTask(world, order, cause === "timeout" ? 2_000 : 600_000);
+    const { kill } = await startMortalWorker(world, [task]);
+    const app = await world.app([task]);
+    const first = await app.enqueue("deaf", 600_000, { id: "first" });
+    await world.until(() => order.length === 1);
+    if (cause === "cancel") await world.drive(first.cancel());
+    expect(await world.drive(first.settle())).toMatchObject({ state });
+    await app.createWorker().start();
+    await app.enqueue("deaf", 0, { id: "second" });
+    await world.clock.advance(2_000);
+    expect(order).toEqual(["first"]);
+    await kill();
+    await world.clock.advance(7_000);
+    expect(order).toEqual(["first", "second"]);
+  },
+);
 
 test("limits: a permit that is kept comes back from whoever ran the task last", async () => {
   await using world = createWorld();

@@ -1,13 +1,16 @@
 /** The removal of a workflow is a recorded intent, which does not depend on its caller. */
 import { expect, test } from "vitest";
+import type { App } from "../../../src/app/app.ts";
 import { defineSignal, defineTask, FinalError } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
+import { holdStore } from "../../support/held-store.ts";
+import { OvertakenStore } from "../../support/overtaken-store.ts";
 import { troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
-/** The workflow `w` has failed, and the caller that removes it has died after its first commit. */
-async function halfRemoved(world: World, count: number) {
+/** The workflow `w` has failed. The caller of `beginRemoval` dies after its first commit. */
+async function failedWorkflow(world: World, count: number) {
   const one = defineTask({ name: "one", run: (n: number) => n });
   const whole = defineTask({
     name: "whole",
@@ -25,9 +28,18 @@ async function halfRemoved(world: World, count: number) {
   let commits = 0;
   const error = new StoreUnavailableError("The caller has died.", "no");
   store.trouble = () => (++commits > 1 ? { at: "before", error } : undefined);
-  await expect(world.drive(caller.tasks.remove("w"))).rejects.toThrow();
-  store.trouble = undefined;
-  return { app, handle, whole };
+  const beginRemoval = async () => {
+    await expect(caller.tasks.remove("w")).rejects.toThrow();
+    store.trouble = undefined;
+  };
+  return { app, handle, whole, beginRemoval };
+}
+
+/** The workflow `w` has failed, and the caller that removes it has died after its first commit. */
+async function halfRemoved(world: World, count: number) {
+  const failed = await failedWorkflow(world, count);
+  await world.drive(failed.beginRemoval());
+  return failed;
 }
 
 test("a small workflow is removed by one part that only deletes", async () => {
@@ -68,6 +80,20 @@ test.each([25, 300])("the Beat finishes the removal of %i steps", async (count) 
     const { entries } = await world.store.range(prefixRange(prefix));
     expect(entries.map(({ key }) => key).filter((key) => !key.endsWith("/~"))).toEqual([]);
   }
+});
+
+test.each<[string, (app: App) => Promise<unknown>]>([
+  ["retry", ({ tasks }) => tasks.retry("w")],
+  ["retry with another input", ({ tasks }) => tasks.retry("w", { input: 1 })],
+  ["resolve", ({ tasks }) => tasks.resolve("w", { result: 1 })],
+])("a %s is refused if the removal begins just before its commit", async (_, revive) => {
+  await using world = createWorld();
+  const { beginRemoval } = await failedWorkflow(world, 25);
+  const held = holdStore(OvertakenStore);
+  const operator = await world.app([], { beat: false, decorate: held.decorate });
+  held.store.before("task/w#state", beginRemoval);
+  await expect(world.drive(revive(operator))).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  expect(held.store.wasOvertaken).toBe(true);
 });
 
 test("an erasure that is cut off has not deleted the signals of a task that stays", async () => {

@@ -2,10 +2,11 @@ import { expect, test } from "vitest";
 import { runKeeper } from "../../../src/beat/keeper.ts";
 import { runSweeper } from "../../../src/beat/sweeper.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { isHeartbeatKey } from "../../../src/task/keys/keyspace.ts";
 import { decodeExpire } from "../../../src/task/records/decode.ts";
 import { defineQuickTask } from "../../support/tasks.ts";
-import { TroubledStore } from "../../support/troubled-store.ts";
+import { TroubledStore, troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const MINUTE = 60_000;
@@ -14,7 +15,7 @@ const inputs = Array.from({ length: 200 }, (_, n) => ({ n }));
 /** A world with a worker and without a Beat. */
 async function setup(world: World) {
   const quick = defineQuickTask("quick");
-  const app = await world.app([quick], { beat: false });
+  const { app, store: ofWorker } = await troubledApp(world, [quick], { beat: false });
   await app.createWorker({ concurrency: 50 }).start();
   const store = new TroubledStore(world.storage.open());
   const during = async (ms: number, loop: typeof runSweeper) => {
@@ -28,7 +29,7 @@ async function setup(world: World) {
     const { entries } = world.storage.range(prefixRange(prefix), {});
     return entries.map(({ key }) => key).filter((key) => !isHeartbeatKey(key));
   };
-  return { app, quick, store, during, keys };
+  return { app, quick, store, ofWorker, during, keys };
 }
 
 test("shared expiry: tasks go without a read of theirs, by deletions alone", async () => {
@@ -45,6 +46,27 @@ test("shared expiry: tasks go without a read of theirs, by deletions alone", asy
   const writes = store.commits.flat().flatMap((part) => part.writes);
   expect(writes.every(({ op }) => op === "delete")).toBe(true);
 });
+
+test.each([
+  ["before", "no"],
+  ["after", "unknown"],
+] as const)(
+  "shared expiry: tasks go if the connection broke %s their ends' commit",
+  async (at, applied) => {
+    await using world = createWorld();
+    const { quick, ofWorker, during, keys } = await setup(world);
+    ofWorker.trouble = (parts) => {
+      if (!writtenKeys(parts).some((key) => key.startsWith("expire/"))) return undefined;
+      ofWorker.trouble = undefined;
+      return { at, error: new StoreUnavailableError("The connection broke.", applied) };
+    };
+    const handles = await quick.delayMany(inputs.slice(0, 3), { retention: "10m" });
+    await world.drive(Promise.all(handles.map((handle) => handle.result())));
+    expect(ofWorker.trouble).toBeUndefined();
+    await during(12 * MINUTE, runSweeper);
+    expect([...keys("task/"), ...keys("expire/")]).toEqual([]);
+  },
+);
 
 test("shared expiry: a task that was retried, removed or made anew is not swept by it", async () => {
   await using world = createWorld();

@@ -1,13 +1,15 @@
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Overlap } from "../../../src/schedule/schedule-record.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { holdStore } from "../../support/held-store.ts";
+import { OvertakenStore } from "../../support/overtaken-store.ts";
 import { createScheduleWorld, steps } from "../../support/schedules.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 
 /** A schedule of every 10 s whose runs go on until the test ends them. */
-async function setup(overlap: Overlap | undefined) {
+async function setup(overlap: Overlap | undefined, decorate = (store: Store) => store) {
   const held = defineHeldTask("held");
   const bundle = await createScheduleWorld([held.task]);
   const { world, app } = bundle;
@@ -15,7 +17,7 @@ async function setup(overlap: Overlap | undefined) {
   await world.drive(worker.start());
   const options = overlap === undefined ? {} : { overlap };
   await app.schedules.create("s", { task: held.task, every: "10s", ...options });
-  bundle.tick();
+  bundle.tick({ store: decorate(world.storage.open()) });
   return {
     ...bundle,
     held,
@@ -302,4 +304,63 @@ test("overlap: a retry counts although its run's end is just being stored", asyn
   await s.end(s.started().indexOf(id));
   await s.world.clock.advance(10_000);
   expect(s.ticked("s")).toEqual([10]);
+});
+
+/** Calls `afterRead` before it returns the answer to a read. */
+class SlowReads extends PassingStore {
+  afterRead: (key: string) => Promise<void> = async () => {};
+
+  override async get(key: string) {
+    const entry = await this.below.get(key);
+    await this.afterRead(key);
+    return entry;
+  }
+
+  override async range(...[range, options]: Parameters<Store["range"]>) {
+    const page = await this.below.range(range, options);
+    await this.afterRead(range.start);
+    return page;
+  }
+}
+
+test.each(["bufferOne", "bufferAll", "cancelOther"] as const)(
+  "overlap: %s starts the next run, after whichever read of the Beat the earlier one ends",
+  async (overlap) => {
+    for (let last = 1; ; last += 1) {
+      const slow = holdStore(SlowReads);
+      await using s = await setup(overlap, slow.decorate);
+      await s.world.clock.advance(19_000);
+      const earlier = s.app.handle(s.idAt("s", 10));
+      let reads = 0;
+      slow.store.afterRead = async (key) => {
+        if (!key.includes(earlier.id) || ++reads !== last) return;
+        s.held.calls[0]?.end.resolve("done");
+        await earlier.settle();
+      };
+      await s.world.clock.advance(4_000);
+      expect(reads).toBeGreaterThan(0);
+      if (reads < last) break;
+      expect(s.started(), `after read ${last}`).toEqual([earlier.id, s.idAt("s", 20)]);
+    }
+  },
+);
+
+describe.each(["skip", "bufferOne", "allow"] as const)("overlap: %s at an instant", (overlap) => {
+  test.each(["pause", "edit"])("keeps a concurrent %s", async (change) => {
+    const beat = holdStore(OvertakenStore);
+    await using s = await setup(overlap, beat.decorate);
+    await s.world.clock.advance(19_000);
+    const { schedules } = s.app;
+    beat.store.before("schedule/s", () =>
+      change === "pause" ? schedules.pause("s") : schedules.edit("s", { every: "1h" }),
+    );
+    await s.world.clock.advance(2_000);
+    expect(beat.store.wasOvertaken).toBe(true);
+    await s.end(0);
+    await s.world.clock.advance(10_000);
+    expect(s.ticked("s")).not.toContain(30);
+    expect(await s.view()).toMatchObject(
+      change === "pause" ? { paused: { at: expect.any(Date) } } : { every: 3_600_000 },
+    );
+  });
 });

@@ -7,6 +7,8 @@ import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { holdStore } from "../../support/held-store.ts";
+import { OvertakenStore } from "../../support/overtaken-store.ts";
 import { createWorld } from "../../support/world.ts";
 
 interface Post {
@@ -45,12 +47,14 @@ async function setUp() {
       if (how === "obeys") ctx.signal.throwIfAborted();
     },
   });
-  const app = await world.app([publish, child]);
+  const held = holdStore(OvertakenStore);
+  const app = await world.app([publish, child], { decorate: held.decorate });
   await app.createWorker({ concurrency: 5 }).start();
   const call = (post: Post, options: Parameters<typeof publish.delay>[1] = {}) =>
     world.drive(publish.delay(post, options));
   return {
     ...{ world, app, log, hooked, publish, call, pause },
+    store: held.store,
     async begin(how: Post["how"] & string, options = {}, padding = "") {
       const task = await call({ text: "A", how, padding }, options);
       await world.until(() => log.length > 0);
@@ -115,6 +119,26 @@ test.each(["deaf", "hangs", "fails to undo"] as const)(
     await t.world.drive(last.retry());
     expect((await t.end(last))?.state).toBe("succeeded");
     expect(await lasting()).not.toContain(last.id);
+  },
+);
+
+test.each([
+  ["obeys", "cancelled"],
+  ["undoes", "cancelled"],
+  ["obeys", "succeeded"],
+] as const)(
+  "replace: the task runs if a holder that %s ends as %s during the call",
+  async (how, state) => {
+    await using t = await setUp();
+    const first = await t.begin(how);
+    if (state === "cancelled") await t.world.drive(first.cancel());
+    t.store.before(`replaced/publish/post#${first.id}`, () => first.settle());
+    const last = await t.call({ text: "B" });
+    expect(t.store.wasOvertaken).toBe(true);
+    expect([await t.end(first), await t.end(last)]).toMatchObject([
+      { state },
+      { state: "succeeded" },
+    ]);
   },
 );
 

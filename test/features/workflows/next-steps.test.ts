@@ -3,6 +3,9 @@ import { chain, group } from "../../../src/canvas/index.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { FinalError } from "../../../src/task/failure.ts";
+import { holdStore } from "../../support/held-store.ts";
+import { OvertakenStore } from "../../support/overtaken-store.ts";
+import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";
 
 const increase = defineTask({ name: "increase", run: (n: number) => n + 1 });
@@ -61,6 +64,45 @@ test("next steps: one waits for several others, whichever of them ends last", as
   expect(end).toMatchObject({ state: "succeeded", result: 4 });
   expect(count()).toBe(2);
 });
+
+test.each([
+  ["a", "b"],
+  ["b", "a"],
+] as const)(
+  "next steps: one begins if %s and %s end at once on two workers",
+  async (slow, fast) => {
+    await using world = createWorld();
+    const parts = {
+      a: defineHeldTask("a", { queue: "a" }),
+      b: defineHeldTask("b", { queue: "b" }),
+    };
+    const join = defineTask({ name: "join", run: (results: unknown) => results });
+    const flow = defineTask({
+      name: "flow",
+      run: (_: undefined, ctx) =>
+        ctx.run(
+          join,
+          ctx.all([ctx.run(parts.a.task, undefined), ctx.run(parts.b.task, undefined)]),
+        ),
+    });
+    const held = holdStore(OvertakenStore);
+    const tasks = [flow, join, parts.a.task, parts.b.task];
+    const app = await world.app(tasks, { decorate: held.decorate });
+    for (const queue of ["default", "a", "b"]) {
+      await app.createWorker({ queues: [queue], awake: 0 }).start();
+    }
+    await flow.delay(undefined, { id: "t" });
+    await world.clock.advance(1_000);
+    held.store.before(`task/t/${slow}#state`, () => {
+      parts[fast].calls[0]?.end.resolve(fast);
+      return app.handle(`t/${fast}`).settle();
+    });
+    parts[slow].calls[0]?.end.resolve(slow);
+    await world.clock.advance(3_000);
+    expect(held.store.wasOvertaken).toBe(true);
+    expect(await app.tasks.get("t")).toMatchObject({ state: "succeeded", result: ["a", "b"] });
+  },
+);
 
 test("next steps: a failure on the way is thrown, and a retry goes on from there", async () => {
   await using world = createWorld();
