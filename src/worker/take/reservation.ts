@@ -143,7 +143,7 @@ export class Reservation implements SlotWaiter {
       setupMs,
       batchMs: this.#batch?.waitMs,
     });
-    return runtime.clock.now() > start.by;
+    return runtime.clock.now() > start.by || this.#batch?.isWorking === true;
   }
 
   /** Makes the start count. Returns false if the handler must not begin: its attempt is over. */
@@ -151,7 +151,11 @@ export class Reservation implements SlotWaiter {
     if (this.#stage === "taken") {
       this.#stage = "begun";
       this.#attempt?.costs?.begin();
-      if (this.#attempt?.start) this.#beganAt = this.#deps.runtime.clock.monotonic();
+      const { start } = this.#attempt as Attempt;
+      const { clock } = this.#deps.runtime;
+      if (start) this.#beganAt = clock.monotonic();
+      // Half of the time that is left, because a timer may be late.
+      if (start) this.#batch?.callWithin(Math.max(0, start.by - clock.now()) / 2);
     }
     return this.#stage === "begun";
   }

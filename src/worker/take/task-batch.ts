@@ -10,7 +10,7 @@
  * 2. It meets: each attempt goes the usual way (spec, middleware, check of the input) up to its
  *    handler, where it waits for the others. A task that fails before its handler leaves the batch.
  *    The others wait for {@link MEET_MS_MAX} at most, because the code around an attempt may let
- *    only a few pass at a time.
+ *    only a few pass at a time. Under a rate limit they wait less, so that they start in time.
  * 3. It works: one call for all tasks that have arrived. Later ones are in the next call, after
  *    this one.
  *
@@ -93,6 +93,8 @@ export class TaskBatch implements BatchMeeting {
   /** Whether the time to wait in this stage is over. */
   #timeUp = false;
   #cancelTimer: CancelTimer | undefined;
+  /** When the meeting ends, by the monotonic clock. */
+  #callAt = Number.POSITIVE_INFINITY;
 
   constructor(limits: BatchLimits, clock: Clock, events: BatchEvents) {
     this.#limits = limits;
@@ -114,6 +116,11 @@ export class TaskBatch implements BatchMeeting {
   /** Whether its attempts have not begun, because it waits for more tasks. */
   get gathers(): boolean {
     return this.#stage === "gathers";
+  }
+
+  /** Whether a call of its handler is under way, whose end a further task would have to await. */
+  get isWorking(): boolean {
+    return this.#work !== undefined;
   }
 
   /** Number of its tasks whose handler has not ended. */
@@ -153,6 +160,18 @@ export class TaskBatch implements BatchMeeting {
     this.#timeUp = true;
     this.#events.closed();
     this.#check();
+  }
+
+  /** Waits at most this long for the tasks that are still on their way to the handler. */
+  callWithin(ms: number): void {
+    const at = this.#clock.monotonic() + ms;
+    if (this.#stage !== "meets" || at >= this.#callAt) return;
+    this.#callAt = at;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#clock.after(ms, () => {
+      this.#timeUp = true;
+      this.#check();
+    });
   }
 
   /** Gives back the tasks of a batch that gathers, because the worker stops. */
@@ -245,12 +264,8 @@ export class TaskBatch implements BatchMeeting {
   #begin(stays: boolean): void {
     this.#stage = "meets";
     this.#events.closed();
-    this.#cancelTimer?.();
     this.#timeUp = false;
-    this.#cancelTimer = this.#clock.after(MEET_MS_MAX, () => {
-      this.#timeUp = true;
-      this.#check();
-    });
+    this.callWithin(MEET_MS_MAX);
     for (const { begin } of this.#members.values()) begin?.(stays);
   }
 
