@@ -109,8 +109,9 @@ export class Turns {
     const isFirst = isLate ? earlier.length === 0 : before === 0;
     if (isFirst && !yields) return AT_ONCE;
 
-    // The worker on which a task has failed leaves its retry to the next one.
-    const eachMs = this.#atLeast(task.record.attempt ? BRIEF_MS : PATIENCE_MS);
+    // The worker on which a task has failed leaves its retry to the next one, but not for long.
+    const retryMs = Math.min(this.#atLeast(BRIEF_MS), PATIENCE_MS);
+    const eachMs = task.record.attempt ? retryMs : this.patienceMs;
     const waitMs = before * eachMs + (yields ? this.#atLeast(BRIEF_MS) : 0);
     const seenAt = this.sightings.timeOf(task.modRevision);
     return { at: Math.max(seenAt, since?.at ?? seenAt) + waitMs, isFirst };
