@@ -67,7 +67,8 @@ async function marked(
 export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
   if (outcome.kind !== "released" || !run.isSpent) return outcome;
   // A replay of a workflow repeats none of its steps, unless a function was cut off.
-  if (run.workflow?.loop.rests) return outcome;
+  const loop = run.workflow?.loop;
+  if (loop?.rests && !loop.hasCutOffFunction) return outcome;
   const why = run.aborted === "preempted" ? "it was preempted" : "its worker stopped";
   return { kind: "failed", error: outcomeUnknown(run.attempt.ready, why), reason: "no-retry" };
 }

@@ -6,6 +6,7 @@ import { diagnose } from "../../support/diagnose.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
+import { ROOMY } from "../idle/support.ts";
 
 const ONCE = { atMostOnce: true, retry: { attempts: 5 } } as const;
 const UNKNOWN = { state: "failed", error: { code: "OUTCOME_UNKNOWN" } };
@@ -150,4 +151,23 @@ test("at most once: an enqueue cannot turn it off", async () => {
   const { task } = defineHeldTask("pay", ONCE);
   await world.app([task]);
   await expect(task.delay(undefined, { atMostOnce: false })).rejects.toThrow("cannot be false");
+});
+
+test("at most once: an idle workflow fails if it is preempted during a step", async () => {
+  await using world = createWorld();
+  let payments = 0;
+  const run = (_: undefined, ctx: TaskContext) =>
+    ctx.step("pay", () => {
+      payments += 1;
+      return world.clock.sleep(600_000, ctx.signal);
+    });
+  const order = defineTask({ name: "order", ...ONCE, when: "idle", preempt: true, run });
+  const urgent = defineTask({ name: "urgent", run: () => {} });
+  const app = await world.app([order, urgent]);
+  await world.drive(app.createWorker({ concurrency: 1, idle: ROOMY }).start());
+  const handle = await world.drive(order.delay(undefined));
+  await world.until(() => payments === 1);
+  await world.drive(urgent.delay());
+  expect(await world.drive(handle.settle())).toMatchObject(UNKNOWN);
+  expect(payments).toBe(1);
 });

@@ -52,6 +52,8 @@ export class Loop implements StepLoop {
   readonly #flow: LoopWorkflow;
   readonly #wakeup = new Wakeup();
   readonly #left = createDeferred<void>();
+  /** A function has stopped half-way with its attempt, so a replay would run it again. */
+  hasCutOffFunction = false;
   /** Functions that continue after their time was up. */
   readonly #zombies = new Set<Promise<unknown>>();
   /** Set while the return of the handler looks like a divergence. */

@@ -23,8 +23,9 @@ import type { Scope } from "./scope.ts";
 import type { Interest, Result, StepState, Timer } from "./step-state.ts";
 import type { Waits } from "./waits.ts";
 
-/** The methods of `loop.ts` that a step may call. */
+/** The members of `loop.ts` that a step may use. */
 export interface StepLoop {
+  hasCutOffFunction: boolean;
   onHandlerActivity(): void;
   wake(): void;
   during(work: () => Promise<void>): void;

@@ -156,6 +156,8 @@ export class Tries {
       thrown = isSnooze(error) ? new Error(thrownDirectiveText(error)) : error;
     }
     const why = call.aborted;
+    const isCutOff = !call.isUndo && (why === "preempted" || why === "shutdown");
+    if (isCutOff) this.#step.engine.loop.hasCutOffFunction = true;
     if (this.#step.engine.isClosed || (why !== undefined && why !== "timeout")) {
       this.#step.state = { is: "deferred" };
       return undefined;
