@@ -90,13 +90,15 @@ export class Ledger {
   /** By task id and fence, whether all that an attempt has learnt is kept. */
   readonly #spans = new Map<string, () => boolean>();
   /** What handlers with steps were told: the longest story among all attempts. */
-  readonly #told = new Map<string, string[]>();
+  readonly #told = new Map<string, { what: string; isAfterCancel: boolean }[]>();
 
   /** The steps for which an attempt waits together, by task id and fence. */
   readonly together = new Map<string, readonly string[]>();
 
   /** Called when an attempt was told something else than an earlier one. */
-  onOtherwise: (key: string, what: string) => void = () => {};
+  onOtherwise: (key: string, what: string, isAfterCancel: boolean) => void = () => {};
+  /** Whether a task has been asked to stop. */
+  isCancelled: (id: string) => boolean = () => false;
   /** Called for each handler call. */
   onRun: (run: Run) => void = () => {};
 
@@ -115,18 +117,20 @@ export class Ledger {
   hears(key: string, fence: Revision): (what: string, together?: readonly string[]) => void {
     const known = this.#told.get(key) ?? [];
     this.#told.set(key, known);
-    const attempt = `${key.slice(0, key.indexOf("#"))}@${fence}`;
+    const id = key.slice(0, key.indexOf("#"));
+    const attempt = `${id}@${fence}`;
     const isKept = this.#spans.get(attempt);
     let at = 0;
     return (what, together = []) => {
       this.together.set(attempt, together);
       if (isKept?.() === false) return;
       const before = known[at];
-      if (before === undefined) known.push(what);
-      else if (before !== what) {
+      if (before === undefined) known.push({ what, isAfterCancel: this.isCancelled(id) });
+      else if (before.what !== what) {
         this.onOtherwise(
           key,
-          `attempt ${fence} heard "${what}" where "${before}" was heard before`,
+          `attempt ${fence} heard "${what}" where "${before.what}" was heard before`,
+          before.isAfterCancel,
         );
       }
       at += 1;

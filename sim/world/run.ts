@@ -182,7 +182,10 @@ class World {
       const how = `${run.given?.moves[calls - 1]} in call ${calls}`;
       this.#network.observe?.([handlerMoment(run.process, run.id, how)]);
     };
-    this.#ledger.onOtherwise = (id, what) => this.fail("W3", id, what);
+    this.#ledger.isCancelled = (id) => Boolean(this.#network.storage.get(taskKey(id, "cancel")));
+    this.#ledger.onOtherwise = (key, what, isAfterCancel) => {
+      if (!isAfterCancel || !this.#wasCancelledByForce(key)) this.fail("W3", key, what);
+    };
   }
 
   /** A workflow's handler that is left standing does nothing, so it is no zombie. */
@@ -398,6 +401,12 @@ class World {
     const hasDead = wasKilled && this.#scheduler.now < this.#peaceAt + LEASE_MS_MAX;
     if (hasDead || this.#scheduler.now < this.#silentUntil()) return [];
     return this.#oracle.limits.stuck(this.#scheduler.now);
+  }
+
+  /** Its attempt could neither start a step after the cancel, nor record what it has heard since. */
+  #wasCancelledByForce(key: string): boolean {
+    const spec = this.#network.storage.get(taskKey(key.slice(0, key.indexOf("#")), "spec"));
+    return spec !== undefined && Boolean(decodeSpec(spec.value).ending?.cancel?.forced);
   }
 
   /** Whether a manual retry has forgotten steps of this workflow. */
