@@ -40,7 +40,10 @@ export function readMoment(
   return { kind: "read", process, what, shape, ...subjectsIn([key]) };
 }
 
-/** The moment at which a handler begins or outlives its attempt. `how` tells handlers apart that do different things. */
+/**
+ * The moment at which a handler begins or outlives its attempt. `how` tells handlers apart that do
+ * different things.
+ */
 export function handlerMoment(process: string, id: string, how: string): Moment {
   return { kind: "handle", process, what: id, shape: how, ...subjectsIn([`task/${id}#`]) };
 }

@@ -42,7 +42,9 @@ const LIGHT_WOUNDS = 0.1;
 const FOLLOW_MS = 8_000;
 /** With more, little work would get done. */
 const HEAVY_STRIKES_MAX = 30;
-/** A fault finds little to break in an idle world, so this many changes of tasks precede the next. */
+/**
+ * A fault finds little to break in an idle world, so this many changes of tasks precede the next.
+ */
 const CHANGES_BETWEEN = 10;
 
 /** Nothing happens during an outage, so a world has few, and they end in time for a recovery. */

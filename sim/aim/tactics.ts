@@ -40,7 +40,9 @@ export const STRIKES = {
   outage: ["send", "apply", "handle"],
   restart: ["send", "apply", "handle"],
   "end a lease": ["apply", "handle"],
-  /** The history ends with this commit, so each watch that waits for it must list its range anew. */
+  /**
+   * The history ends with this commit, so each watch that waits for it must list its range anew.
+   */
   compact: ["apply"],
 } as const satisfies Record<string, readonly MomentKind[]>;
 

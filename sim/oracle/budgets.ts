@@ -25,7 +25,9 @@ export class Budgets {
     }
   }
 
-  /** Applies an event, and says what its budget lacks. No clock was wrong by more than `errorMs`. */
+  /**
+   * Applies an event, and says what its budget lacks. No clock was wrong by more than `errorMs`.
+   */
   apply(event: WatchEvent, at: number, errorMs: number): string | undefined {
     const { key } = event;
     if (!key.startsWith(budgetKey(""))) return undefined;

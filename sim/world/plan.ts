@@ -44,7 +44,9 @@ const AIMED_WORLDS = 0.85;
 const FOCUSED_WORLDS = 0.6;
 /** Faults that no single moment causes. An aimed world may have one of them, at a high rate. */
 const LASTING_FAULTS = ["watchLag", "watchLag", "watchSilent", "stale", "leaseLate"] as const;
-/** The share of the focused worlds that have a schedule from the start, in place of some other acts. */
+/**
+ * The share of the focused worlds that have a schedule from the start, in place of some other acts.
+ */
 const SCHEDULED_WORLDS = 0.35;
 const ACTS_PER_SCHEDULE = 10;
 const BACKLOGS_WITH_FAULTS = 0.4;

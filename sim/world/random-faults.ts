@@ -56,7 +56,10 @@ export function rivalsCalling(
   };
 }
 
-/** Aims faults for `withinMs`. A world without rivals has so many calls that a held commit meets one. */
+/**
+ * Aims faults for `withinMs`. A world without rivals has so many calls that a held commit meets
+ * one.
+ */
 export function aimFaults(
   network: Network,
   actors: readonly Actor[],

@@ -403,7 +403,9 @@ class World {
     return this.#oracle.limits.stuck(this.#scheduler.now);
   }
 
-  /** Its attempt could neither start a step after the cancel, nor record what it has heard since. */
+  /**
+   * Its attempt could neither start a step after the cancel, nor record what it has heard since.
+   */
   #wasCancelledByForce(key: string): boolean {
     const spec = this.#network.storage.get(taskKey(key.slice(0, key.indexOf("#")), "spec"));
     return spec !== undefined && Boolean(decodeSpec(spec.value).ending?.cancel?.forced);

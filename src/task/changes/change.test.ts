@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { losingAnswer } from "../../../test/support/lost-answer.ts";
 import { createWorld } from "../../../test/support/world.ts";
-import { defineTask } from "../../index.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { KeyRange, RangeOptions, Revision } from "../../store/store.ts";
+import { defineTask } from "../define/task.ts";
 
 /** A task that has failed once, and fails whenever it runs. */
 async function failedTask(world: ReturnType<typeof createWorld>) {

@@ -1,3 +1,4 @@
+import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { expect, test } from "vitest";
 import { batched } from "../../../src/task/define/batch.ts";
 import { createWorld } from "../../support/world.ts";
@@ -14,7 +15,7 @@ test.each([
     if (isLoading && value === "slow") await clock.sleep(slowMs);
     return { value: value as string };
   };
-  const input = { "~standard": { version: 1, vendor: "test", validate } } as const;
+  const input: StandardSchemaV1<string> = { "~standard": { version: 1, vendor: "test", validate } };
   const rows = batched(
     { name: "rows", input, limit: { starts: "3/1s" } },
     { size: 3, wait: "10ms" },

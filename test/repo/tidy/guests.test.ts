@@ -18,6 +18,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   store: [
     "bounded-reads",
     "conformance/index",
+    "fresh-reads",
     "inbox",
     "memory/index",
     "open-store",
@@ -27,8 +28,8 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "postgres/url",
     "project-store",
     "range",
-    "repeated-reads",
     "read-since",
+    "repeated-reads",
     "store",
     "store-errors",
     "store-url",
