@@ -65,7 +65,9 @@ function checkAttempts(cancelled: Cancelled, verdicts: Verdicts): void {
       isRetried(phase.from),
     ]);
   }
-  for (const phase of open.filter((each) => overlaps(each, cancelled))) {
+  // A manual retry begins its first phase at the moment at which the cancel ceases to count.
+  const affected = open.filter((each) => overlaps(each, cancelled) && each.from < cancelled.until);
+  for (const phase of affected) {
     const wait = { from, until: Math.min(phase.until, cancelled.until) };
     const ms = (depth + 1) * (cancelled.graceMs + NOTICE_MS) + NOTICE_MS;
     verdicts.expect(rule, task.id, wait.until - from <= ms, () => [
