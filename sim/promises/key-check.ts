@@ -1,5 +1,5 @@
 /** Calls with one key are combined as `unique`, `throttle` and `debounce` say, and no others. */
-import { isTouched, wasCalled } from "./calls.ts";
+import { callsOf, effectOf, isTouched, wasCalled } from "./calls.ts";
 import { clockExcuse, ROUNDING_MS } from "./faults.ts";
 import type { Claim, Journal, Order, Task } from "./journal.ts";
 import { byStart, covers, overlaps, timeText } from "./spans.ts";
@@ -96,7 +96,11 @@ function checkDebounce({ journal, claim, orders, tasks, joins }: Keyed, verdicts
     if (!run) continue;
     const firstAt = task.order?.call.from ?? 0;
     const dueAt = Math.max(call.from, Math.min(call.from + claim.ms, firstAt + claim.maxWaitMs));
-    verdicts.expect("keys: debounce", task.id, dueAt - run.from <= ROUNDING_MS, () => [
+    // An edit gives the task a new time; `time-check.ts` judges that one.
+    const isMoved = callsOf(journal, "edit")
+      .filter((edit) => edit.subject === task.id && edit.options.in !== undefined)
+      .some((edit) => overlaps(effectOf(journal, edit), { from: call.from, until: run.from }));
+    verdicts.expect("keys: debounce", task.id, isMoved || dueAt - run.from <= ROUNDING_MS, () => [
       `it started at ${timeText(run.from)}, although a call joined it at ${timeText(call.from)}`,
       clockExcuse(journal, { from: firstAt, until: run.from }, dueAt - run.from),
     ]);
