@@ -324,8 +324,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/reservation.ts",
-        find: "return runtime.clock.now() > start.by;",
-        replace: "return false;",
+        find: "runtime.clock.now() > start.by ||",
+        replace: "false ||",
       },
     ],
     caughtBy: ["limits"],
