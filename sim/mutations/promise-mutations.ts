@@ -244,7 +244,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
         replace: "enqueue.guards",
       },
     ],
-    caughtBy: ["ticks"],
+    caughtBy: ["I10", "ticks"],
     when: "A schedule is paused while the commit of a tick is on its way.",
     plan: definePlan({
       steps: [
