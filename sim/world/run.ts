@@ -407,14 +407,17 @@ class World {
    * Its attempt could neither start a step after the cancel, nor record what it has heard since.
    */
   #wasCancelledByForce(key: string): boolean {
-    const spec = this.#network.storage.get(taskKey(key.slice(0, key.indexOf("#")), "spec"));
-    return spec !== undefined && Boolean(decodeSpec(spec.value).ending?.cancel?.forced);
+    return Boolean(this.#specOf(key.slice(0, key.indexOf("#")))?.ending?.cancel?.forced);
   }
 
   /** Whether a manual retry has forgotten steps of this workflow. */
   repeatsSteps(id: string): boolean {
-    const spec = this.#network.storage.get(taskKey(id, "spec"));
-    return spec !== undefined && decodeSpec(spec.value).forgot !== undefined;
+    return this.#specOf(id)?.forgot !== undefined;
+  }
+
+  #specOf(id: string): ReturnType<typeof decodeSpec> | undefined {
+    const entry = this.#network.storage.get(taskKey(id, "spec"));
+    return entry && decodeSpec(entry.value);
   }
 
   /** A forgotten step may stay half removed until its workflow runs again, or is removed. */

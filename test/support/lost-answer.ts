@@ -2,6 +2,7 @@ import { PassingStore } from "../../src/store/passing-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
+import { writtenKeys } from "./troubled-store.ts";
 import type { World } from "./world.ts";
 
 /**
@@ -17,7 +18,7 @@ export function losingAnswer(
   class LosingStore extends PassingStore {
     override async commit(...[parts]: Parameters<Store["commit"]>) {
       const results = await this.below.commit(parts);
-      const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+      const keys = writtenKeys(parts);
       if (hasLost || !isDue() || !keys.some((key) => key.startsWith(prefix))) return results;
       hasLost = true;
       await clock.sleep(3_000);

@@ -152,10 +152,12 @@ export class Reservation implements SlotWaiter {
       this.#stage = "begun";
       this.#attempt?.costs?.begin();
       const { start } = this.#attempt as Attempt;
-      const { clock } = this.#deps.runtime;
-      if (start) this.#beganAt = clock.monotonic();
-      // Half of the time that is left, because a timer may be late.
-      if (start) this.#batch?.callWithin(Math.max(0, start.by - clock.now()) / 2);
+      if (start) {
+        const { clock } = this.#deps.runtime;
+        this.#beganAt = clock.monotonic();
+        // Half of the time that is left, because a timer may be late.
+        this.#batch?.callWithin(Math.max(0, start.by - clock.now()) / 2);
+      }
     }
     return this.#stage === "begun";
   }
