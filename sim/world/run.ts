@@ -16,6 +16,7 @@ import {
   RESTORED_KEY,
   taskKey,
 } from "../../src/task/keys/keyspace.ts";
+import { racesRange } from "../../src/task/keys/step-keys.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import { encodeLayout } from "../../src/task/records/meta.ts";
 import { Agenda } from "../aim/agenda.ts";
@@ -410,9 +411,10 @@ class World {
     return Boolean(this.#specOf(key.slice(0, key.indexOf("#")))?.ending?.cancel?.forced);
   }
 
-  /** Whether a manual retry has forgotten steps of this workflow. */
-  repeatsSteps(id: string): boolean {
-    return this.#specOf(id)?.forgot !== undefined;
+  /** Whether a manual retry has forgotten steps of this workflow, which has raced. */
+  repeatsRace(id: string): boolean {
+    const hasRaced = this.#network.storage.range(racesRange(id), { limit: 1 }).entries.length > 0;
+    return hasRaced && this.#specOf(id)?.forgot !== undefined;
   }
 
   #specOf(id: string): ReturnType<typeof decodeSpec> | undefined {
@@ -498,7 +500,7 @@ function calmFrom({ rates, incidents, restores, tactics }: Plan): number {
  * request that the store refuses for good, is a finding.
  */
 export function noteErrors(
-  world: Pick<World, "fail"> & Partial<Pick<World, "repeatsSteps">>,
+  world: Pick<World, "fail"> & Partial<Pick<World, "repeatsRace">>,
   /** Only in a world whose handlers change, which judges divergences itself. */
   deploys?: { warns(id: string, step: string): void },
 ): Disposable {
@@ -518,7 +520,7 @@ export function noteErrors(
     const { id, step } = event as Events["etask:task:step-passed-by"];
     if (deploys) deploys.warns(id, step);
     // A step that a retry repeats may lose a race that it had won, and then leaves its branch out.
-    else if (!world.repeatsSteps?.(id))
+    else if (!world.repeatsRace?.(id))
       world.fail("W3", id, `it no longer requests its step ${step}`);
   };
   const paused = (event: unknown) => {

@@ -33,6 +33,21 @@ test("retry: a lost answer does not retry a task again that has failed meanwhile
   expect(runs.count).toBe(2);
 });
 
+test("retry: if the history cannot tell whether it was applied, it says so and stops", async () => {
+  await using world = createWorld();
+  const { id, runs } = await failedTask(world);
+  const operator = await world.app([], { beat: false, decorate: losingAnswer(world, "ready/") });
+  const outcome = operator.tasks.retry(id).catch((error) => error);
+  await world.clock.advance(2_000);
+  world.storage.compact(world.storage.revision);
+  expect(await world.drive(outcome)).toMatchObject({
+    code: "STORE_UNAVAILABLE",
+    applied: "unknown",
+    message: expect.stringContaining("etask tasks get"),
+  });
+  expect(runs.count).toBe(2);
+});
+
 test("cancel: a stale read of an earlier end does not spare a retried task", async () => {
   await using world = createWorld();
   const { app, worker, id } = await failedTask(world);

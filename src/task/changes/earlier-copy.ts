@@ -36,8 +36,8 @@ export async function revisionOfEarlierCopy(
     revision = entry.modRevision - 1;
   }
   throw new StoreUnavailableError(
-    "The store's answer was lost, and the change may have been made. Check the task before you " +
-      "try again.",
+    "The store's answer was lost, and the change may have been made. Before you try again, " +
+      "run: etask tasks get ID",
     "unknown",
   );
 }
