@@ -9,6 +9,7 @@ import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { generationOf, hasSteps, UNDO } from "../../task/records/current.ts";
 import { amendedEnd } from "../../task/records/next-state.ts";
 import { isCallbackSeed } from "../../task/steps/callback-token.ts";
+import { atFirstEnd } from "../../task/steps/first-end.ts";
 import { attachedKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/steps/history-position.ts";
 import type { StepTask } from "../../task/steps/manual-retry.ts";
@@ -130,7 +131,8 @@ export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | 
     const position = eventPosition(key, stored);
     return { position, revision: stored.revision, hasSucceeded: !stored.record.error };
   }
-  const { state, stateRevision: revision = 0 } = tasks.get(key) ?? {};
+  const task = tasks.get(key);
+  const { state, stateRevision: revision = 0 } = (task && atFirstEnd(task)) ?? task ?? {};
   if (!state) return undefined;
   return { position: [revision, key, 0], revision, hasSucceeded: state.state === "succeeded" };
 }

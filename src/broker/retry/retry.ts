@@ -24,6 +24,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { keptFirstEnd } from "../../task/steps/first-end.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts";
 import { planAcceptance, resolveAccept } from "./accept-code.ts";
@@ -139,7 +140,8 @@ export async function retryPart(
     );
   }
   const run = resumesUndo || isAnew ? undefined : await readEndedRun(store, task, facts.amendment);
-  const decided = { ...(run && decideRetry(run, edit).spec), ...facts.asStep };
+  const asStep = facts.asStep ?? keptFirstEnd(task);
+  const decided = { ...(run && decideRetry(run, edit).spec), ...asStep };
   return beginRun(store, task, { is: "retry", edit, spec: decided }, facts);
 }
 

@@ -20,6 +20,7 @@ const SPEC: UserShape = {
   origin: "value",
   parentInputs: "value",
   ending: { error: "failure" },
+  parent: { firstEnd: { error: "failure" } },
   hookOf: { error: "failure" },
 };
 /** A call from a transaction. */

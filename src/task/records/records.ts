@@ -261,6 +261,11 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
   readonly parentInputs?: string;
 }
 
+/** Kinds of fields in a {@link ParentRecord}. */
+export interface ParentKinds extends Kinds {
+  readonly firstEnd: FirstEndRecord;
+}
+
 /** The checked fields of {@link ParentRecord}. */
 export const PARENT = {
   id: "id",
@@ -290,14 +295,22 @@ export const PARENT = {
   large: "number?",
   /** The claim of the topmost task, if that has `unique.replace`; see `zombie-marks.ts`. */
   claim: "text?",
+  /** The end that the parent has received, if the step's undos were retried; see `first-end.ts`. */
+  firstEnd: "firstEnd?",
 } as const;
+
+/** The fields of {@link FirstEndRecord}. */
+export const FIRST_END = { revision: "number", at: "number", error: "failure" } as const;
+
+/** How a step's task has failed, and the revision and time of that state. */
+export interface FirstEndRecord extends RecordOf<typeof FIRST_END> {}
 
 /**
  * The workflow that a step belongs to. `generation` is the last generation of the workflow that
  * requested the step. A failure of the step counts only for that generation, so a manual retry of
  * the workflow can run the step again.
  */
-export interface ParentRecord extends RecordOf<typeof PARENT> {
+export interface ParentRecord extends RecordOf<typeof PARENT, ParentKinds> {
   /**
    * Permits that the parent and the tasks above it hold until they end, each with the id of its
    * holder.

@@ -58,7 +58,8 @@ export function hasLateSteps(records: History["records"]): boolean {
 /** The position of the event of a step that has ended. */
 export function endOfRecorded({ journal }: Engine, key: string, stored: StoredStep): Position {
   const task = journal.tasks.get(key);
-  return eventPosition(key, task ? { ...stored, revision: task.revision } : stored);
+  const revision = task?.first?.stateRevision ?? task?.revision ?? stored.revision;
+  return eventPosition(key, { ...stored, revision });
 }
 
 /** Whether this work was recorded after a point of the history. */

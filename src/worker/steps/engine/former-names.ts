@@ -126,7 +126,8 @@ export class FormerNames {
     const { history, journal } = this.#flow;
     const record = history.records.get(key)?.record;
     if (!record) return false;
-    if (record.error || journal.tasks.get(key)?.failed) return this.#handled.has(key);
+    const task = journal.tasks.get(key);
+    if (record.error || task?.failed || task?.first) return this.#handled.has(key);
     return record.kind !== "function" || record.done === 1;
   }
 }

@@ -26,6 +26,7 @@ import { WITH_STEPS } from "../../../task/records/form.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import type { StateRecord } from "../../../task/records/state-record.ts";
 import { deleteDiscarded } from "../../../task/steps/discarded-signals.ts";
+import { atFirstEnd } from "../../../task/steps/first-end.ts";
 import { isForgotten, takeForgotten } from "../../../task/steps/forgotten-steps.ts";
 import { START } from "../../../task/steps/history-position.ts";
 import { keptIn, ManualRetry } from "../../../task/steps/manual-retry.ts";
@@ -65,6 +66,8 @@ export interface TaskRead {
   readonly state?: StateRecord | undefined;
   /** All of its records, if it has ended without success. */
   readonly failed?: StoredTask | undefined;
+  /** The task as it first ended, if its undos have been retried since. */
+  readonly first?: StoredTask | undefined;
 }
 
 /** A record that is ready to be stored. */
@@ -223,11 +226,13 @@ export class Journal {
       const [entry] = page.entries;
       const state = entry && readOr(entry, decodeState);
       const seen = { seenAt: page.revision, seenTime, revision: entry?.modRevision ?? 0, state };
-      if (!state || !isFinal(state.state) || state.state === "succeeded") return seen;
+      if (!state || state.state === "succeeded") return seen;
+      const hasFailed = isFinal(state.state);
+      if (!hasFailed && !(state.undo && generationOf(state) > 1)) return seen;
       const { task, readRevision } = await readRecords(store, id);
       requireSince(page.revision, readRevision);
       if (seen.revision > attempt.fence) await this.#requireHeld(page.revision);
-      return { ...seen, failed: task };
+      return { ...seen, failed: hasFailed ? task : undefined, first: task && atFirstEnd(task) };
     });
     this.tasks.set(key, read);
     return read;

@@ -192,10 +192,13 @@ export class TaskWork implements StepWork {
 
   #saw(read: TaskRead): void {
     const { journal } = this.step.engine;
-    const { seenAt, seenTime, revision, state, failed } = read;
+    const { seenAt, seenTime, failed, first } = read;
     journal.tasks.set(this.step.key, read);
-    const reruns =
-      failed && journal.retry?.forgets(this.step.key, failed.spec.parent?.generation ?? 0);
+    const isForgotten = ({ spec }: StoredTask) =>
+      journal.retry?.forgets(this.step.key, spec.parent?.generation ?? 0);
+    const reruns = failed && isForgotten(failed);
+    const { state, revision } =
+      first && !isForgotten(first) ? { state: first.state, revision: first.stateRevision } : read;
     this.#failed = reruns ? failed : undefined;
     this.hasStarted = !reruns;
     if (!reruns) this.#show();

@@ -57,7 +57,9 @@ export class UndoReplay {
     const task = journal.tasks.get(key);
     // Clocks may differ, so they decide only about events that no step has followed.
     if (!task || compare(position, this.#received) <= 0) return false;
-    const isCancelled = task.state?.state === "cancelled" || task.failed?.spec.ending?.cancel;
+    const failed = task.first ?? task.failed;
+    const isCancelled =
+      (task.first ?? task).state?.state === "cancelled" || failed?.spec.ending?.cancel;
     return Boolean(isCancelled) || time > (cancel?.at ?? at);
   }
 

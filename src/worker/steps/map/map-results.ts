@@ -9,6 +9,7 @@ import { tasksRange } from "../../../task/keys/keyspace.ts";
 import { readTasks } from "../../../task/read/read-tasks.ts";
 import { joinTask, type StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState } from "../../../task/records/current.ts";
+import { atFirstEnd } from "../../../task/steps/first-end.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";
 import type { Engine } from "../engine/step.ts";
@@ -120,7 +121,8 @@ export class MapResults implements StepResults<unknown> {
   }
 
   async *#failures(): AsyncGenerator<StepFailedError, void> {
-    for await (const task of this.#read()) {
+    for await (const current of this.#read()) {
+      const task = atFirstEnd(current) ?? current;
       let index = 0;
       for await (const item of itemsOf(this.#deps, task)) {
         const error = failureIn(item);

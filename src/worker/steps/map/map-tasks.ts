@@ -6,6 +6,7 @@ import type { TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState, isUnstarted } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
+import { atFirstEnd } from "../../../task/steps/first-end.ts";
 import {
   chunkKey,
   isSuccessItem,
@@ -95,7 +96,8 @@ export class MapTasks {
     const open: OpenTask[] = [];
     let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
     for (const [from, to] of runsOf([...this.#open].sort((one, other) => one - other))) {
-      for await (const task of readMany(this.#engine.host, this.#key, since, from, to)) {
+      for await (const current of readMany(this.#engine.host, this.#key, since, from, to)) {
+        const task = (!this.#runsAgain(current) && atFirstEnd(current)) || current;
         if (!this.#open.has(indexInStep(task))) continue;
         if (isFinal(currentState(task.spec, task.state).state)) {
           if (!(await this.#count(task, given))) this.again.push(task);
@@ -117,9 +119,14 @@ export class MapTasks {
     return tasks;
   }
 
+  /** Whether a manual retry of the workflow runs the task again if it has failed. */
+  #runsAgain({ spec }: StoredTask): boolean {
+    return this.#engine.journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0) === true;
+  }
+
   /** Counts an ended task. Returns false if it has to run again instead. */
   async #count(task: StoredTask, given: readonly TakenInput[]): Promise<boolean> {
-    const { host, journal } = this.#engine;
+    const { host } = this.#engine;
     const { spec, stateRevision: revision } = task;
     const failures: { readonly error: TaskFailure; readonly index: number }[] = [];
     let inputs = 0;
@@ -136,7 +143,7 @@ export class MapTasks {
       this.isSame &&= await this.#keepsSuccesses(task, given[indexInStep(task)]?.input);
     }
     const [first] = failures;
-    if (first && journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0)) return false;
+    if (first && this.#runsAgain(task)) return false;
     this.inputs += inputs;
     this.failed += failures.length;
     this.isSame &&= isDeepStrictEqual(given[indexInStep(task)]?.input, spec.input);
