@@ -131,6 +131,7 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
     const isClose =
       youngerMs <= APPROXIMATE_MS ||
       isLeftToPeer(room, pass) ||
+      hasJustGotPermit(pass) ||
       (isPlain(left) && kindsAlternate(room, pass, APPROXIMATE_MS));
     return [
       `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
@@ -147,6 +148,12 @@ function isLeftToPeer(room: Room, { taken, left, worker }: Pass): boolean {
   const isOfPeer = (take: Phase) =>
     take.holder?.process !== worker && isJustBefore(take) && poolsOf(take) === poolsOf(left);
   return poolsOf(left) !== "" && room.takes.some(isOfPeer);
+}
+
+/** A freed permit is left to the first worker of its line for a moment, even if that is dead. */
+function hasJustGotPermit({ taken, left, waited }: Pass): boolean {
+  const isRecent = waited.from > left.from && waited.until - waited.from < UNRESPONSIVE_MS;
+  return isRecent && poolsOf(left) !== "" && poolsOf(left) !== poolsOf(taken);
 }
 
 /** A task's age is by the clock of its caller. */

@@ -16,6 +16,9 @@ const METHODS = {
 } as const;
 const NEWER_NAMES: Readonly<Record<string, string>> = { update: "edit", configure: "set" };
 
+/** If the store fails during one of these, `applied` speaks only of the last commit. */
+const MANY_COMMITS = ["queues.purge", "retryMany", "erase", "agents.forget"];
+
 /** Records all later calls of an app. */
 export function recordCalls(witness: Witness, app: App, tasks: readonly BaseTask[]): void {
   for (const [member, names] of Object.entries(METHODS)) {
@@ -139,7 +142,8 @@ function answered<Result>(
     const { code, applied } = Object(error);
     call.code = code;
     // An ask fails after its signal was sent, and a list after some of its tasks.
-    const isPartial = call.method === "ask" || code === "ENQUEUE_PARTIAL";
+    const isCutShort = MANY_COMMITS.includes(call.method) && applied !== undefined;
+    const isPartial = call.method === "ask" || code === "ENQUEUE_PARTIAL" || isCutShort;
     end(applied === "unknown" || isPartial ? "unknown" : "refused");
   });
 }
