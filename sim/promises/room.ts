@@ -2,9 +2,9 @@
  * When a worker could have started a waiting task. Whatever may have been in the way counts, so the
  * remaining time is certain.
  */
-import type { Possible } from "./calls.ts";
-import { disturbances, isLost, rescueSpan, unlistedSpans, warySpans } from "./faults.ts";
-import type { Journal, Limit, Phase, Process, Task } from "./journal.ts";
+import { callsOf, effectOf, type Possible } from "./calls.ts";
+import { disturbances, isLost, RESCUE_MS, rescueSpan, unlistedSpans, warySpans } from "./faults.ts";
+import type { Journal, Limit, Order, Phase, Process, Task } from "./journal.ts";
 import { limitNumbers, limitPauses, poolOf, queuePauses, queueSlots } from "./settings.ts";
 import {
   atLeast,
@@ -71,7 +71,12 @@ export class Room {
     const ofLimits = limits.flatMap((limit) =>
       this.#once(`pauses of pool ${poolOf(limit)}`, () => limitPauses(this.journal, limit).may),
     );
-    const until = Math.min(wait.until, this.journal.endedAt, deadlineOf(task), abandonedAt(wait));
+    const until = Math.min(
+      wait.until,
+      this.journal.endedAt,
+      deadlineOf(task),
+      abandonedAt(this.journal, wait),
+    );
     return without({ from: wait.from, until }, [...pauses, ...ofLimits]);
   }
 
@@ -205,8 +210,18 @@ export class Room {
     return this.#once(`rescues of ${worker.name}`, () =>
       worker.leases
         .filter(({ until }) => this.#disturbances(worker).some((span) => covers(span, until)))
-        .map(({ until }) => rescueSpan(this.journal, until)),
+        .map((lease) => {
+          const { until } = rescueSpan(this.journal, lease.until + this.#reclaimMs(worker, lease));
+          return { from: lease.until, until };
+        }),
     );
+  }
+
+  /** A worker that has lost an `atMostOnce` task gets one more lease to return for it. */
+  #reclaimMs({ leaseMs }: Process, lease: Span): number {
+    const isWaitedFor = (take: Phase) =>
+      take.holder?.lease === lease && take.until >= lease.until && take.runs[0]?.asked.atMostOnce;
+    return this.takes.some(isWaitedFor) ? leaseMs + RESCUE_MS : 0;
   }
 
   #disturbances(worker: Process): readonly Span[] {
@@ -312,8 +327,8 @@ function unfinishedSpans(takes: readonly Phase[]): Span[] {
   });
 }
 
-/** A child starts no more once a workflow above it has ended, is undone, or starts over. */
-function abandonedAt({ task }: Phase): number {
+/** A child starts no more once a workflow above it is cancelled, ends, is undone or starts over. */
+function abandonedAt(journal: Journal, { task }: Phase): number {
   let at = NEVER;
   for (let below = task; below.parent; below = below.parent) {
     const { phases, runs } = below.parent;
@@ -321,7 +336,23 @@ function abandonedAt({ task }: Phase): number {
       ...phases.filter((phase) => isEnd(phase) || phase.isUndoing).map(({ from }) => from),
       ...runs.filter(({ end }) => end?.is === "again").map(({ until }) => until),
     ];
-    at = Math.min(at, ...ends.filter((end) => end >= below.from));
+    at = Math.min(at, ...ends.filter((end) => end >= below.from), cancelledAt(journal, below));
   }
   return at;
+}
+
+/** The first call that may have asked the child's parent to stop in the child's run. */
+function cancelledAt(journal: Journal, child: Task): number {
+  const parent = child.parent as Task;
+  const claim = parent.order?.asked.claim;
+  const replaces = ({ asked }: Order) =>
+    asked.claim?.kind === "replace" && asked.claim.key === claim?.key;
+  const calls = [
+    ...callsOf(journal, "cancel").filter(({ subject }) => subject === parent.id),
+    ...journal.orders.filter((it) => it !== parent.order && replaces(it)).map(({ call }) => call),
+  ];
+  const lastEnd = parent.phases.findLast((phase) => isEnd(phase) && phase.from <= child.from);
+  const run = { from: lastEnd?.until ?? parent.from, until: NEVER };
+  const effects = calls.map((call) => effectOf(journal, call)).filter((it) => overlaps(it, run));
+  return Math.min(NEVER, ...effects.map(({ from }) => from));
 }

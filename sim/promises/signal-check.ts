@@ -73,6 +73,7 @@ function checkArrival(
     const earlier = waits.filter((other) => other.first.from <= ended.until);
     // A wait that has lost a race may have taken a signal unseen.
     if (earlier.some((other) => !other.ended)) continue;
+    if (ended.result === "undefined" && mayHaveLostRace(ended)) continue;
     const source = sent.find(({ options }) => options.value === ended.result);
     const closesAt = source?.from ?? first.from + (first.ms ?? 0);
     const life = { from: task.from, until: ended.until };
@@ -87,4 +88,11 @@ function checkArrival(
       ]);
     }
   }
+}
+
+/** A loser takes no more signals. It was requested with the winner, whose end began other steps. */
+function mayHaveLostRace(wait: Step): boolean {
+  const { steps } = wait.run;
+  const rivals = steps.filter(({ from, until }) => from === wait.from && until < wait.until);
+  return rivals.some(({ until }) => steps.some(({ from }) => from > wait.from && from === until));
 }
