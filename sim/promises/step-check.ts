@@ -158,10 +158,18 @@ function startsOf(journal: Journal, requests: readonly Step[]): number[] {
     const children = journal.tasks.filter(
       ({ parent, id }) => parent === task && id === `${task.id}/${name}`,
     );
-    const ofChildren = children.flatMap(({ runs }) => runs.filter((each) => each.from >= from));
+    const ofChildren = children
+      .filter((child) => !hasUndoneItsResult(child))
+      .flatMap(({ runs }) => runs.filter((each) => each.from >= from));
     const ofFunction = works.filter((work) => !work.isUndo && work.from < run.phase.until);
     return [...ofFunction, ...ofChildren].map((each) => each.from);
   });
+}
+
+/** Rule 8: a child that returns after a cancel undoes itself, so its outcome is not in doubt. */
+function hasUndoneItsResult({ runs, phases }: Task): boolean {
+  const hasReturned = runs.some(({ end, phase }) => end?.is === "result" && phase.next?.isUndoing);
+  return hasReturned && phases.some(({ state }) => state === "cancelled");
 }
 
 function checkUndoOrder({ steps, hasRace, until }: Run, task: Task, verdicts: Verdicts): void {
