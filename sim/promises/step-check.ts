@@ -168,8 +168,8 @@ function startsOf(journal: Journal, requests: readonly Step[]): number[] {
 
 /** Rule 8: a child that returns after a cancel undoes itself, so its outcome is not in doubt. */
 function hasUndoneItsResult({ runs, phases }: Task): boolean {
-  const hasReturned = runs.some(({ end, phase }) => end?.is === "result" && phase.next?.isUndoing);
-  return hasReturned && phases.some(({ state }) => state === "cancelled");
+  const last = runs.findLast(({ phase }) => !phase.isUndoing);
+  return last?.end?.is === "result" && phases.some(({ state }) => state === "cancelled");
 }
 
 function checkUndoOrder({ steps, hasRace, until }: Run, task: Task, verdicts: Verdicts): void {

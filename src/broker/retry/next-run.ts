@@ -154,7 +154,7 @@ function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
     ...way.spec,
   };
   // After a failed undo, only the undos run again, and no deadline stops them.
-  const { ending } = task.spec;
+  const { ending = task.spec.ending } = way.spec;
   if (isUndoing(task.state)) return withoutDeadlines({ ...spec, ...(ending && { ending }) });
   const { signalsRead: _count, ...anew } = spec;
   return beginsAnew(task, way.edit) ? anew : spec;

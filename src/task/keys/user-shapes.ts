@@ -19,8 +19,7 @@ const SPEC: UserShape = {
   input: "input",
   origin: "value",
   parentInputs: "value",
-  ending: { error: "failure" },
-  parent: { firstEnd: { error: "failure" } },
+  ending: { error: "failure", first: { error: "failure" } },
   hookOf: { error: "failure" },
 };
 /** A call from a transaction. */

@@ -25,12 +25,10 @@ import {
   DEFERRED,
   type DueRecord,
   ENDING,
-  FIRST_END,
   HOOK,
   type MetaRecord,
   NEXT_STEP,
   PARENT,
-  type ParentKinds,
   READY,
   RETENTION,
   RETRY,
@@ -57,8 +55,6 @@ export {
 
 import { STATE, type StateRecord } from "./state-record.ts";
 
-const PARENT_GUARDS: Guards<ParentKinds> = { ...COMMON, firstEnd: fitting(COMMON, FIRST_END) };
-
 const GUARDS: Guards<TaskKinds> = {
   ...COMMON,
   state: (value) => TASK_STATES.some((state) => state === value),
@@ -74,7 +70,7 @@ const GUARDS: Guards<TaskKinds> = {
   replace: fitting(COMMON, { key: "id", of: "id?", always: "number?" }),
   throttle: fitting(COMMON, { key: "id", until: "number" }),
   debounce: fitting(COMMON, { key: "id", latestAt: "number" }),
-  parent: fitting(PARENT_GUARDS, PARENT),
+  parent: fitting(COMMON, PARENT),
   cancel: fitting(COMMON, CANCEL_FACTS),
   hookOf: fitting(COMMON, HOOK),
   ending: fitting(COMMON, ENDING),

@@ -220,6 +220,16 @@ export interface EndingRecord extends RecordOf<typeof ENDING> {
   readonly error?: TaskFailure | undefined;
   readonly reason?: FailReason | undefined;
   readonly cancel?: CancelFacts;
+  /** Set when a child's failed undos are retried by themselves; see `steps/first-end.ts`. */
+  readonly first?: FirstEndRecord;
+}
+
+/** The failure of a child that its parent's history has, with the revision and time of it. */
+export interface FirstEndRecord {
+  readonly revision: number;
+  readonly at: number;
+  readonly error: TaskFailure;
+  readonly parentGeneration: number;
 }
 
 /**
@@ -261,11 +271,6 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
   readonly parentInputs?: string;
 }
 
-/** Kinds of fields in a {@link ParentRecord}. */
-export interface ParentKinds extends Kinds {
-  readonly firstEnd: FirstEndRecord;
-}
-
 /** The checked fields of {@link ParentRecord}. */
 export const PARENT = {
   id: "id",
@@ -295,22 +300,14 @@ export const PARENT = {
   large: "number?",
   /** The claim of the topmost task, if that has `unique.replace`; see `zombie-marks.ts`. */
   claim: "text?",
-  /** The end that the parent has received, if the step's undos were retried; see `first-end.ts`. */
-  firstEnd: "firstEnd?",
 } as const;
-
-/** The fields of {@link FirstEndRecord}. */
-export const FIRST_END = { revision: "number", at: "number", error: "failure" } as const;
-
-/** How a step's task has failed, and the revision and time of that state. */
-export interface FirstEndRecord extends RecordOf<typeof FIRST_END> {}
 
 /**
  * The workflow that a step belongs to. `generation` is the last generation of the workflow that
  * requested the step. A failure of the step counts only for that generation, so a manual retry of
  * the workflow can run the step again.
  */
-export interface ParentRecord extends RecordOf<typeof PARENT, ParentKinds> {
+export interface ParentRecord extends RecordOf<typeof PARENT> {
   /**
    * Permits that the parent and the tasks above it hold until they end, each with the id of its
    * holder.

@@ -418,3 +418,29 @@ test.each([
   const settled = await Promise.allSettled([...calls, app.close()]);
   expect(settled.filter(({ status }) => status === "rejected")).toEqual([]);
 });
+
+test("the first error of a child whose undo is retried stays encrypted", async () => {
+  await using world = createWorld();
+  const undo = () => Promise.reject(new Error("card 4242"));
+  const child = defineTask({
+    name: "child",
+    async run(_: string, ctx) {
+      await ctx.step("book", () => 1, { undo });
+      throw new Error("no");
+    },
+  });
+  // The index entry of a large task holds only some fields of its spec.
+  const parent = defineTask({
+    name: "parent",
+    run: (_: undefined, ctx) => ctx.run(child, "x".repeat(9_000), { as: "c" }),
+  });
+  const app = await world.app([parent, child], withKeys(KEY_A));
+  const stop = await work(world, app);
+  await world.drive((await parent.delay(undefined, { id: "p" })).settle());
+  await stop();
+  await app.tasks.retry("p/c");
+  expect(await stored(world, "task/p/c#spec")).toContain('"first"');
+  const { entries } = await world.store.range({ start: " ", end: "\x7f" }, { limit: 1_000 });
+  const plain = entries.filter(({ value }) => Buffer.from(value).includes("card 4242"));
+  expect(plain.map(({ key }) => key)).toEqual([]);
+});
