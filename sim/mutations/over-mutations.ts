@@ -82,8 +82,8 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/beat/leftovers.ts",
-        find: "    if (task && isDeferred(task.state)) return this.#start(tree, task, store, isCurrent);",
+        file: "src/beat/leftover-states.ts",
+        find: "  if (task && isDeferred(task.state)) return start(visit, task, steps, canWatch);",
         replace: "",
       },
     ],
@@ -98,7 +98,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/beat/leftovers.ts",
-        find: "    this.#awaited.set(key, keys, after);",
+        find: "    this.#awaited.set(key, next.awaits, ended.readRevision);",
         replace: "",
       },
     ],

@@ -161,11 +161,6 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
         find: "tasksBelow(store, id, { since })",
         replace: "tasksBelow(store, id, { since: 0 * since })",
       },
-      {
-        file: "src/beat/leftovers.ts",
-        find: "new StoreSince(view, ended.readRevision)",
-        replace: "new StoreSince(view, 0)",
-      },
     ],
     caughtBy: ["W6"],
     when: "The Beat looks for the steps of a workflow, and reads the store's state before they started.",
