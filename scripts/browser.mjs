@@ -1,7 +1,7 @@
 // Finds a browser for the tests of the dashboard, and installs one where permitted.
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { hasPackages, installPackages, MissingProgram } from "./debian.mjs";
+import { hasPackages, installPackages, MissingProgram, reasonOf } from "./debian.mjs";
 
 const NAMES = ["chromium", "chromium-browser", "google-chrome-stable", "google-chrome"];
 /** Where a Mac has it. */
@@ -37,7 +37,7 @@ export async function ensureBrowser() {
   } catch (error) {
     throw new Error(
       "There is no Chromium here and it could not be installed. Install it (apt install chromium), " +
-        `or put its path into ETASK_CHROMIUM.\n${String(error.stderr || error.message).trim()}`,
+        `or put its path into ETASK_CHROMIUM.\n${reasonOf(error)}`,
     );
   }
   return findBrowser();

@@ -28,6 +28,9 @@ import {
   say,
 } from "./setup.mjs";
 
+/** @import { Plugin } from "esbuild" */
+/** @typedef {{ default?: string, require?: string, types?: { default: string } }} Export */
+
 const STAMP = "dist/.built";
 const MODULES = ".cache/modules";
 /** The entry modules of the threads that run only our own code; see src/base/thread.ts. */
@@ -52,7 +55,10 @@ const ANY_LOADER = "(url) => import(/* webpackIgnore: true */ url)";
 const SOURCE_MAP_LINE = /^\/\/# sourceMappingURL/m;
 const UNBUILT = 'etask is not built: run "npm run build" in its folder';
 
-/** The path below `src/` of a path below `dist/`: the package publishes `kinds/` as `tasks/`. */
+/**
+ * The path below `src/` of a path below `dist/`: the package publishes `kinds/` as `tasks/`.
+ * @param {string} path
+ */
 export function sourceOf(path) {
   return path.replace(/^tasks\//, "kinds/");
 }
@@ -101,11 +107,15 @@ export async function build() {
   }
 }
 
-/** What the declarations of an entry need besides their own, by their path in package.json. */
+/**
+ * What the declarations of an entry need besides their own, by their path in package.json.
+ * @param {string} types
+ */
 export function linksOf(types) {
   // These are module specifiers, which have forward slashes on Windows too.
   const entry = posix.relative("dist", types);
   if (entry === "index.d.ts") return "";
+  /** @param {string} path */
   const to = (path) => posix.relative(posix.dirname(entry), path).replace(/\.d\.ts$/, ".js");
   // In a user's declarations, the compiler can name only the exports of entries that it has loaded.
   const main = `export type {} from "${to("index.d.ts")}";\n`;
@@ -113,7 +123,10 @@ export function linksOf(types) {
   return source === entry ? main : `export * from "${to(source)}";\n${main}`;
 }
 
-/** Gives each export its declarations, and removes those that none refers to, directly or not. */
+/**
+ * Gives each export its declarations, and removes those that none refers to, directly or not.
+ * @param {string} work
+ */
 async function arrangeTypes(work) {
   const folder = join(ROOT, work);
   const { exports } = await readManifest();
@@ -137,12 +150,17 @@ async function arrangeTypes(work) {
   }
 }
 
-/** Code shared by several entries is placed in `parts/`. Threads get their own copies. */
+/**
+ * Code shared by several entries is placed in `parts/`. Threads get their own copies.
+ * @param {string} modules
+ * @param {string} work
+ */
 async function joinModules(modules, work) {
   const { build } = await import("esbuild");
   const { exports, bin } = await readManifest();
   const targets = [...Object.values(exports).map((each) => each.default), ...Object.values(bin)];
   const entries = targets.flatMap((path) => path?.slice("./dist/".length) ?? []);
+  /** @type {(paths: string[], ...plugins: Plugin[]) => Promise<unknown>} */
   const bundle = (paths, ...plugins) =>
     build({
       absWorkingDir: ROOT,
@@ -170,10 +188,12 @@ async function joinModules(modules, work) {
  * Keeps what "etask" imports in one part. esbuild makes a part for each set of entries that reach a
  * module, which would be about 80 files, and would double the time to load them. So every entry and
  * every target of `import()` is wrapped in a module that imports "etask" first.
+ * @param {string} folder
  */
 function withMainEntry(folder) {
   const unwrapped = ["index.js", ...LIGHT].map((path) => join(folder, path));
   const name = "with-main-entry";
+  /** @type {Plugin["setup"]} */
   const setup = (bundler) => {
     bundler.onResolve({ filter: /\.js$/ }, ({ kind, path, resolveDir }) => {
       if (kind !== "entry-point" && kind !== "dynamic-import") return undefined;
@@ -192,11 +212,14 @@ function withMainEntry(folder) {
 /**
  * Moves the `import()` calls of each file into a small file beside it. tsx rewrites every file that
  * has such a call, with a new source map, which for ours would cost a process 100 MiB.
+ * @param {string} folder
  */
 async function moveDynamicImports(folder) {
   for (const name of (await readdir(folder)).filter((each) => each.endsWith(".js"))) {
     const text = await readFile(join(folder, name), "utf8");
+    /** @type {string[]} */
     const loaders = [];
+    /** @param {string} loader */
     const call = (loader) => `$i${loaders.push(loader)}`;
     // Lines and columns stay, for the source map.
     const moved = text
@@ -218,23 +241,31 @@ async function moveDynamicImports(folder) {
 /**
  * In a CommonJS program, tsx compiles our files to CommonJS. `import()` would then load a second
  * copy of etask as ES modules, with other classes and other state.
+ * @param {string} path
  */
 function ownLoader(path) {
   return `async () => isCommonJs ? module.require("${path}") : import("${path}")`;
 }
 
-/** True only if Node runs this very file as CommonJS: not in a bundle, nor in a test runner. */
+/**
+ * True only if Node runs this very file as CommonJS: not in a bundle, nor in a test runner.
+ * @param {string} file
+ */
 function isCommonJsText(file) {
   return `const isCommonJs = typeof module === "object" && module?.constructor?.name === "Module" &&
   module.filename?.endsWith("${file}");\n`;
 }
 
-/** The declarations and source maps have them already. Line numbers stay, for the source maps. */
+/**
+ * The declarations and source maps have them already. Line numbers stay, for the source maps.
+ * @type {Plugin}
+ */
 const withoutDocComments = {
   name: "without-doc-comments",
   setup: (bundler) =>
     bundler.onLoad({ filter: /\.js$/ }, async ({ path }) => {
       const text = await readFile(path, "utf8");
+      /** @param {string} comment */
       const blank = (comment) => comment.replace(/[^\n]/g, " ");
       return { contents: text.replace(/^ *\/\*\*[\s\S]*?\*\//gm, blank) };
     }),
@@ -242,6 +273,7 @@ const withoutDocComments = {
 
 /**
  * The dashboard's page for browsers: one script, one style sheet, and chunks that are loaded later.
+ * @param {string} folder
  */
 async function buildPage(folder) {
   const { build: bundle } = await import("esbuild");
@@ -274,7 +306,8 @@ async function buildPage(folder) {
   const page = await readFile(join(ROOT, "web", "index.html"), "utf8");
   const main = Object.values(metafile.outputs).find((each) => each.entryPoint === "web/main.tsx");
   // What the script shares with its later chunks; the browser fetches both at the same time.
-  const shared = main.imports.find(({ kind }) => kind === "import-statement");
+  const shared = main?.imports.find(({ kind }) => kind === "import-statement");
+  if (!shared) throw new Error("The page's script has no shared chunk.");
   const named = page
     .replace("shared.js", basename(shared.path))
     .replace(
@@ -285,11 +318,19 @@ async function buildPage(folder) {
   await cp(join(ROOT, "web", "icon.svg"), join(ROOT, folder, "icon.svg"));
 }
 
+/**
+ * @param {string} file
+ * @param {string} name
+ */
 function matches(file, name) {
   const [stem, ending] = name.split(".");
   return file.startsWith(`${stem}-`) && file.endsWith(`.${ending}`);
 }
 
+/**
+ * @param {string} work
+ * @param {string} folder
+ */
 async function replace(work, folder) {
   await rm(join(ROOT, folder), { recursive: true, force: true });
   await rename(join(ROOT, work), join(ROOT, folder));
@@ -303,6 +344,7 @@ async function replace(work, folder) {
 export async function explainUnbuilt() {
   const { exports, bin } = await readManifest();
   const modules = Object.values(exports).flatMap(({ default: module }) => module ?? []);
+  /** @type {[path: string, text: string][]} */
   const texts = modules.map((path) => [path, `import '${UNBUILT}';\n`]);
   const program = `${SHEBANG}console.error('${UNBUILT}');\nprocess.exitCode = 1;\n`;
   for (const path of Object.values(bin)) texts.push([path, program]);
@@ -312,6 +354,7 @@ export async function explainUnbuilt() {
   }
 }
 
+/** @returns {Promise<{ exports: Record<string, Export>, bin: Record<string, string> }>} */
 async function readManifest() {
   return JSON.parse(await readFile(join(ROOT, "package.json"), "utf8"));
 }
@@ -320,6 +363,7 @@ async function readManifest() {
  * Creates a `.cjs` file beside each module of the package, for `require()` in environments that
  * cannot load ES modules by it: Jest, which has its own module loader, and TypeScript with
  * `"module": "node16"`. Node and bundlers use the module itself.
+ * @param {string} work
  */
 async function writeDoors(work) {
   const { exports } = await readManifest();
@@ -338,6 +382,7 @@ async function writeDoors(work) {
  * Lists the files that etask finds at run time, for tools that deploy only what a program is seen
  * to load, as Next does with `output: "standalone"`. The list is never run. Such tools resolve
  * "#traced" of package.json to it; bundlers, which must leave these files alone, to an empty file.
+ * @param {string} work
  */
 async function writeTraced(work) {
   // biome-ignore lint/suspicious/noTemplateCurlyInString: source text, which tracers evaluate
@@ -365,7 +410,11 @@ async function writeTraced(work) {
   await writeFile(index, text.replace(SOURCE_MAP_LINE, '() => import("#traced");\n$&'));
 }
 
-/** Dated back to the start, so that changes made during the build do not count as built. */
+/**
+ * Dated back to the start, so that changes made during the build do not count as built.
+ * @param {string} folder
+ * @param {Date} startedAt
+ */
 async function stamp(folder, startedAt) {
   const path = join(folder, ".built");
   await writeFile(path, "");
@@ -387,6 +436,11 @@ async function stale() {
   return sources.some((path) => !path.endsWith(".test.ts") && modifiedMs(path) > builtMs);
 }
 
+/**
+ * @param {string} from
+ * @param {string} to
+ * @param {(name: string) => boolean} wanted
+ */
 async function copyFiles(from, to, wanted) {
   const entries = await readdir(join(ROOT, from), { recursive: true, withFileTypes: true });
   for (const entry of entries) {
@@ -398,6 +452,7 @@ async function copyFiles(from, to, wanted) {
   }
 }
 
+/** @param {NodeJS.ErrnoException} error */
 function ignoreMissing(error) {
   if (error.code !== "ENOENT") throw error;
 }

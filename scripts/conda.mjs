@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
-import { MissingProgram } from "./debian.mjs";
+import { MissingProgram, reasonOf } from "./debian.mjs";
 import { ROOT } from "./setup.mjs";
 
 const INSTALL_MS_MAX = 600_000;
@@ -11,6 +11,9 @@ const INSTALL_MS_MAX = 600_000;
 /**
  * The folder with all `programs`: one of PATH, or `.cache/NAME/bin`, which gets the `packages`.
  *
+ * @param {string} name
+ * @param {readonly string[]} [programs]
+ * @param {readonly string[]} [packages]
  * @throws MissingProgram if they cannot be installed.
  */
 export async function findInConda(name, programs = [name], packages = programs) {
@@ -24,11 +27,16 @@ export async function findInConda(name, programs = [name], packages = programs) 
     return own;
   } catch (error) {
     const how = `install micromamba, or put ${programs.join(", ")} into one folder of PATH`;
-    throw new MissingProgram(name, `${name} is missing; ${how}\n${error.message}`);
+    throw new MissingProgram(name, `${name} is missing; ${how}\n${reasonOf(error)}`);
   }
 }
 
-/** Installs packages of conda-forge into a new folder, by default for this `platform`. */
+/**
+ * Installs packages of conda-forge into a new folder, by default for this `platform`.
+ * @param {readonly string[]} packages
+ * @param {string} folder
+ * @param {string} [platform]
+ */
 export async function fromConda(packages, folder, platform) {
   const args = ["create", "-qy", "--override-channels", "-c", "conda-forge", ...packages];
   if (platform) args.push("--platform", platform);

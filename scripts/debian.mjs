@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
 
+/** @typedef {{ uri: string, options: string }} Mirror */
+
 const run = promisify(execFile);
 
 /**
@@ -13,13 +15,27 @@ const run = promisify(execFile);
  * test, and tests/missing.mjs decides whether the run fails.
  */
 export class MissingProgram extends Error {
+  /** @override */
   name = "MissingProgram";
 
-  /** `program` is the name that waives it in `ETASK_WAIVE`. The message says how to get it. */
+  /**
+   * `program` is the name that waives it in `ETASK_WAIVE`. The message says how to get it.
+   * @param {string} program
+   * @param {string} message
+   */
   constructor(program, message) {
     super(message);
     this.program = program;
   }
+}
+
+/**
+ * What a failed program has written to stderr, or else the error's message.
+ * @param {unknown} error
+ */
+export function reasonOf(error) {
+  const { stderr, message } = /** @type {Error & { stderr?: string }} */ (error);
+  return String(stderr || message).trim();
 }
 
 /** Whether this system has Debian's packages. */
@@ -28,7 +44,10 @@ export function hasPackages() {
   return folders.some((folder) => existsSync(join(folder, "apt-get")));
 }
 
-/** Installs packages with their dependencies into the system, which requires root. */
+/**
+ * Installs packages with their dependencies into the system, which requires root.
+ * @param {readonly string[]} packages
+ */
 export async function installPackages(packages) {
   const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
   const options = { env, timeout: 600_000, maxBuffer: 2 ** 26 };
@@ -43,6 +62,10 @@ export async function installPackages(packages) {
  * apt does the work with its own directories, so the system's package state is untouched and no
  * root is needed: it knows this machine's mirror and proxy, and checks signatures.
  *
+ * @template T
+ * @param {readonly string[]} releases
+ * @param {readonly string[]} packages
+ * @param {(root: string) => Promise<T>} use
  * @throws Error with the reason of each failure.
  */
 export async function fromDebian(releases, packages, use) {
@@ -55,7 +78,7 @@ export async function fromDebian(releases, packages, use) {
           await unpack(work, mirror, release, packages);
           return await use(join(work, "root"));
         } catch (error) {
-          failures.push(`${release}: ${String(error.stderr || error.message).trim()}`);
+          failures.push(`${release}: ${reasonOf(error)}`);
         }
       }
     }
@@ -65,6 +88,12 @@ export async function fromDebian(releases, packages, use) {
   throw new Error(failures.join("\n"));
 }
 
+/**
+ * @param {string} work
+ * @param {Mirror} mirror
+ * @param {string} release
+ * @param {readonly string[]} packages
+ */
 async function unpack(work, mirror, release, packages) {
   await Promise.all(
     ["lists/partial", "archives/partial", "deb"].map((folder) =>
@@ -85,6 +114,7 @@ async function unpack(work, mirror, release, packages) {
     ["Acquire::Languages", "none"],
     ["Acquire::Retries", "2"],
   ].flatMap(([name, value]) => ["-o", `${name}=${value}`]);
+  /** @param {...string} args */
   const apt = (...args) =>
     run("apt-get", [...options, ...args], { cwd: join(work, "deb"), timeout: 180_000 });
   await apt("update");
@@ -98,6 +128,8 @@ async function unpack(work, mirror, release, packages) {
 /**
  * Copies the unpacked files to their final place. If another process has done so meanwhile, its
  * copy is kept.
+ * @param {string} root
+ * @param {string} target
  */
 export async function keep(root, target) {
   const near = `${target}.${process.pid}`;
@@ -128,19 +160,23 @@ async function mirrors() {
   return [...found.values()];
 }
 
+/** @param {string} text */
 function oneLine(text) {
   const lines = text.matchAll(/^deb\s+(\[[^\]]*\]\s+)?(\S+)\s+\S+\s+.*\bmain\b/gm);
-  return [...lines].map(([, options = "", uri]) => ({ uri, options: signedBy(options) }));
+  return [...lines].map(([, options = "", uri = ""]) => ({ uri, options: signedBy(options) }));
 }
 
+/** @param {string} options */
 function signedBy(options) {
   const keyring = /signed-by=([^\s\]]+)/.exec(options)?.[1];
   return keyring ? `[signed-by=${keyring}] ` : "";
 }
 
+/** @param {string} text */
 function deb822(text) {
   const paragraphs = text.replace(/^#.*\n/gm, "").split(/\n\s*\n/);
   return paragraphs.flatMap((paragraph) => {
+    /** @param {string} name */
     const field = (name) => new RegExp(`^${name}:\\s*(.+)$`, "m").exec(paragraph)?.[1]?.trim();
     if (!/\bmain\b/.test(field("Components") ?? "") || field("Enabled") === "no") return [];
     const keyring = field("Signed-By");

@@ -13,8 +13,11 @@ import { delimiter, dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
-import { fromDebian, hasPackages, keep, MissingProgram } from "./debian.mjs";
+import { fromDebian, hasPackages, keep, MissingProgram, reasonOf } from "./debian.mjs";
 import { isMain, Refusal, runMain, say } from "./setup.mjs";
+
+/** @typedef {"3.4" | "3.5" | "next"} EtcdLine */
+/** @typedef {{ etcd: string, etcdctl: string, version: string }} EtcdPrograms */
 
 const run = promisify(execFile);
 const CACHE = fileURLToPath(new URL("../.cache/etcd", import.meta.url));
@@ -33,6 +36,7 @@ const LINES_SHOWN = 5;
  * come from the environment, from `.cache/etcd/`, from PATH, or are newly installed into
  * `.cache/etcd/` from Debian's packages. On other systems a newer one in PATH may stand in for 3.5.
  *
+ * @param {EtcdLine} line
  * @throws Error saying what to do when there is none; MissingProgram where that is no fault.
  */
 export async function findEtcd(line) {
@@ -46,23 +50,37 @@ export async function findEtcd(line) {
   );
 }
 
-/** The environment variable with the path of a line's server, or with `none` to do without. */
+/**
+ * The environment variable with the path of a line's server, or with `none` to do without.
+ * @param {EtcdLine} line
+ */
 export function variable(line) {
   return `ETASK_ETCD_${line.replace(".", "").toUpperCase()}`;
 }
 
-function isOf(line, version = "") {
+/**
+ * @param {EtcdLine} line
+ * @param {string | undefined} version
+ * @returns {version is string}
+ */
+function isOf(line, version) {
+  if (version === undefined) return false;
   if (line !== "next") return version.startsWith(`${line}.`);
   const numbers = version.split(".").map((part) => Number.parseInt(part, 10));
   const differs = NEXT.findIndex((least, index) => numbers[index] !== least);
-  return differs === -1 || numbers[differs] > NEXT[differs];
+  return differs === -1 || Number(numbers[differs]) > Number(NEXT[differs]);
 }
 
-/** The folder for a version. `next` has one of its own, so that it does not replace 3.5. */
+/**
+ * The folder for a version. `next` has one of its own, so that it does not replace 3.5.
+ * @param {EtcdLine} line
+ * @param {string} version
+ */
 function folderOf(line, version) {
   return join(CACHE, line === "next" ? `next-${version}` : version);
 }
 
+/** @param {EtcdLine} line */
 async function fromEnvironment(line) {
   const etcd = process.env[variable(line)];
   if (!etcd) return undefined;
@@ -76,6 +94,7 @@ async function fromEnvironment(line) {
   );
 }
 
+/** @param {EtcdLine} line */
 async function fromCache(line) {
   const folders = existsSync(CACHE) ? await readdir(CACHE) : [];
   const newestFirst = folders
@@ -89,6 +108,7 @@ async function fromCache(line) {
   return undefined;
 }
 
+/** @param {EtcdLine} line */
 async function fromPath(line) {
   for (const folder of (process.env.PATH ?? "").split(delimiter)) {
     const etcd = join(folder, "etcd");
@@ -99,11 +119,17 @@ async function fromPath(line) {
   return undefined;
 }
 
+/**
+ * @param {string} etcd
+ * @param {string} version
+ * @returns {EtcdPrograms}
+ */
 function programs(etcd, version) {
   const beside = join(dirname(etcd), "etcdctl");
   return { etcd, etcdctl: existsSync(beside) ? beside : "etcdctl", version };
 }
 
+/** @param {string} etcd */
 async function versionOf(etcd) {
   try {
     const { stdout } = await run(etcd, ["--version"], { timeout: 300_000 });
@@ -113,12 +139,14 @@ async function versionOf(etcd) {
   }
 }
 
+/** @param {EtcdLine} line */
 async function standIn(line) {
   const newer = line === "3.5" ? await fromPath("next") : undefined;
   if (newer) return newer;
   throw missing(line);
 }
 
+/** @param {EtcdLine} line */
 function missing(line) {
   const how = line === "3.4" ? "put" : "install etcd (brew install etcd), or put";
   return new MissingProgram(
@@ -127,6 +155,7 @@ function missing(line) {
   );
 }
 
+/** @param {EtcdLine} line */
 async function install(line) {
   try {
     return await fromDebian(RELEASES[line], ["etcd-server", "etcd-client"], async (root) => {
@@ -139,12 +168,15 @@ async function install(line) {
   } catch (error) {
     throw new Error(
       `There is no etcd ${line} here and it could not be installed from Debian's packages. Put ` +
-        `its path into ${variable(line)}, or etcd into PATH.\n${error.message}`,
+        `its path into ${variable(line)}, or etcd into PATH.\n${reasonOf(error)}`,
     );
   }
 }
 
-/** A port of the loopback address that was free a moment ago, preferably `wanted`. */
+/**
+ * A port of the loopback address that was free a moment ago, preferably `wanted`.
+ * @returns {Promise<number>}
+ */
 export async function freePort(wanted = 0) {
   const server = createServer();
   try {
@@ -153,19 +185,22 @@ export async function freePort(wanted = 0) {
     if (wanted === 0) throw error;
     return freePort();
   }
-  const { port } = server.address();
+  const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
   await new Promise((resolve) => server.close(resolve));
   return port;
 }
 
-/** Parses the arguments: a release line and a port. */
+/**
+ * Parses the arguments: a release line and a port.
+ * @param {string[]} args
+ */
 function parse(args) {
   try {
-    const options = { port: { type: "string" } };
+    const options = /** @type {const} */ ({ port: { type: "string" } });
     const { values, positionals } = parseArgs({ args, options, allowPositionals: true });
     const port = Number(values.port ?? 0);
     if (/^\d*$/.test(values.port ?? "") && port <= 65_535 && positionals.length <= 1) {
-      return { line: positionals[0], port };
+      return { line: /** @type {EtcdLine | undefined} */ (positionals[0]), port };
     }
   } catch {
     // Reported below.
@@ -173,6 +208,7 @@ function parse(args) {
   throw new Refusal("Usage: npm run etcd [3.4|3.5|next] -- [--port NUMBER]");
 }
 
+/** @param {ReturnType<typeof parse>} options */
 async function main({ line = "3.5", port: wanted }) {
   const { etcd, version } = await findEtcd(line).catch((error) => {
     throw new Refusal(error.message);
@@ -192,6 +228,7 @@ async function main({ line = "3.5", port: wanted }) {
     });
   }
   server.stderr.pipe(createWriteStream(log));
+  /** @type {string[]} */
   const said = [];
   createInterface({ input: server.stderr }).on("line", (text) => {
     if (said.push(text) > LINES_SHOWN) said.shift();
@@ -207,6 +244,11 @@ async function main({ line = "3.5", port: wanted }) {
   throw new Refusal(`etcd ${version} ${state}. Its log, ${log}, closes with:\n${said.join("\n")}`);
 }
 
+/**
+ * @param {string} data
+ * @param {number} clientPort
+ * @param {number} peerPort
+ */
 function flagsOf(data, clientPort, peerPort) {
   const [client, peer] = [clientPort, peerPort].map((port) => `http://127.0.0.1:${port}`);
   return [

@@ -8,6 +8,8 @@ import { isMain, Refusal, ROOT, run, runMain, say } from "./setup.mjs";
  * The folder with the program `node` of a release line such as `26`; installed into `.cache/node/`
  * if missing. With `"bun"` as `name` it is Bun.
  *
+ * @param {number | string} line
+ * @param {"node" | "bun"} [name]
  * @throws Refusal when it cannot be installed.
  */
 export async function findNode(line, name = "node") {

@@ -10,6 +10,11 @@ import { fileURLToPath } from "node:url";
 import { fromConda } from "./conda.mjs";
 import { fromDebian, hasPackages, keep, MissingProgram } from "./debian.mjs";
 
+/**
+ * Where 15 is not installed, the system's newest version takes its place.
+ * @typedef {15 | 18} PostgresVersion
+ */
+
 const CACHE = fileURLToPath(new URL("../.cache/postgres", import.meta.url));
 const CACHE_18 = `${CACHE}-18`;
 const CACHE_PGPOOL = fileURLToPath(new URL("../.cache/pgpool", import.meta.url));
@@ -21,17 +26,26 @@ const PACKAGES = [
   ...["libkrb5support0", "libkeyutils1", "libreadline8", "libevent-2.1-7", "libc-ares2"],
 ];
 const PGPOOL_PACKAGES = ["pgpool2", "libpgpool2", "libmemcached11", "libhashkit2"];
-/** The name and the package of each pooler, by its program. */
+/**
+ * The name and the package of each pooler, by its program.
+ * @type {Record<string, [string, string]>}
+ */
 const POOLERS = { pgbouncer: ["PgBouncer", "pgbouncer"], pgpool: ["Pgpool", "pgpool2"] };
-/** `nobody`: the servers refuse to run as root. */
+/**
+ * `nobody`: the servers refuse to run as root.
+ * @type {{ uid?: number, gid?: number }}
+ */
 const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
 
 /**
  * A program of PostgreSQL, `pgbouncer` or `pgpool`, with what `spawn` needs to run it.
  *
+ * @param {string} [name]
+ * @param {PostgresVersion} [version]
  * @throws MissingProgram if there is none that runs here.
  */
 export function findPostgres(name = "postgres", version = 15) {
+  /** @type {{ folder: string, libraries?: string[] }[]} */
   const places = version === 18 ? placesOf18() : usualPlaces();
   for (const { folder, libraries = [] } of places) {
     const file = join(folder, name);
@@ -73,7 +87,10 @@ function placesOf18() {
   return [{ folder: join("/", DEBIAN, "18/bin") }, { folder: join(followLink(CACHE_18), "bin") }];
 }
 
-/** Installs Debian's servers into `.cache/postgres/`, unless `programs` are there already. */
+/**
+ * Installs Debian's servers into `.cache/postgres/`, unless `programs` are there already.
+ * @param {readonly string[]} [programs]
+ */
 export async function ensurePostgres(programs = ["postgres", "pgbouncer"]) {
   try {
     for (const program of programs) findPostgres(program);
@@ -108,6 +125,8 @@ export async function ensurePostgres18() {
 /**
  * Calls `install` with a folder to create. That is `cache`, unless the servers' user cannot enter
  * the clone, as under /root: then it is a temporary folder, and `cache` becomes a link to it.
+ * @param {string} cache
+ * @param {(folder: string) => Promise<void>} install
  */
 async function installAt(cache, install) {
   await rm(cache, { recursive: true, force: true });
@@ -119,17 +138,22 @@ async function installAt(cache, install) {
   await symlink(join(outside, "postgres"), cache);
 }
 
+/** @param {string} path */
 function followLink(path) {
   return existsSync(path) ? realpathSync(path) : path;
 }
 
-/** Debian keeps the programs of each version in a folder of its own; the newest comes first. */
+/**
+ * Debian keeps the programs of each version in a folder of its own; the newest comes first.
+ * @param {string} root
+ */
 function binsIn(root) {
   return foldersIn(join(root, DEBIAN))
     .sort((a, b) => b.localeCompare(a, "en", { numeric: true }))
     .map((folder) => join(folder, "bin"));
 }
 
+/** @param {string} parent */
 function foldersIn(parent) {
   return existsSync(parent) ? readdirSync(parent).map((name) => join(parent, name)) : [];
 }

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { fromDebian, hasPackages, keep, MissingProgram } from "./debian.mjs";
+import { fromDebian, hasPackages, keep, MissingProgram, reasonOf } from "./debian.mjs";
 
 const CACHE = fileURLToPath(new URL("../.cache/prometheus", import.meta.url));
 
@@ -28,7 +28,7 @@ export async function findPrometheus() {
   } catch (error) {
     throw new Error(
       "There is no Prometheus here and it could not be installed from Debian's packages. Put " +
-        `prometheus and promtool into PATH.\n${error.message}`,
+        `prometheus and promtool into PATH.\n${reasonOf(error)}`,
     );
   }
 }

@@ -12,6 +12,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import protobuf from "protobufjs";
 
+/** @import { Enum, Field, NamespaceBase, ReflectionObject, Type } from "protobufjs" */
+/**
+ * The type of a field, the code that reads and writes it, and its default value.
+ * @typedef {{ type: string, wire: number, absent: string, read: string, write: Write }} Shape
+ * @typedef {(value: string) => string} Write
+ */
+
 const ETCD_SOURCE = new URL("../src/store/etcd/proto/etcd.proto", import.meta.url);
 const ETCD_TARGET = new URL("../src/store/etcd/proto/generated/etcd.ts", import.meta.url);
 const AGENT_SOURCE = new URL("../proto/etask/agent.proto", import.meta.url);
@@ -23,7 +30,10 @@ export const NESTED_ONLY = [
   ...["WatchCreateRequest", "WatchCancelRequest", "WatchProgressRequest"],
 ];
 
-/** @returns {string} The TypeScript source of the descriptor of agent.proto's text. */
+/**
+ * The TypeScript source of the descriptor of agent.proto's text.
+ * @param {string} text
+ */
 export function generateDescriptor(text) {
   const { root } = protobuf.parse(text);
   const chunks = [
@@ -33,14 +43,19 @@ export function generateDescriptor(text) {
   return `${chunks.join("\n\n")}\n`;
 }
 
-/** @returns {string} The TypeScript source for a .proto text. */
+/**
+ * The TypeScript source for a .proto text.
+ * @param {string} text
+ */
 export function generateCodec(text) {
   const { root } = protobuf.parse(text, { keepCase: true });
   root.resolveAll();
+  /** @type {Type[]} */
   const types = [];
   visit(root, (object) => {
     if (object instanceof protobuf.Type) types.push(object);
   });
+  /** @param {Type} type */
   const isRequest = (type) => type.name.endsWith("Request");
   const written = closure(types.filter(isRequest));
   const read = closure(types.filter((type) => !isRequest(type) && type.name.endsWith("Response")));
@@ -61,13 +76,18 @@ export function generateCodec(text) {
   return `${chunks.join("\n\n")}\n`;
 }
 
+/**
+ * @param {NamespaceBase} namespace
+ * @param {(object: ReflectionObject) => void} action
+ */
 function visit(namespace, action) {
   for (const object of namespace.nestedArray) {
     action(object);
-    if (object.nestedArray) visit(object, action);
+    if (object instanceof protobuf.Namespace) visit(object, action);
   }
 }
 
+/** @param {Type[]} types */
 function closure(types) {
   const found = new Set();
   const queue = [...types];
@@ -81,6 +101,7 @@ function closure(types) {
   return found;
 }
 
+/** @param {Enum} type */
 function printEnum({ name, values }) {
   const members = Object.entries(values).map(([member, value]) => `  ${member}: ${value},`);
   const names = Object.keys(values).map((member) => `"${member}"`);
@@ -92,20 +113,26 @@ function printEnum({ name, values }) {
   ].join("\n");
 }
 
+/** @param {string} name */
 function enumTable(name) {
-  return `${name[0].toLowerCase()}${name.slice(1)}s`;
+  return `${name.charAt(0).toLowerCase()}${name.slice(1)}s`;
 }
 
+/** @param {Field} field */
 function property(field) {
   const camel = field.name.replace(/_([a-z0-9])/g, (_, letter) => letter.toUpperCase());
   return /^[A-Z]+$/.test(camel) ? camel.toLowerCase() : camel;
 }
 
+/** @param {Field} field */
 function isKey(field) {
   return field.type === "bytes" && (field.name === "key" || field.name === "range_end");
 }
 
-/** The type of a field, the code that reads and writes it, and its default value. */
+/**
+ * @param {Field} field
+ * @returns {Shape}
+ */
 function shape(field) {
   const { resolvedType, type } = field;
   if (resolvedType instanceof protobuf.Enum) {
@@ -140,36 +167,64 @@ function shape(field) {
   return scalar(type, field.options?.jstype === "JS_STRING");
 }
 
+/**
+ * @param {string} type
+ * @param {boolean} asText
+ * @returns {Shape}
+ */
 function scalar(type, asText) {
+  /** @type {Record<string, Omit<Shape, "read" | "write">>} */
   const known = {
     bool: { type: "boolean", wire: 0, absent: "false" },
     string: { type: "string", wire: 2, absent: '""' },
     bytes: { type: "Uint8Array", wire: 2, absent: "EMPTY" },
   };
   if (known[type]) {
-    const write = (value) => `writer.${type}(${value})`;
-    return { ...known[type], read: `reader.${type}()`, write };
+    return {
+      ...known[type],
+      read: `reader.${type}()`,
+      write: (value) => `writer.${type}(${value})`,
+    };
   }
   if (type !== "int64" && type !== "uint64") throw new Error(`No rule for the type ${type}.`);
   if (asText) {
     const read = `wire.read${type === "int64" ? "Int64" : "Uint64"}Text(reader)`;
-    const write = (value) => `wire.writeInt64Text(writer, ${value})`;
-    return { type: "string", wire: 0, absent: '"0"', read, write };
+    return {
+      type: "string",
+      wire: 0,
+      absent: '"0"',
+      read,
+      write: (value) => `wire.writeInt64Text(writer, ${value})`,
+    };
   }
-  const write = (value) => `wire.writeSafeInteger(writer, ${value})`;
-  return { type: "number", wire: 0, absent: "0", read: "wire.readSafeInteger(reader)", write };
+  return {
+    type: "number",
+    wire: 0,
+    absent: "0",
+    read: "wire.readSafeInteger(reader)",
+    write: (value) => `wire.writeSafeInteger(writer, ${value})`,
+  };
 }
 
+/**
+ * @param {Field} field
+ * @param {{ wire: number }} shape
+ */
 function tagOf(field, { wire }) {
   return (field.id << 3) | wire;
 }
 
+/**
+ * @param {string} name
+ * @param {string[]} members
+ */
 function printType(name, members) {
   return members.length > 0
     ? `export interface ${name} {\n${members.join("\n")}\n}`
     : `export type ${name} = Readonly<Record<string, never>>;`;
 }
 
+/** @param {Type} type */
 function printWriter(type) {
   const { name, fieldsArray } = type;
   const members = fieldsArray.map((field) => {
@@ -211,6 +266,7 @@ function printWriter(type) {
   return chunks.join("\n\n");
 }
 
+/** @param {Type} type */
 function printReader(type) {
   const { name, fieldsArray } = type;
   const shapes = fieldsArray.map((field) => {
@@ -257,9 +313,9 @@ function printReader(type) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  for (const [source, target, generate] of [
-    [ETCD_SOURCE, ETCD_TARGET, generateCodec],
-    [AGENT_SOURCE, AGENT_TARGET, generateDescriptor],
+  for (const { source, target, generate } of [
+    { source: ETCD_SOURCE, target: ETCD_TARGET, generate: generateCodec },
+    { source: AGENT_SOURCE, target: AGENT_TARGET, generate: generateDescriptor },
   ]) {
     writeFileSync(target, generate(readFileSync(source, "utf8")));
     process.stdout.write(`wrote ${fileURLToPath(target)}\n`);

@@ -20,6 +20,7 @@ const NEEDS = {
 /**
  * A Python that has the modules for a need.
  *
+ * @param {keyof typeof NEEDS} [need]
  * @throws MissingProgram if there is none.
  */
 export function findPython(need = "python") {
@@ -29,7 +30,10 @@ export function findPython(need = "python") {
   throw new MissingProgram(need, `${need} is missing; ${how}`);
 }
 
-/** Installs Debian's packages for the needs that are not met, which requires root. */
+/**
+ * Installs Debian's packages for the needs that are not met, which requires root.
+ * @param {(need: string) => boolean} isWanted
+ */
 export async function ensurePython(isWanted) {
   const packages = Object.entries(NEEDS)
     .filter(([name, need]) => isWanted(name) && !pythonFor(need))
@@ -37,7 +41,10 @@ export async function ensurePython(isWanted) {
   if (packages.length > 0) await installPackages(packages);
 }
 
-/** Debian's modules are only for its own Python, which need not be the first in PATH. */
+/**
+ * Debian's modules are only for its own Python, which need not be the first in PATH.
+ * @param {{ modules: string, files?: string[] }} need
+ */
 function pythonFor({ modules, files = [] }) {
   if (!files.every(existsSync)) return undefined;
   return ["python3", "/usr/bin/python3"].find(

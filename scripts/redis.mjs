@@ -11,9 +11,11 @@ const PACKAGES = ["redis-server", "redis-tools", "libjemalloc2", "liblzf1", "lib
 /**
  * The program and its environment: from PATH, or installed into `.cache/redis/` from Debian.
  *
+ * @returns {Promise<{ file: string, env: NodeJS.ProcessEnv }>}
  * @throws MissingProgram if there is none that runs here.
  */
 export async function findRedis() {
+  /** @param {{ file: string, env: NodeJS.ProcessEnv }} program */
   const runs = ({ file, env }) => spawnSync(file, ["--version"], { env }).status === 0;
   const installed = { file: "redis-server", env: process.env };
   if (runs(installed)) return installed;

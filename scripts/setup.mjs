@@ -6,9 +6,12 @@ import { dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
+/** @import { SpawnOptions } from "node:child_process" */
+
 /** The folder of the repository. */
 export const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
+/** @type {[major: number, minor: number]} */
 const NODE_MIN = [20, 19];
 const LOCK_MS = 60_000;
 const LOCK_POLL_MS = 200;
@@ -23,7 +26,7 @@ export class Refusal extends Error {}
  * @throws Refusal when Node is too old or npm fails.
  */
 export async function ensureInstalled() {
-  const [major, minor] = process.versions.node.split(".").map(Number);
+  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   if (major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])) {
     throw new Refusal(
       `etask needs Node ${NODE_MIN.join(".")} or newer; this is ${process.versions.node}.`,
@@ -49,6 +52,9 @@ export async function ensureInstalled() {
  * Installs the packages of a folder that has its own lock file, when they are missing or older than
  * that. `what` names them for the user.
  *
+ * @param {string} folder
+ * @param {string} what
+ * @param {...string} options
  * @throws Refusal when npm fails.
  */
 export async function installIn(folder, what, ...options) {
@@ -66,7 +72,11 @@ export async function installIn(folder, what, ...options) {
   });
 }
 
-/** Runs `work` while no other process does for this name. The lock of a dead process expires. */
+/**
+ * Runs `work` while no other process does for this name. The lock of a dead process expires.
+ * @param {string} name
+ * @param {() => Promise<void>} work
+ */
 async function exclusively(name, work) {
   const lock = join(".cache/locks", encodeURIComponent(name));
   const path = join(ROOT, lock);
@@ -76,7 +86,7 @@ async function exclusively(name, work) {
       mkdirSync(path);
       break;
     } catch (error) {
-      if (error.code !== "EEXIST") throw error;
+      if (/** @type {NodeJS.ErrnoException} */ (error).code !== "EEXIST") throw error;
       const renewedAt = modifiedMs(lock);
       if (renewedAt > 0 && Date.now() - renewedAt > LOCK_MS) rmSync(path, REMOVE);
       await setTimeout(LOCK_POLL_MS);
@@ -91,12 +101,21 @@ async function exclusively(name, work) {
   }
 }
 
-/** Modification time of a file in milliseconds; 0 if it does not exist. */
+/**
+ * Modification time of a file in milliseconds; 0 if it does not exist.
+ * @param {string} path
+ */
 export function modifiedMs(path) {
   return statSync(join(ROOT, path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
 }
 
-/** Runs a program in the repository, connected to this terminal; resolves to its exit code. */
+/**
+ * Runs a program in the repository, connected to this terminal; resolves to its exit code.
+ * @param {string} program
+ * @param {readonly string[]} args
+ * @param {SpawnOptions} [options]
+ * @returns {Promise<number | string>}
+ */
 export function run(program, args, options = {}) {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { cwd: ROOT, stdio: "inherit", ...options });
@@ -107,22 +126,36 @@ export function run(program, args, options = {}) {
   });
 }
 
-/** The exit code that passes on a result of {@link run}. A killed program has failed. */
+/**
+ * The exit code that passes on a result of {@link run}. A killed program has failed.
+ * @param {number | string} end
+ */
 export function exitCodeOf(end) {
   return typeof end === "number" ? end : 1;
 }
 
-/** Runs a program of a package in node_modules with this version of Node. */
+/**
+ * Runs a program of a package in node_modules with this version of Node.
+ * @param {string} script
+ * @param {readonly string[]} args
+ * @param {SpawnOptions} [options]
+ */
 export function runModule(script, args, options) {
   return run(process.execPath, [join("node_modules", script), ...args], options);
 }
 
-/** Prints one line. */
+/**
+ * Prints one line.
+ * @param {string} line
+ */
 export function say(line) {
   process.stdout.write(`${line}\n`);
 }
 
-/** Runs a script's main function; if it throws, prints the reason and fails. */
+/**
+ * Runs a script's main function; if it throws, prints the reason and fails.
+ * @param {() => Promise<void>} main
+ */
 export async function runMain(main) {
   try {
     await main();
@@ -131,13 +164,20 @@ export async function runMain(main) {
   }
 }
 
-/** Prints an error, and makes this program fail at its end. */
+/**
+ * Prints an error, and makes this program fail at its end.
+ * @param {unknown} error
+ */
 export function complain(error) {
-  process.stderr.write(`${error instanceof Refusal ? error.message : error.stack}\n`);
+  const { message, stack } = /** @type {Error} */ (error);
+  process.stderr.write(`${error instanceof Refusal ? message : stack}\n`);
   process.exitCode = 1;
 }
 
-/** Whether the module at `url` is the program that was started. */
+/**
+ * Whether the module at `url` is the program that was started.
+ * @param {string} url
+ */
 export function isMain(url) {
   return process.argv[1] === fileURLToPath(url);
 }

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fromConda } from "./conda.mjs";
-import { installPackages, MissingProgram } from "./debian.mjs";
+import { installPackages, MissingProgram, reasonOf } from "./debian.mjs";
 import { ROOT } from "./setup.mjs";
 
 const PACKAGES = ["wine", "wine64"];
@@ -31,7 +31,7 @@ export async function findWindowsNode() {
     const how = `install micromamba, or put node.exe into ${NODE_FOLDER}`;
     throw new MissingProgram(
       "windows-node",
-      `Node for Windows is missing; ${how}\n${error.message}`,
+      `Node for Windows is missing; ${how}\n${reasonOf(error)}`,
     );
   }
 }

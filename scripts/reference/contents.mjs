@@ -4,7 +4,10 @@ export const CONTENTS = "docs/README.md";
 
 const ENTRY = /^(?:-|\d+\.) \[([^\]]+)\]\(([^)]+)\): (.+(?:\n +.+)*)/gm;
 
-/** The chapters with their pages, whose paths start at the repository's root. */
+/**
+ * The chapters with their pages, whose paths start at the repository's root.
+ * @param {string} text
+ */
 export function chaptersOf(text) {
   const [, ...chapters] = text.split(/^## /m);
   return chapters.map((chapter) => ({

@@ -42,16 +42,23 @@ export const ONLY_FOR_RELEASE = [
   "test/repo/deploy/judged.long.test.ts",
 ];
 
+/** @type {Record<string, number>} */
 const measured = JSON.parse(readFileSync(TABLE, "utf8"));
 
-/** A new file runs in CI until it is measured. */
+/**
+ * A new file runs in CI until it is measured.
+ * @param {string} path
+ */
 export function runsInCi(path) {
   if (GUARDS.includes(path) || CORE.includes(path)) return true;
   const secondsMax = LEAST_HARM.test(path) ? LEAST_HARM_CPU_SECONDS_MAX : CPU_SECONDS_MAX;
   return !ONLY_FOR_RELEASE.includes(path) && (measured[path] ?? 0) <= secondsMax;
 }
 
-/** Updates the table with `[path, seconds]` pairs, and removes the files that are gone. */
+/**
+ * Updates the table with `[path, seconds]` pairs, and removes the files that are gone.
+ * @param {Iterable<[string, number]>} pairs
+ */
 export function recordCpuSeconds(pairs) {
   const rows = Object.entries({ ...measured, ...Object.fromEntries(pairs) })
     .filter(([path]) => existsSync(join(ROOT, path)))

@@ -1,6 +1,7 @@
 // The manual's guarantees about lost, doubled or disclosed data, and the test files that guard
 // them. Each key quotes its page.
 
+/** @type {Record<string, Record<string, string[]>>} */
 export const GUARANTEES = {
   "docs/reliability.md": {
     "No accepted task is lost": [

@@ -1,3 +1,0 @@
-/** Compiles `src/` to `dist/`, unless `dist/` is newer than all of its sources. */
-export function buildIfStale(): Promise<void>;
-export function sourceOf(path: string): string;

@@ -1,1 +1,0 @@
-export function findRedis(): Promise<{ readonly file: string; readonly env: NodeJS.ProcessEnv }>;
