@@ -268,19 +268,11 @@ test("tidy: the parts of the language that the house does without are not used",
   expectNone(findings);
 });
 
+/** Biome bans the other parts. Its rules for these miss `declare enum` and `declare global`. */
 function banned(node: ts.Node): string | undefined {
-  if (ts.isExportAssignment(node)) return "a default export";
-  if (node.kind === ts.SyntaxKind.DefaultKeyword && ts.canHaveModifiers(node.parent)) {
-    return "a default export";
-  }
   if (ts.isEnumDeclaration(node)) return "an enum";
   // `declare module "…"` only adds types to a module.
   if (ts.isModuleDeclaration(node) && !ts.isStringLiteral(node.name)) return "a namespace";
-  if (node.kind === ts.SyntaxKind.AnyKeyword) return "any";
-  if (ts.isNonNullExpression(node)) return "a non-null assertion";
-  if (ts.isParameter(node) && ts.isParameterPropertyDeclaration(node, node.parent)) {
-    return "a parameter property";
-  }
   if (ts.isHeritageClause(node) && node.token === ts.SyntaxKind.ExtendsKeyword) {
     const [base] = ts.isClassLike(node.parent) ? node.types : [];
     const name = base?.expression.getText() ?? "Error";
@@ -290,6 +282,15 @@ function banned(node: ts.Node): string | undefined {
   }
   return undefined;
 }
+
+test("tidy: no comment exempts code from Biome's bans", () => {
+  // Without the name of a rule, it exempts from a whole group.
+  const exempts = /biome-ignore.*\slint(\/\w+(\/no(Default|Explicit|NonNull|Parameter)\w+)?)?[: ]/;
+  const findings = everything.flatMap(({ path, lines }) =>
+    lines.flatMap((line, index) => (exempts.test(line) ? [`${path}:${index + 1}`] : [])),
+  );
+  expectNone(findings);
+});
 
 test("tidy: no literal is spread only to save lines", () => {
   const findingsIn = (source: Source) =>
