@@ -9,6 +9,7 @@
 
 import { type App, createApp } from "../../src/app/app.ts";
 import type { Clock } from "../../src/base/time/clock.ts";
+import { withFreshReads } from "../../src/store/fresh-reads.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
@@ -69,7 +70,7 @@ export function beginLife(
   const random = chanceFor(seed, name);
   const clock = lifeClock(network.scheduler, process, chanceFor(seed, `${name} timers`));
   const store = createGroupCommitStore(
-    createResolvingStore(new SimStore(network, process), { clock, random }),
+    createResolvingStore(withFreshReads(new SimStore(network, process)), { clock, random }),
     { clock },
   );
   return { process, clock, random, store };

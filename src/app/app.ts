@@ -164,7 +164,7 @@ export class App implements AsyncDisposable {
   readonly agents: Agents;
   /** Complete the waits of `ctx.callback`. */
   readonly callbacks: Callbacks;
-  /** @internal The store for everything that watches it. */
+  /** @internal The store for all of etask's own code: its reads and watches are checked. */
   readonly checkedStore: Store;
   /** @internal */ readonly registry: Registry;
   /** @internal */ readonly host: AppHost;
@@ -343,12 +343,12 @@ export class App implements AsyncDisposable {
         if (loading) await loading;
         if (this.#alerter) await this.#alerter.prepare();
         const [types] = await Promise.all([
-          publishDefinitions(this.store, registry.tasks, this.#plan),
-          reviewForWorker(this.store, this.#plan),
+          publishDefinitions(this.checkedStore, registry.tasks, this.#plan),
+          reviewForWorker(this.checkedStore, this.#plan),
         ]);
         startedAt = this.#runtime.clock.now();
         const declared = types ? [...this.#declared, types] : this.#declared;
-        return openDeclarationCheck(this.store, this.#runtime, declared);
+        return openDeclarationCheck(this.checkedStore, this.#runtime, declared);
       },
       tookByName: (spec: SpecRecord) => this.#own.services.byName.noteTaken(spec, startedAt),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),

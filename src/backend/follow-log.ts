@@ -1,5 +1,6 @@
 import { onAbort } from "../base/async/aborted.ts";
 import { watchChanges } from "../coordination/heartbeats.ts";
+import { readAfterLoss } from "../store/fresh-reads.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import type { PlainStore } from "../store/views.ts";
@@ -51,7 +52,8 @@ export async function* followLog(
   end.catch(() => {});
   try {
     while (!ended.signal.aborted) {
-      const changes = changesOf(store, id, from ?? (await logRevision(store, id)), ended.signal);
+      from ??= await readAfterLoss(store, () => logRevision(store, id));
+      const changes = changesOf(store, id, from, ended.signal);
       from = undefined;
       for await (const _change of changes) yield* rest();
     }

@@ -1,6 +1,8 @@
 /** Follows the records of one task. */
+
 import { isDeepStrictEqual } from "node:util";
 import { ignoreLostHistory } from "../coordination/until-keys.ts";
+import { readAfterLoss } from "../store/fresh-reads.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -61,7 +63,8 @@ async function* watchOnce(
 ): AsyncGenerator<StoredTask, void> {
   const range = taskRange(id);
   const ended = store.epochs?.current.ended;
-  const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
+  const read = () => store.range(range, { limit: TASK_KEYS_MAX });
+  const { entries, revision: after } = await readAfterLoss(store, read);
   // The store has gone back in time.
   if (position.ended?.aborted || after < (position.revision ?? 0)) position.revision = undefined;
   position.ended = ended;
@@ -71,7 +74,7 @@ async function* watchOnce(
     const task = joinTask(records, after);
     const isGone = !task || isBeingRemoved(task);
     const isOver = isGone || (task.state && isFinal(task.state.state));
-    // After a stale read, the watch delivers the creation or the retry.
+    // `openAt` may be another process's. The watch then delivers the creation or the retry.
     if (isOver && revision < (openAt() ?? 0)) return;
     if (isGone) throw new TaskNotFoundError(id);
     yield task;

@@ -145,7 +145,7 @@ export class Responder {
       rights: RIGHTS.filter((right) => rights.has(right)),
       store: (app.store.url?.split(":")[0]?.replace("etcds", "etcd") ?? "memory") as "etcd",
       tasks: app.registry.names,
-      revision: await currentRevision(app.store),
+      revision: await currentRevision(app.checkedStore),
       now: new Date(clock.now()).toISOString(),
     };
   }

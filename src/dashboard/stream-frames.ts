@@ -51,7 +51,7 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
     const forget = onAbort(signal, close);
     try {
       const first = events.next();
-      await whileAvailable(app.store, systemClock, Promise.race([opened.promise, first]));
+      await whileAvailable(app.checkedStore, systemClock, Promise.race([opened.promise, first]));
       yield { type: "open" };
       for (let next = await first; !next.done; next = await events.next()) {
         const event = next.value;

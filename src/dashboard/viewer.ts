@@ -115,7 +115,7 @@ export class Viewer {
     if (isUsable) return known;
     const stop = new AbortController();
     const making = this.#make(look, payloads, stop.signal);
-    const answer = whileAvailable(this.#app.store, this.#clock, making);
+    const answer = whileAvailable(this.#app.checkedStore, this.#clock, making);
     const showsProgress = look.view.showsProgress?.(query) ?? false;
     const kept: Kept = { answer, showsProgress, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
     this.#kept.delete(key);

@@ -30,7 +30,7 @@ type Lister<Item> = { list(page: { limit: number }): Promise<{ items: readonly I
 
 /** What `doctor` needs of an app. */
 interface ExaminedApp {
-  readonly store: Store;
+  readonly checkedStore: Store;
   readonly tasks: Lister<unknown>;
   readonly limits: Lister<LimitView>;
 }
@@ -65,7 +65,7 @@ export async function* examineWork(
   clock: Clock,
   options?: DiagnoseOptions,
 ): AsyncGenerator<Finding, void> {
-  const { store } = app;
+  const store = app.checkedStore;
   const meta = await store.get(META_KEY);
   yield layoutFinding(meta ? readMeta(meta).schema : 1);
   using records = listenForRecords();

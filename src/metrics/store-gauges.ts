@@ -43,7 +43,7 @@ export class StoreGauges {
   constructor(app: App, clock: Clock) {
     this.#app = app;
     this.#clock = clock;
-    this.#view = new RepeatedReads(app.store);
+    this.#view = new RepeatedReads(app.checkedStore);
     this.#readers = [() => this.#read(), () => this.#findings()].map(
       (read) => new SparingReader(() => read().catch(() => []), clock),
     );
@@ -69,13 +69,13 @@ export class StoreGauges {
 
   async #read(): Promise<readonly Measured[]> {
     const { limits } = this.#app;
-    const leads = await leadsHere(this.#app.store);
+    const leads = await leadsHere(this.#app.checkedStore);
     const leading = single("etask_beat_leading", leads ? 1 : 0);
     const store = this.#view;
     store.beginRound();
     if (!leads) return [leading];
     const views = await listQueues(store, this.#clock.now());
-    const live = await listWorkers(this.#app.store);
+    const live = await listWorkers(this.#app.checkedStore);
     const now = this.#clock.now();
     const failed = await inLanes(views, ({ queue }) => countIn(store, failedRange(queue)));
     const usage = await store.upkeep?.usage();

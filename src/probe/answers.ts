@@ -99,7 +99,7 @@ export class Answers implements Disposable {
     this.#asking = true;
     this.#silentSince ??= this.#clock.monotonic();
     try {
-      const { store } = this.#app;
+      const store = this.#app.checkedStore;
       this.#isReadOnly = (await store.upkeep?.isReadOnly?.().catch(() => false)) ?? false;
       if (!this.#isReadOnly) await store.get(ADMISSION_KEY);
       this.#silentSince = undefined;

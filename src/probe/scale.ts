@@ -43,7 +43,7 @@ export function soonMs(given: string | null): number | undefined {
 /** An autoscaler asks again and again, so a round ends when it asks for a queue a second time. */
 function readsFor(app: App, queue: string): RepeatedReads {
   const round = rounds.get(app) ?? {
-    reads: new RepeatedReads(app.store),
+    reads: new RepeatedReads(app.checkedStore),
     queues: new Set<string>(),
   };
   rounds.set(app, round);

@@ -6,7 +6,7 @@ import { createMemoryStorage } from "./memory/index.ts";
 import { put } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import { prefixRange } from "./range.ts";
-import type { KeyRange, RangeOptions, Store, WatchOptions } from "./store.ts";
+import type { KeyRange, RangeOptions, Store, WatchBatch, WatchOptions } from "./store.ts";
 
 const ALL = prefixRange("k");
 const write = (value: number) => [{ guards: [], writes: [put("k", Uint8Array.of(value))] }];
@@ -105,4 +105,35 @@ test("fresh reads: a watch from a revision in the future blocks no read", async 
   };
   for await (const _ of store.watch(ALL, { after: 1_000_000 })) break;
   expect(await value()).toBe(2);
+});
+
+test.each<[string, (options: WatchOptions) => WatchBatch[]]>([
+  ["a batch without events", () => [{ revision: 3, events: [] }]],
+  ["a skip", ({ onSkip }) => onSkip?.(3) ?? []],
+])("fresh reads: a read is not older than %s before it", async (_, batchesFor) => {
+  const { lagging, store, value } = setup();
+  lagging.watch = async function* (_: KeyRange, options: WatchOptions) {
+    yield* batchesFor(options);
+  };
+  for await (const _ of store.watch(ALL, { after: 1, onSkip() {} }));
+  lagging.staleReads = 1;
+  expect(await value()).toBe(2);
+});
+
+test("fresh reads: a read is not older than the start of its epoch", async () => {
+  const { lagging, value } = setup();
+  lagging.ownEpochs = new DriverEpochs(async () => {});
+  lagging.ownEpochs.settle("lost", lagging.lagsAt + 1);
+  lagging.staleReads = 1;
+  expect(await value()).toBe(2);
+});
+
+test("fresh reads: old answers make the driver look for a restore that it has missed", async () => {
+  const { lagging, value } = setup();
+  lagging.ownEpochs = new DriverEpochs(async () =>
+    lagging.ownEpochs?.settle("lost", lagging.lagsAt),
+  );
+  await value();
+  lagging.staleReads = Number.POSITIVE_INFINITY;
+  expect(await value()).toBe(1);
 });

@@ -2,10 +2,9 @@
  * # A read is never older than what its process has seen
  *
  * Old versions of etcd may answer a read from a member that lags, and so may a user's own store.
- * This wrapper keeps the highest revision that any read, commit or event has shown, and repeats
- * a read that is older. So code above it trusts its reads, except against a revision that another
- * process or thread has seen (`read-since.ts`), or an event that arrives while the read is under
- * way.
+ * This wrapper keeps the highest revision that any read, commit or watch has shown, and repeats
+ * a read that is older. So code above it trusts its reads, except against a revision from outside
+ * (`read-since.ts`), or an event that arrives while the read is under way.
  *
  * A restore makes all reads older. A store with epochs notices that, and each epoch has its own
  * revision. For other stores, a read that fails lowers the revision to that of its answers.
@@ -26,7 +25,7 @@ import type {
   WatchBatch,
   WatchOptions,
 } from "./store.ts";
-import { staleRead } from "./store-errors.ts";
+import { isUnavailable, staleRead } from "./store-errors.ts";
 
 /** A read fails after this many old answers in a row. */
 export const STALE_ANSWERS_MAX = 4;
@@ -41,6 +40,12 @@ const SEEN = new WeakMap<Epoch | Store, Seen>();
 /** The store, wrapped unless its reads are already fresh. */
 export function withFreshReads(store: Store): Store {
   return store.hasLosslessWatches || store.hasFreshReads ? store : new FreshReadsStore(store);
+}
+
+/** For a read that follows `HISTORY_LOST`. Without epochs, the first one after a restore fails. */
+export function readAfterLoss<T>(store: Store, read: () => Promise<T>): Promise<T> {
+  if (store.epochs) return read();
+  return read().catch((error: unknown) => (isUnavailable(error) ? read() : Promise.reject(error)));
 }
 
 class FreshReadsStore extends PassingStore {
@@ -68,7 +73,10 @@ class FreshReadsStore extends PassingStore {
       }
       newest = Math.max(newest, page.revision);
     }
-    if (!this.epochs) seen.revision = newest;
+    // A proxy may have hidden a restore from the driver.
+    if (this.epochs) await this.epochs.prove();
+    else seen.revision = newest;
+    if (seen !== this.#seen()) return this.range(range, options);
     throw staleRead(newest, least);
   }
 
@@ -79,21 +87,28 @@ class FreshReadsStore extends PassingStore {
     return results;
   }
 
-  /** Only events count: a batch without any may repeat a revision that a client has made up. */
   override watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch> {
     const seen = this.#seen();
-    return mapIterable(this.below.watch(range, options), (batch) => {
-      raise(seen, batch.events.at(-1)?.modRevision ?? 0);
+    const { after, onSkip } = options;
+    const noteSkip = (revision: Revision) => {
+      raise(seen, revision);
+      onSkip?.(revision);
+    };
+    const batches = this.below.watch(range, onSkip ? { ...options, onSkip: noteSkip } : options);
+    return mapIterable(batches, (batch) => {
+      // An empty batch may only repeat `after`, which a client can make up.
+      if (batch.revision > after) raise(seen, batch.revision);
       return batch;
     });
   }
 
   /** Take it before a call, so that an answer from before a restore stays in its own epoch. */
   #seen(): Seen {
-    const history = this.epochs?.current ?? this.origin;
+    const epoch = this.epochs?.current;
+    const history = epoch ?? this.origin;
     const known = SEEN.get(history);
     if (known) return known;
-    const seen = { revision: 0 };
+    const seen = { revision: epoch?.since ?? 0 };
     SEEN.set(history, seen);
     return seen;
   }

@@ -27,9 +27,9 @@ export type { Entry, LeaseId, Revision, StoreLimits };
  *
  * **Durability**: when a promise resolves, the change is on disk (etcd: on the disks of a quorum).
  *
- * **Reads** (`get`, `range`) see every commit that resolved before they were called. Correctness
- * must not depend on that, because old versions of etcd have stale-read bugs. It depends on guards
- * alone.
+ * **Reads** (`get`, `range`) see every commit that resolved before they were called. Old versions
+ * of etcd break this. So correctness depends only on guards, and on reads that are never older than
+ * what their process has seen, which `fresh-reads.ts` ensures.
  *
  * **Errors** of the store are {@link StoreError}s; that of a failed `commit` says whether it may
  * have been applied (`applied`). `get`, `range` and `grant` are safe to repeat, and drivers repeat
@@ -63,12 +63,12 @@ export interface Store extends AsyncDisposable {
   readonly epochs?: Epochs | undefined;
 
   /**
-   * @internal Whether watches keep their contract even if a server or a connection misbehaves. If
-   * not, as on etcd, `coordination/checks/` checks them, and the Beat writes heartbeats.
+   * @internal Whether watches and reads keep their contract even if a server or a connection
+   * misbehaves. If not, as on etcd, `coordination/checks/` and `fresh-reads.ts` check them.
    */
   readonly hasLosslessWatches?: boolean | undefined;
 
-  /** @internal Whether `fresh-reads.ts` has wrapped it. */
+  /** @internal Whether it repeats a read that is older than what its process has seen. */
   readonly hasFreshReads?: boolean | undefined;
 
   /** The current entry at `key`, or `undefined`, also for text that cannot be a key. */

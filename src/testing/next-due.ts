@@ -21,7 +21,7 @@ export async function nextDue(app: App, now: number, until: number): Promise<num
     nextTask(app, now, until),
     nextDeadline(app, now, until),
     nextRun(app, now),
-    nextRoomAt(app.store, now),
+    nextRoomAt(app.checkedStore, now),
   ]);
   const next = Math.min(...times.map((at) => at ?? Number.POSITIVE_INFINITY));
   return next > until ? undefined : next;
@@ -32,7 +32,7 @@ async function nextTask(app: App, now: number, until: number): Promise<number | 
   for await (const key of keysOf(app, range)) {
     const id = idOfDueKey(key);
     // Without a time, a task sleeps until something happens, and is only checked now and then.
-    const task = id === undefined ? undefined : await readTask(app.store, id);
+    const task = id === undefined ? undefined : await readTask(app.checkedStore, id);
     const state = task && currentState(task.spec, task.state);
     if (state?.state !== "scheduled") continue;
     const hasTime = ownDueAt(state) === state.dueAt || state.asleep?.until !== undefined;
@@ -64,7 +64,10 @@ async function nextRun(app: App, now: number): Promise<number | undefined> {
   }
 }
 
-async function* keysOf({ store }: App, range: KeyRange): AsyncGenerator<string, void> {
+async function* keysOf(
+  { checkedStore: store }: App,
+  range: KeyRange,
+): AsyncGenerator<string, void> {
   for await (const { entries } of pagesOf(store, range, { limit: 100 })) {
     for (const { key } of entries) yield key;
   }

@@ -154,7 +154,7 @@ export class TimeSkipper {
     if (this.app.ownWorkers.some(({ running }) => running > 0)) return true;
     const quietMs = this.#clock.monotonic() - this.#changedAt;
     if (quietMs < QUIET_MS || quietMs > PATIENT_MS) return quietMs < QUIET_MS;
-    const queues = await listQueues(this.app.store, this.#clock.now());
+    const queues = await listQueues(this.app.checkedStore, this.#clock.now());
     return queues.some(({ waitingSince }) => waitingSince);
   }
 

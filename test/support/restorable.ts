@@ -1,6 +1,7 @@
 /** A world's store that goes back in time, with a driver that keeps the rules of `epochs.ts`. */
 import { onAbort } from "../../src/base/async/aborted.ts";
 import { DriverEpochs, type Epochs, type ProofVerdict } from "../../src/store/epochs.ts";
+import { withFreshReads } from "../../src/store/fresh-reads.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
@@ -28,7 +29,7 @@ export function restorable(world: World) {
     decorate: (store: Store): Store => {
       const client = new Client(store, () => world.storage.revision);
       clients.push(client);
-      return createGroupCommitStore(createResolvingStore(client, world), world);
+      return createGroupCommitStore(createResolvingStore(withFreshReads(client), world), world);
     },
     mark: (): void => {
       marked = world.storage.revision;

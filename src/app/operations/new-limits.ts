@@ -21,7 +21,7 @@ export async function newLimitOf(
   const stored = new Map<string, LimitSettings | undefined>();
   for (const limit of limits) {
     const { name, kind, key } = limit;
-    if (!stored.has(name)) stored.set(name, (await readLimit(app.store, name)).settings);
+    if (!stored.has(name)) stored.set(name, (await readLimit(app.checkedStore, name)).settings);
     const settings = stored.get(name);
     if (settings?.kind !== kind || (key !== undefined && !settings.keyed)) return limit;
     if (limit.cost !== undefined && !settings.budget) return limit;

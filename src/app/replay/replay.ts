@@ -53,7 +53,7 @@ export async function replayAll(
   const clock = isTestApp(plan) ? { ...unfakedClock, now: () => plan.clock.now() } : plan.clock;
   const selection = unfinishedOf(filter, clock.now());
   const { timeout = "10s", onProgress, signal } = requireOptions(options);
-  const { host, store } = app;
+  const { host, checkedStore: store } = app;
   const stop = new AbortController();
   const standIns = new StandIns();
   const deps: ReplayDeps = {

@@ -82,7 +82,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
       Promise.all([
         app.agents.list(tlsOf(options)),
         app.agents.nodes({ labels }),
-        readFailingNodes(app.store),
+        readFailingNodes(app.checkedStore),
       ]),
   );
   const withOff = options.all === true || options.label !== undefined;

@@ -80,7 +80,7 @@ async function replay(
   };
   using _noting = noteTsconfigConflict(cli);
   await using app = await openApp(cli, given, dry, (text) => output.note(text));
-  if (await isEmpty(app.store)) reportUnusedStore(cli, given, missingUrl);
+  if (await isEmpty(app.checkedStore)) reportUnusedStore(cli, given, missingUrl);
   const report = await app.tasks
     .replay(filter, { ...options, onProgress: progressPrinter(cli) })
     .finally(() => output.status(""));

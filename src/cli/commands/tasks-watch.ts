@@ -56,7 +56,7 @@ async function watch(cli: Cli, options: WatchArguments, filter: OperationInput):
   await untilThere(cli, global, stop.signal);
   if (stop.signal.aborted) return;
   await withApp(cli, global, async (app) => {
-    let revision = given ?? (await currentRevision(app.store));
+    let revision = given ?? (await currentRevision(app.checkedStore));
     output.note(`Watching changes after revision ${revision}.`, { revision });
     const changes = app.tasks.watch({ ...filter, after: revision, signal: stop.signal });
     // After the signal, the rest of a revision still comes, so that the last one is complete.

@@ -148,7 +148,7 @@ export async function retryGroup(
     ...resolveRange(range, systemClock.now()),
     text: text === undefined ? "" : requireText("text", text, GROUP_LENGTH_MAX),
   });
-  const until = cursor === undefined ? await currentRevision(app.store) : untilOf(cursor);
+  const until = cursor === undefined ? await currentRevision(app.checkedStore) : untilOf(cursor);
   const { letters, complete } = await readFailures(app.services.store, until);
   const groups = await groupFailures(app.services.store, letters.filter(fits), requester);
   const { letters: all = [] } = groups.find(({ key, last }) => key === group && fits(last)) ?? {};

@@ -26,7 +26,7 @@ export class ListWatch {
   listen(app: App, listener: ListListener, tag: string, ids: readonly string[]): Promise<void> {
     this.#watch ??= this.#watchOf(app);
     this.#setTopics(listener, new Set([`tag ${tag}`, ...ids.map((id) => `id ${id}`)]));
-    return this.#watch.open(() => currentRevision(app.store));
+    return this.#watch.open(() => currentRevision(app.checkedStore));
   }
 
   /** The last listener to leave stops the watch. */

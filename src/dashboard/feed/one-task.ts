@@ -65,7 +65,7 @@ async function openStoredStates(
       if (before || grant.id === id) yield before && !before.ended ? before : REQUESTED;
       if (isPoll) return;
       try {
-        await untilDecided(app.store, id, signal, true);
+        await untilDecided(app.checkedStore, id, signal, true);
         found = await locateTask(app.services, id, read, signal);
       } catch (error) {
         if (signal.aborted) return;

@@ -25,10 +25,10 @@ export async function concernsOf(deps: ViewDeps, work: HeldWork): Promise<readon
   const isPast = query.has("at");
   const findings = await checkWork(store, () => (isPast ? deps.now : clock.now()), { see, work });
   return problemsIn([
-    ...(isPast ? [] : await checkServers(app.store, clock)),
+    ...(isPast ? [] : await checkServers(app.checkedStore, clock)),
     // The time of a past revision is known only roughly, and the size of the store not at all.
     ...findings.filter(({ check }) => !isPast || check !== "clocks"),
-    ...(await checkSpace(app.store, deps.now)),
+    ...(await checkSpace(app.checkedStore, deps.now)),
   ]).map(concernOf);
 }
 

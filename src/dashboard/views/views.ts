@@ -95,7 +95,8 @@ const HEALTH: View = {
     const findings: Finding[] = [];
     const runtime = { clock, random: systemRandom };
     const url = app.store.url ?? "memory:";
-    for await (const finding of examineStore(app.store, url, runtime)) findings.push(finding);
+    for await (const finding of examineStore(app.checkedStore, url, runtime))
+      findings.push(finding);
     for await (const finding of examineWork(app, url, clock, { see })) findings.push(finding);
     return { findings: causesFirst(findings) } satisfies HealthAnswer;
   },

@@ -171,7 +171,7 @@ export class WatchHub implements SubscriptionOwner {
       void this.#checkRestored(watch, watch.feed.position);
     } else if (onSkip && revision > watch.feed.position) {
       onSkip(revision);
-      watch.feed.progress(revision);
+      this.#progress(watch, revision);
       watch.wake();
     }
   }
@@ -199,7 +199,7 @@ export class WatchHub implements SubscriptionOwner {
     const { proofs } = this.#options;
     proofs.witnessIn(proofs.epochs.current)?.watched(message.events);
     if (message.events.length > 0) watch.feed.accept(message);
-    else if (!message.fragment) watch.feed.progress(message.revision);
+    else if (!message.fragment) this.#progress(watch, message.revision);
     if (watch.feed.full) {
       watch.paused = true;
       this.#stream?.remove(watch);
@@ -259,6 +259,12 @@ export class WatchHub implements SubscriptionOwner {
       if (again) await this.#options.clock.sleep(pauseMs, signal);
       await this.#caller.renewToken(used);
     });
+  }
+
+  #progress(watch: Subscription, revision: Revision): void {
+    const { proofs } = this.#options;
+    proofs.witnessIn(proofs.epochs.current)?.reached(revision);
+    watch.feed.progress(revision);
   }
 
   /** Closes the stream and opens the next one after `work`, unless it is no longer needed. */

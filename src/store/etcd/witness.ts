@@ -57,8 +57,13 @@ export class HistoryWitness {
     return this.#revision;
   }
 
-  read({ entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
+  /** Reads wait for every revision that was seen (`../fresh-reads.ts`), so its loss must show. */
+  reached(revision: Revision): void {
     this.#revision = Math.max(this.#revision, revision);
+  }
+
+  read({ entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
+    this.reached(revision);
     for (const entry of entries) {
       this.#notePut(keysOnly ? { key: entry.key, modRevision: entry.modRevision } : entry);
     }
@@ -68,7 +73,7 @@ export class HistoryWitness {
   watched(events: readonly WatchEvent[]): void {
     const last = events.at(-1);
     if (!last) return;
-    this.#revision = Math.max(this.#revision, last.modRevision);
+    this.reached(last.modRevision);
     const put = events.findLast((event) => event.type === "put");
     if (put) this.#notePut(put.entry);
     if (last.type === "delete") this.#noteDeletion(last);
@@ -76,7 +81,7 @@ export class HistoryWitness {
 
   committed(parts: readonly Part[], results: readonly PartResult[]): void {
     for (const [index, { applied, revision: modRevision, reads }] of results.entries()) {
-      this.#revision = Math.max(this.#revision, modRevision);
+      this.reached(modRevision);
       for (const entry of reads) if (entry) this.#notePut(entry);
       // All parts share the revision, so one put stands for them.
       if (!applied || (this.#put?.value && this.#put.modRevision === modRevision)) continue;

@@ -100,6 +100,8 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly inbox: TickingInbox;
   /** Only ticks make up for a lost notification. */
   readonly hasLosslessWatches: boolean;
+  /** @internal See `reader.ts`. */
+  readonly hasFreshReads: boolean = true;
   /** @internal */
   readonly leaseTimes: LeaseTimes = { read: (lease) => this.#leaseTime(lease) };
   readonly #database: Database;

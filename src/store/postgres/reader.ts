@@ -1,8 +1,10 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { STALE_ANSWERS_MAX } from "../fresh-reads.ts";
 import { PAGE_BYTES } from "../limits.ts";
 import { afterKey, type KeyRange, prefixRange, sizeOf } from "../range.ts";
 import type { Entry, RangePage, Revision } from "../store.ts";
+import { staleRead } from "../store-errors.ts";
 import type { Row } from "./connection.ts";
 import type { Database } from "./database.ts";
 import { needsSmallerRead } from "./failure.ts";
@@ -86,9 +88,12 @@ export class PageSource {
     return { ...page, entries, more };
   }
 
-  /** Deposits for the range are taken in first, so the page shows them. */
-  async #readOnce(wanted: Wanted): Promise<RangePage> {
-    const { seen } = this.#database;
+  /**
+   * Deposits for the range are taken in first, so the page shows them. An answer that is older than
+   * what this process has seen is read again: a pooler may still have led to the former server.
+   */
+  async #readOnce(wanted: Wanted, answers = 1): Promise<RangePage> {
+    const least = wanted.revision === undefined ? this.#database.seen : 0;
     let row = await this.#ask(wanted);
     if (isDeposited(row)) {
       // Shared, because all handles of a transaction ask at once.
@@ -103,8 +108,12 @@ export class PageSource {
     }
     const [asOf, , more, count, entries] = row;
     const revision = Number(asOf);
-    const proof = this.#database.admit(revision, wanted.revision === undefined ? seen : 0);
+    const proof = this.#database.admit(revision, least);
     if (proof) await proof;
+    if (revision < least) {
+      if (answers === STALE_ANSWERS_MAX) throw staleRead(revision, least);
+      return this.#readOnce(wanted, answers + 1);
+    }
     const page = { entries: entriesIn(entries, "base64"), revision, more: more === "t" };
     return wanted.count ? { ...page, count: Number(count) } : page;
   }

@@ -90,8 +90,12 @@ export async function changeTask<T>(
   return await untilHeld(change, () => new TaskRunningError(busy));
 }
 
-/** Whether a read shows the task as it is. Only a commit proves that; this one changes nothing. */
+/**
+ * Whether a read shows the task as it is. Where reads can be stale, they may lack another process's
+ * change. Only a commit rules that out; this one changes nothing.
+ */
 async function isCurrent(store: Store, task: StoredTask): Promise<boolean> {
+  // Such a store keeps its contract for reads too.
   if (store.hasLosslessWatches) return true;
   const writes = [del(unusedKey(task.id))];
   const [result] = await store.commit([{ guards: taskAsRead(task), writes }]);

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { ListWatch } from "../../../src/dashboard/feed/list-watch.ts";
 import { defineSignal, defineTask } from "../../../src/index.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
 import { type Restore, restorable } from "../../support/restorable.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { createStaleStore } from "../../system/sim/stale-store.ts";
@@ -188,5 +189,49 @@ describe.each(WAYS)("after %s", (_, way) => {
     expect(await world.drive(echo.delay(1, options))).toMatchObject({ created: true });
     expect(await world.store.get("limit/printer")).toBeDefined();
     expect((await app.tasks.list()).items).toHaveLength(1);
+  });
+});
+
+describe("after a restore of a user's own store", () => {
+  class OwnStore extends PassingStore {
+    override get epochs() {
+      return undefined;
+    }
+
+    override get hasLosslessWatches() {
+      return false;
+    }
+  }
+
+  async function startOwn(world: World) {
+    const { decorate, mark, back } = restorable(world);
+    const app = await world.app([echo], { decorate: (store) => new OwnStore(decorate(store)) });
+    const handle = await world.drive(echo.delay(1));
+    mark();
+    for (let count = 0; count < 100; count += 1) await app.tasks.enqueue("unknown", count);
+    return { app, handle, back: () => back({ repeats: true }) };
+  }
+
+  test("the watch of a task starts afresh", async () => {
+    await using world = createWorld();
+    const { handle, back } = await startOwn(world);
+    await handle.setPriority(1);
+    const views = handle.watch()[Symbol.asyncIterator]();
+    expect((await views.next()).value).toMatchObject({ priority: 1 });
+    const next = views.next();
+    await world.clock.settle();
+    await back();
+    expect((await world.drive(next)).value).toMatchObject({ priority: 5 });
+    await views.return?.();
+  });
+
+  test("a log is followed to the task's end", async () => {
+    await using world = createWorld();
+    const { app, handle, back } = await startOwn(world);
+    const end = app.tasks.followLog(handle.id).next();
+    await world.clock.settle();
+    await back();
+    await world.drive(app.createWorker().start());
+    expect(await world.drive(end)).toMatchObject({ done: true });
   });
 });
