@@ -8,14 +8,7 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
     name: "over on an old read",
     bug: "A step with many tasks ends before these do, without results.",
     source: "found by this simulation; etcd 3.4 stale reads",
-    edits: [
-      NO_FRESH_READS,
-      {
-        file: "src/worker/steps/map/map.ts",
-        find: "tasks.read(this.#begun, since,",
-        replace: "tasks.read(this.#begun, 0,",
-      },
-    ],
+    edits: [NO_FRESH_READS],
     caughtBy: ["W2"],
     when: "A workflow has started three tasks, and reads the store's state before that.",
     plan: definePlan({

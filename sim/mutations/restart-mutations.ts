@@ -79,7 +79,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
       {
         file: BEGIN_RUN,
         find: "  const kept = isWorkflow",
-        replace: `  if (isAnew) await removeTree(store, { id, since, guards: taskAsRead(task) });
+        replace: `  if (isAnew) await removeTree(store, { id, guards: taskAsRead(task) });
   const kept = isWorkflow`,
       },
     ],

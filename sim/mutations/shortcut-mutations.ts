@@ -110,14 +110,7 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     name: "early steps from a stale read",
     bug: "A woken workflow reads its steps beside its spec, misses the last ones, and runs them again.",
     source,
-    edits: [
-      NO_FRESH_READS,
-      {
-        file: "src/worker/run/attempt-spec.ts",
-        find: "id, fence).catch(",
-        replace: "id, 0).catch(",
-      },
-    ],
+    edits: [NO_FRESH_READS],
     caughtBy: ["R6"],
     when: "A workflow wakes, and reads the store's state before its last step.",
     plan: definePlan({

@@ -154,14 +154,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     name: "an orphan overlooked",
     bug: "A workflow has ended, a stale read shows no steps of it, and these continue forever.",
     source: "found by this simulation; etcd 3.4 stale reads",
-    edits: [
-      NO_FRESH_READS,
-      {
-        file: "src/broker/moves/cancel-steps.ts",
-        find: "tasksBelow(store, id, { since })",
-        replace: "tasksBelow(store, id, { since: 0 * since })",
-      },
-    ],
+    edits: [NO_FRESH_READS],
     caughtBy: ["W6"],
     when: "The Beat looks for the steps of a workflow, and reads the store's state before they started.",
     plan: definePlan({
@@ -238,14 +231,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     name: "a journal overlooked",
     bug: "The records of a removed workflow stay forever, and the next task with its id uses them.",
     source: "found by this simulation; etcd 3.4 stale reads",
-    edits: [
-      NO_FRESH_READS,
-      {
-        file: "src/task/removal/belongings.ts",
-        find: "requireSince(since, revision)",
-        replace: "requireSince(0 * since, revision)",
-      },
-    ],
+    edits: [NO_FRESH_READS],
     caughtBy: ["W7"],
     when: "A workflow is removed by a process that reads the store's state before it had steps.",
     plan: definePlan({

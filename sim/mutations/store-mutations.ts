@@ -195,14 +195,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     name: "waiter believes an old read",
     bug: "A caller that waits for a result reads an old state after the watch has passed the end.",
     source: "found by this simulation; BullMQ #383, Celery #4561 (result() hangs)",
-    edits: [
-      NO_FRESH_READS,
-      {
-        file: "src/backend/waiters.ts",
-        find: "    const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));",
-        replace: "    const since = 0;",
-      },
-    ],
+    edits: [NO_FRESH_READS],
     caughtBy: ["I15", "watches"],
     when: "A caller waits for a task that has ended, and reads its earlier state.",
     plan: definePlan({
@@ -278,14 +271,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     name: "hands forgotten on an old read",
     bug: "A rescuer reads a dead worker's task as it was before the take, and skips it.",
     source: "found by this simulation; Oban #862, graphile-worker #204 (stuck after a crash)",
-    edits: [
-      NO_FRESH_READS,
-      {
-        file: "src/broker/moves/task-rescue.ts",
-        find: "  requireSince(since, readRevision);\n",
-        replace: "",
-      },
-    ],
+    edits: [NO_FRESH_READS],
     caughtBy: ["I2", "I15", "I12", "I14"],
     when: "A worker dies, and the rescuer reads its task as it was before the take.",
     plan: definePlan({

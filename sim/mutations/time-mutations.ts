@@ -61,14 +61,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     name: "missing spec believed on an old read",
     bug: "A stale read lacks the spec of a large task, which then fails as damaged.",
     source: "found by this simulation; etcd 3.4 stale reads",
-    edits: [
-      NO_FRESH_READS,
-      {
-        file: "src/worker/run/attempt-spec.ts",
-        find: 'getSince(store, taskKey(id, "spec"), fence)',
-        replace: 'getSince(store, taskKey(id, "spec"), 0)',
-      },
-    ],
+    edits: [NO_FRESH_READS],
     caughtBy: ["I6"],
     when: "The worker reads a large task from the store's state before the enqueue.",
     plan: definePlan({

@@ -11,7 +11,6 @@ import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until
 import type { Epoch } from "../store/epochs.ts";
 import { del } from "../store/part.ts";
 import { type KeyRange, keyRange } from "../store/range.ts";
-import { getSince, StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { CallbackClosedError } from "../task/define/callback.ts";
@@ -94,10 +93,10 @@ async function answerTo(
   const others = [keyRange(stepKey(id, wait)), keyRange(taskKey(id, "state")), racesRange(id)];
   const nextChange = (after: Revision, also: readonly KeyRange[] = []) =>
     untilKeys(store, [keyRange(sentKey), ...also], { after, signal }, firstChange);
-  for (let since = revision; !signal.aborted; ) {
+  while (!signal.aborted) {
     requireKept(epoch);
-    const read = await readRecords(new StoreSince(store, since), id);
-    const entry = await getSince(store, sentKey, read.readRevision);
+    const read = await readRecords(store, id);
+    const entry = await store.get(sentKey);
     requireKept(epoch);
     if (!entry) {
       // The task was removed, perhaps after it had accepted the value.
@@ -108,8 +107,7 @@ async function answerTo(
     if (entry.modRevision > revision) return entry;
     const reason = await withdrawIfClosed(store, read, sent);
     if (reason) throw new CallbackClosedError(reason);
-    const next = await nextChange(read.readRevision, others).catch(ignoreLostHistory);
-    since = next?.modRevision ?? since;
+    await nextChange(read.readRevision, others).catch(ignoreLostHistory);
   }
   return undefined;
 }

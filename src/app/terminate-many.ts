@@ -56,7 +56,7 @@ async function hasOpenWork({ id, state }: TaskView, store: Store): Promise<boole
   const ended = await readOutline(store, id);
   if (!ended) return false;
   if (await holdsSuccessor(store, ended.spec)) return true;
-  for await (const { task } of tasksBelow(store, id, { since: ended.stateRevision })) {
+  for await (const { task } of tasksBelow(store, id)) {
     if (isOpen(task)) return true;
     for (const hook of task.state?.hooks ?? [])
       if (isOpen(await readOutline(store, hook))) return true;

@@ -4,7 +4,6 @@ import type { Clock } from "../base/time/clock.ts";
 import { untilKeys } from "../coordination/until-keys.ts";
 import type { Epoch } from "../store/epochs.ts";
 import { keyRange } from "../store/range.ts";
-import { requireSince } from "../store/read-since.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -23,7 +22,7 @@ export interface Asked {
 }
 
 /**
- * The answer under a key, as of `since` or later. With `until`, waits for it until that aborts.
+ * The answer under a key. With `until`, waits for it until that aborts.
  * `undefined` if there is none. If its task was removed since `sentAt`, the history has it.
  *
  * @throws HistoryLostError (`HISTORY_LOST`) if the signal is gone after its epoch has ended.
@@ -31,7 +30,6 @@ export interface Asked {
 export async function answerUnder(
   deps: { readonly store: Store; readonly clock: Clock },
   asked: Asked,
-  since: Revision,
   until?: AbortSignal,
 ): Promise<SentRecord["answer"]> {
   const { store, clock } = deps;
@@ -40,8 +38,7 @@ export async function answerUnder(
   const answerAmong = (events: readonly WatchEvent[]) =>
     events.flatMap((each) => (each.type === "put" && answerIn(each.entry)) || [])[0];
   const { entries, revision: after } = await store.range(keyRange(key), { limit: 1 });
-  if (!epoch?.ended.aborted) requireSince(since, after);
-  else if (!entries[0]) throw new HistoryLostError(LOST, 0);
+  if (!entries[0] && epoch?.ended.aborted) throw new HistoryLostError(LOST, 0);
   if (!entries[0]) {
     const past = { after: sentAt, until: after, silenceMs: SILENCE_MS };
     return answerAmong((await replay(store, clock, keyRange(key), past)).events);
@@ -52,6 +49,6 @@ export async function answerUnder(
     return await untilKeys(store, [keyRange(key)], wait, ({ events }) => answerAmong(events));
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
-    return answerUnder(deps, asked, after, until);
+    return answerUnder(deps, asked, until);
   }
 }

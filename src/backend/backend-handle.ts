@@ -40,12 +40,7 @@ import {
   notFound,
   type Patience,
 } from "../task/read/locate-task.ts";
-import {
-  isBeingRemoved,
-  readRecords,
-  readTask,
-  type StoredTask,
-} from "../task/read/task-reader.ts";
+import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
 import type { StateRecord } from "../task/records/state-record.ts";
@@ -287,14 +282,11 @@ export class BackendHandle implements TaskHandle {
     using limit = limitWait({ clock, ms, signal: abort, late });
     const over = new AbortController();
     const until = AbortSignal.any([limit.signal, over.signal]);
-    const lastAnswer = async () => {
-      const { readRevision } = await readRecords(store, this.id);
-      return answerUnder({ store, clock }, asked, readRevision);
-    };
+    const lastAnswer = () => answerUnder({ store, clock }, asked);
     const ended = this.#settled(until).then(lastAnswer, async (error: unknown) => {
       return (error instanceof TaskNotFoundError && (await lastAnswer())) || Promise.reject(error);
     });
-    const given = answerUnder({ store, clock }, asked, asked.at, until).then((it) => it ?? ended);
+    const given = answerUnder({ store, clock }, asked, until).then((it) => it ?? ended);
     const answer = await Promise.race([given, ended]).finally(() => over.abort());
     if (answer?.error) throw new SignalRefusedError(this.id, name, shownFailure(answer.error));
     if (answer) return (await coder.decode(answer.value)) as never;

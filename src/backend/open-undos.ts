@@ -22,8 +22,7 @@ export async function readOpenUndos(store: Store, root: StoredTask): Promise<Ope
   let undos = await openUndosOf(store, root);
   let read = 0;
   const isCut = () => undos.length > UNDOS_MAX || read > TASKS_MAX;
-  const since = root.readRevision;
-  for await (const { task } of hasSteps(root.state) ? tasksBelow(store, root.id, { since }) : []) {
+  for await (const { task } of hasSteps(root.state) ? tasksBelow(store, root.id) : []) {
     read += 1;
     if (isCut()) break;
     undos = undos.concat(await openUndosOf(store, task));

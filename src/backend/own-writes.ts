@@ -4,21 +4,18 @@ import type { Clock } from "../base/time/clock.ts";
 import { type Epoch, epochOf } from "../store/epochs.ts";
 import { ObservedStore } from "../store/observed-store.ts";
 import type { Part } from "../store/part.ts";
-import { PassingStore } from "../store/passing-store.ts";
-import type { KeyRange } from "../store/range.ts";
-import type { PartResult, RangeOptions, RangePage, Revision, Store } from "../store/store.ts";
+import type { PartResult, Revision, Store } from "../store/store.ts";
 import { sameView, type ViewOf } from "../store/views.ts";
 import { parseTaskKey } from "../task/keys/keyspace.ts";
 
 const TASKS_MAX = 4_096;
-const READS_MAX = 3;
 
 /** Counts the writes of all apps in this process. In memory, they can all happen in one turn. */
 let writesInProcess = 0;
 
 /** Remembers the app's last write, and its last change of each of 4,096 tasks. */
 export class OwnWrites {
-  last: Revision = 0;
+  #last: Revision = 0;
   readonly #changed = new Map<string, Revision>();
   readonly #clock: Clock;
   #forgotten: Revision = 0;
@@ -50,7 +47,7 @@ export class OwnWrites {
     return this.#changed.get(id) ?? this.#forgotten;
   }
 
-  /** A view whose commits are remembered, and whose ranges show all that is remembered. */
+  /** A view whose commits are remembered. */
   through<S extends Store>(store: S): ViewOf<S> {
     const observed = new ObservedStore(store, (parts) => {
       const calledIn = store.epochs?.current;
@@ -62,12 +59,12 @@ export class OwnWrites {
         }
       };
     });
-    return sameView(store, new ReadsAfterWrites(observed, this));
+    return sameView(store, observed);
   }
 
   /** Notes a part that was applied. */
   note({ guards }: Part, revision: Revision): void {
-    this.last = Math.max(this.last, revision);
+    this.#last = Math.max(this.#last, revision);
     if (!this.#isLatest) {
       this.#firstOfTurn = revision;
       this.#clock.nextTurn(() => {
@@ -92,33 +89,17 @@ export class OwnWrites {
 
   /** Whether a write of the app at this revision may belong to an epoch that has ended. */
   mayBeLost(revision: Revision): boolean {
-    return this.#epochSince !== undefined && (revision <= this.#epochSince || revision > this.last);
+    return (
+      this.#epochSince !== undefined && (revision <= this.#epochSince || revision > this.#last)
+    );
   }
 
   /** Call this when a new epoch of the store has begun. */
   forget({ since }: Epoch): void {
     this.#epochSince = since;
     this.#firstOfTurn = undefined;
-    this.last = 0;
+    this.#last = 0;
     this.#forgotten = 0;
     this.#changed.clear();
-  }
-}
-
-/** Repeats a range that does not show the last write yet. */
-class ReadsAfterWrites extends PassingStore {
-  readonly #writes: OwnWrites;
-
-  constructor(below: Store, writes: OwnWrites) {
-    super(below);
-    this.#writes = writes;
-  }
-
-  override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    const since = options?.revision === undefined ? this.#writes.last : 0;
-    for (let reads = 1; ; reads += 1) {
-      const page = await this.below.range(range, options);
-      if (page.revision >= Math.min(since, this.#writes.last) || reads === READS_MAX) return page;
-    }
   }
 }

@@ -18,7 +18,7 @@ import {
   taskOfStreamKey,
 } from "../task/keys/stream-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
-import { type OrderedReads, ShownTask } from "../task/steps/shown-tasks.ts";
+import { type PatientRead, ShownTask } from "../task/steps/shown-tasks.ts";
 import { readStreamHead } from "../task/steps/stream-records.ts";
 import { eventsAt, type Gap, type Hiding, type ShownLog, type ShownReset } from "./shown-log.ts";
 import { ShownLogs } from "./shown-logs.ts";
@@ -32,7 +32,7 @@ type Events = AsyncGenerator<StreamEvent, void>;
 
 /** Dependencies of a {@link ShownReading}. */
 export interface ShownDeps {
-  readonly reads: OrderedReads;
+  readonly patiently: PatientRead;
   readonly cursor: StreamCursor;
   valuesIn(entry: Entry): Promise<readonly unknown[]>;
 }
@@ -108,8 +108,6 @@ export class ShownReading {
   }
 
   async *#until(end: string): Events {
-    const { reads } = this.#deps;
-    reads.since = Math.max(reads.since, this.#known);
     for (;;) {
       if (this.#root.of.hasStale || this.#changed.length > 0) await this.#refresh();
       const reset = this.#resets.at(-1);
@@ -124,10 +122,10 @@ export class ShownReading {
   }
 
   async #refresh(): Promise<void> {
-    const { cursor, reads } = this.#deps;
+    const { cursor, patiently } = this.#deps;
     const root = this.#root.of;
     const read = new Set<ShownTask>();
-    await root.refresh(reads, read);
+    await root.refresh(patiently, read);
     if (root.settle(this.#known)) read.add(root);
     if (root.isRemoved(this.#known)) throw new TaskNotFoundError(root.id);
     this.#follow(read);
@@ -176,7 +174,7 @@ export class ShownReading {
     const { task, streams } = logs.find((log) => log.digest === digest)?.of ?? {};
     if (!task) return logs.some((log) => log.hadPartsIn(digest));
     const known = { task, name: this.#name, streams };
-    return this.#deps.reads.read((store) => wasStored(store, known, offset));
+    return this.#deps.patiently((store) => wasStored(store, known, offset));
   }
 
   /** The place of the newest reset for which a reader at this place has skipped chunks. */
@@ -191,16 +189,13 @@ export class ShownReading {
   }
 
   async #readPage(log: ShownLog): Promise<void> {
-    const { reads } = this.#deps;
+    const { patiently } = this.#deps;
     const { prefix = "", streams } = log.of;
     const range = streamEntriesRange(prefix, this.#name, log.offset);
     const limit = Math.ceil(PAGES_MAX / (4 + this.#logs.filled));
-    const page = await reads.read(
-      (store) => store.range(range, { limit }),
-      ({ revision }) => revision,
-    );
+    const page = await patiently((store) => store.range(range, { limit }));
     // Entries may have been deleted under the page.
-    const head = await reads.read((store) => readStreamHead(store, prefix));
+    const head = await patiently((store) => readStreamHead(store, prefix));
     if (digestOf(head?.floors) !== digestOf(streams?.head?.floors)) {
       log.of.markStale();
       return;

@@ -13,7 +13,6 @@ import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireBoolean, requireKnownKeys, shown } from "../base/values/options.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
-import { StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import type { Coder } from "../task/codec/coder.ts";
@@ -35,7 +34,7 @@ import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { roundOf } from "../task/records/current.ts";
 import { malformed } from "../task/records/record-members.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
-import { OrderedReads, ShownTask } from "../task/steps/shown-tasks.ts";
+import { type PatientRead, ShownTask } from "../task/steps/shown-tasks.ts";
 import { readAllSteps } from "../task/steps/step-record.ts";
 import {
   decodeStreamEntry,
@@ -170,7 +169,7 @@ export async function readStreamNames(deps: LocateDeps, id: string): Promise<str
   );
   if (!head?.shows) return Object.keys(head?.floors ?? {}).sort();
   const task = new ShownTask(found.id, found.value);
-  await task.refresh(new OrderedReads(deps.store, found.value.readRevision, (read) => read()));
+  await task.refresh((read) => read(deps.store));
   return task.names.sort();
 }
 
@@ -274,10 +273,12 @@ class StreamReading {
   /** From now on it also reads the children, and first from the store. */
   #showChildren(): void {
     if (this.#shown) return;
-    const reads = new OrderedReads(this.#deps.streams.store, this.#news.since, (read) =>
-      patiently(this.#deps, this.#signal, read),
-    );
-    const deps = { reads, cursor: this.#cursor, valuesIn: (entry: Entry) => this.#valuesIn(entry) };
+    const read: PatientRead = (read) => this.#read(read);
+    const deps = {
+      patiently: read,
+      cursor: this.#cursor,
+      valuesIn: (entry: Entry) => this.#valuesIn(entry),
+    };
     this.#shown = new ShownReading(deps, this.#task, this.#name);
     const before = this.#subscribed;
     this.#subscribed &&= this.#subscribe();
@@ -364,7 +365,7 @@ class StreamReading {
       const head = await readStreamHead(store, this.#prefix);
       if (!head || (head.settledBy === state.takenAt && !state.resolved)) return [];
       const { parts } = await readStreams(store, this.#prefix);
-      const fateOf = fateOfTries(spec, (await readAllSteps(store, id, stateRevision)).records);
+      const fateOf = fateOfTries(spec, (await readAllSteps(store, id)).records);
       // What was read may belong to a retry, whose worker does the resets.
       if ((await readTask(store, id))?.stateRevision !== stateRevision) return [];
       return [...parts].flatMap(([part, { name, round, reset, step, fence, once, input }]) => {
@@ -384,7 +385,7 @@ class StreamReading {
   }
 
   #read<T>(read: (store: Store) => Promise<T>): Promise<T> {
-    const store = new StoreSince(this.#deps.streams.store, this.#news.since);
+    const { store } = this.#deps.streams;
     return patiently(this.#deps, this.#signal, () => read(store));
   }
 }

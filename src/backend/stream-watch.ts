@@ -4,7 +4,7 @@
  *
  * A subscription holds every entry of its stream after the revision `since`. Whenever that would
  * no longer be true, because its reader is too slow or the history is lost, it drops what it holds
- * and is `behind`: its reader must then read the store as of `since` or later.
+ * and is `behind`: its reader must then read the store.
  */
 
 import type { Runtime } from "../base/async/loop.ts";

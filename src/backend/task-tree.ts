@@ -129,7 +129,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   const root: Node = { stored: task, below: [], steps: new Map(), passed: {}, unread: [] };
   const nodes = new Map([[id, root]]);
   // Ids below a task without steps may belong to unrelated tasks.
-  const below = hasSteps(task.state) ? tasksBelow(store, id, { revision }) : [];
+  const below = hasSteps(task.state) ? tasksBelow(store, id, revision) : [];
   const large = new Map<string, number>();
   for await (const { task: whole, entries } of below) {
     if (nodes.size > TASKS_MAX) break;

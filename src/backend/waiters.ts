@@ -32,7 +32,7 @@ import type { SharedWatch } from "../coordination/shared-watch.ts";
 import { TopicWatches } from "../coordination/topic-watches.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { keyRange } from "../store/range.ts";
-import { getSince, StoreSince } from "../store/read-since.ts";
+import { getSince, requireSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import {
   HistoryLostError,
@@ -221,15 +221,12 @@ export class Waiters {
     await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
 
-  /**
-   * The read must show everything that the watch has already passed, or nobody would see it.
-   */
   async #read(id: string, all: Iterable<Waiter>): Promise<void> {
     // Waiters that arrive during the read may know of a later revision and make their own.
     const waiters = [...all];
-    const watch = this.#watches.of(id);
-    if (!watch) return;
-    const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));
+    if (!this.#watches.of(id)) return;
+    // A receipt may come from another process.
+    const since = Math.max(0, ...knownOpen(waiters));
     const ended = this.#store.epochs?.current.ended;
     const entry = await getSince(this.#store, taskKey(id, "state"), since);
     if (ended?.aborted) return this.#read(id, waiters);
@@ -237,7 +234,7 @@ export class Waiters {
     if (entry && state) deliver(waiters, state, entry.modRevision);
     else if (entry) {
       for (const waiter of waiters) waiter.openAt = Math.max(waiter.openAt, entry.modRevision);
-    } else if (!(await getSince(this.#store, taskKey(id, "spec"), since))) {
+    } else if (!(await this.#store.get(taskKey(id, "spec")))) {
       // Without a state the task may not have been taken yet; without a spec it was removed.
       deliver(waiters, undefined);
     }
@@ -250,13 +247,13 @@ export class Waiters {
   async #catchUp(tasks: Watch["topics"], revision: Revision): Promise<boolean> {
     for (const [id, all] of tasks) {
       const waiters = [...all];
-      const entry = await getSince(this.#store, taskKey(id, "state"), revision);
+      const entry = await this.#store.get(taskKey(id, "state"));
       const state = entry && finalIn(entry);
       if (entry && state) {
         deliver(waiters, state, entry.modRevision, Math.max(revision, entry.modRevision));
         return false;
       }
-      if (!entry && !(await getSince(this.#store, taskKey(id, "spec"), revision))) return false;
+      if (!entry && !(await this.#store.get(taskKey(id, "spec")))) return false;
     }
     return true;
   }
@@ -286,10 +283,11 @@ export class Waiters {
       this.#resetPast(watch, openAt, openAt);
       return openAt;
     }
-    const source = new StoreSince(this.#store, openAt);
     const ended = this.#store.epochs?.current.ended;
-    const { entries, revision } = await source.range(keyRange(taskKey(id, "state")), { limit: 1 });
+    const range = keyRange(taskKey(id, "state"));
+    const { entries, revision } = await this.#store.range(range, { limit: 1 });
     if (ended?.aborted) return this.#findNarrowStart(watch, id);
+    requireSince(openAt, revision);
     const [entry] = entries;
     const state = entry && finalIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision, revision);

@@ -30,7 +30,7 @@ import { listAll } from "../coordination/follower.ts";
 import { readInBatches } from "../store/bounded-reads.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
-import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
+import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { calleeOf, callRange, parseCallKey } from "../task/keys/call-keys.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { AGENTS_RANGE, nameOfKey } from "../task/keys/keyspace.ts";
@@ -79,7 +79,6 @@ export async function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<v
 interface Seen {
   readonly name: string;
   readonly record: AgentRecord;
-  readonly revision: Revision;
   /** Set if the agent is drained. */
   readonly drained: DrainedLine | undefined;
   /** How often in a row it has got as many tasks as it has room for, with this key. */
@@ -172,7 +171,7 @@ class Callers implements ActingSink {
     }
     const drained =
       record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedLine()) : undefined;
-    this.#agents.set(name, { name, record, revision: entry.modRevision, drained, rounds: 0 });
+    this.#agents.set(name, { name, record, drained, rounds: 0 });
     this.#due.set(name, this.#beat.clock.monotonic());
     this.#wakeup.wake();
   }
@@ -206,9 +205,8 @@ class Callers implements ActingSink {
   }
 
   /**
-   * Releases up to `most` tasks of these lines in their order, as of the agent's key or later. The
-   * first line is the agent's own. Returns their number; if some had changed meanwhile, `most`, so
-   * that others follow.
+   * Releases up to `most` tasks of these lines in their order. The first line is the agent's own.
+   * Returns their number; if some had changed meanwhile, `most`, so that others follow.
    */
   async #release(
     agent: Seen,
@@ -216,18 +214,15 @@ class Callers implements ActingSink {
     most: number,
     reserved: string | undefined,
   ): Promise<number> {
-    const { drained, revision: since } = agent;
+    const { drained } = agent;
     const { store, clock } = this.#beat;
     const heads = await inLanes([...lines.entries()], async ([index, line]) =>
       drained && index === 0
-        ? { entries: await drained.firstExempt(store, line, most, since), revision: since }
-        : store.range(line, { limit: most }),
+        ? drained.firstExempt(store, line, most)
+        : (await store.range(line, { limit: most })).entries,
     );
-    const entries = heads
-      .flatMap((head) => head.entries)
-      .sort(byOrder)
-      .slice(0, most);
-    let changed = heads.some(({ revision }) => revision < since);
+    const entries = heads.flat().sort(byOrder).slice(0, most);
+    let changed = false;
     let skipped = 0;
     const decide = (entry: Entry, store: Store) => partOf(store, entry, clock.now(), reserved);
     for await (const parts of readInBatches(store, entries, decide, READS_AT_ONCE)) {

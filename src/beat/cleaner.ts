@@ -12,7 +12,6 @@ import { within } from "../base/async/within.ts";
 import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
-import { StoreSince } from "../store/read-since.ts";
 import type { Revision } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { cleanUpAfter, cleanUpOrphans } from "../task/indexes/cleanup.ts";
@@ -71,7 +70,7 @@ function followRemovals(beat: BeatDeps, start: Revision, signal: AbortSignal): P
 
 /** Checks the entries that existed at `until`. The watch sees the removal of all later tasks. */
 function checkEntries(beat: BeatDeps, until: Revision, signal: AbortSignal): Promise<void> {
-  const store = new StoreSince(beat.store, until);
+  const { store } = beat;
   const reader = new PageReader(store);
   let ranges: KeyRange[] | undefined;
   return runLoop("cleaner", beat, signal, async () => {

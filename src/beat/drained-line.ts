@@ -1,7 +1,6 @@
 /** Finds the tasks with `whileDrained` in the line of a drained agent, behind any others. */
 import { inLanes } from "../base/async/lanes.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
-import { StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { parseCallKey } from "../task/keys/call-keys.ts";
 import { runsWhileDrained } from "../task/nodes/nodes.ts";
@@ -11,22 +10,17 @@ export class DrainedLine {
   /** No entry in `range` that was written up to `revision` has such a task. */
   #searched: { readonly range: KeyRange; readonly revision: Revision } | undefined;
 
-  /** The entries of the first `most` such tasks, as of `since` or later. */
-  async firstExempt(
-    store: Store,
-    range: KeyRange,
-    most: number,
-    since: Revision,
-  ): Promise<Entry[]> {
+  /** The entries of the first `most` such tasks. */
+  async firstExempt(store: Store, range: KeyRange, most: number): Promise<Entry[]> {
     const searched = this.#searched?.range.end === range.end ? this.#searched.revision : 0;
     const found: Entry[] = [];
     let oldest = Number.POSITIVE_INFINITY;
-    for await (const { entries, revision } of pagesOf(new StoreSince(store, since), range)) {
+    for await (const { entries, revision } of pagesOf(store, range)) {
       oldest = Math.min(oldest, revision);
       const fresh = entries.filter(({ modRevision }) => modRevision > searched);
-      const exempt = await inLanes(fresh, async ({ key, modRevision }) => {
+      const exempt = await inLanes(fresh, async ({ key }) => {
         const call = parseCallKey(key);
-        return call !== undefined && runsWhileDrained(store, call.id, modRevision);
+        return call !== undefined && runsWhileDrained(store, call.id);
       });
       found.push(...fresh.filter((_, index) => exempt[index]));
       if (found.length >= most) return found.slice(0, most);

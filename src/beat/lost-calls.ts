@@ -49,11 +49,11 @@ const UNTIL_CHANGED = Number.POSITIVE_INFINITY;
 
 /** Checks until `signal` aborts; throws what the store throws. */
 export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  const { clock } = beat;
+  const { store, clock } = beat;
   const handover = await handoverOf(beat);
   const waits = handover.waitsOf("agents");
   let ms = handover.mayBeBrief ? 0 : QUIET_MS;
-  const check = async (store: Store) => {
+  const check = async () => {
     const all = await listAcceptances(store);
     ms = all.length > 0 ? POLL_MS : QUIET_MS;
     const lives = all.length > 0 ? await listLiveAgents(store) : undefined;
@@ -88,7 +88,7 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
     return 0;
   };
   const ranges = [acceptancesRange(), AGENTS_RANGE, prefixRange(PREFIX.held)];
-  const audits = new AuditWhenChanged(beat.store, clock, ranges);
+  const audits = new AuditWhenChanged(store, clock, ranges);
   while (!signal.aborted) {
     await pause(beat, ms, signal);
     await audits.run(signal, check);

@@ -18,8 +18,7 @@ import {
 import { endOverdue } from "../broker/moves/overdue.ts";
 import { keysOfOpenTree } from "../broker/retry/deferral.ts";
 import { del, keyUnchanged, lastWrites } from "../store/part.ts";
-import { StoreSince } from "../store/read-since.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
+import type { Entry, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
 import type { FindPublished } from "../task/enqueue/published-definition.ts";
 import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
@@ -40,7 +39,7 @@ export async function judgeReplaced(
   find: FindPublished,
   park: Park,
 ): Promise<boolean> {
-  const found = await restoredClaim(store, claim, entry.modRevision, now);
+  const found = await restoredClaim(store, claim, now);
   const record = found && readOr(found, decodeClaim);
   if (found && !record && isNewerRecord(found.value)) return true;
   const isDue = found && record?.checkAt === at;
@@ -69,13 +68,13 @@ async function advanced(
   park: Park,
 ): Promise<ClaimRecord | "parked" | undefined> {
   const { id } = record;
-  const { earlier, doubt } = await standingsOf(store, found, record.earlier ?? [], record);
+  const { earlier, doubt } = await standingsOf(store, found.key, record.earlier ?? [], record);
   const read = await readRecords(store, id);
   const task = read.task && claimOf(read.task.spec) === found.key ? read.task : undefined;
   const next = { id, earlier, ...doubt };
   const isRecorded = earlier.length === (record.earlier?.length ?? 0);
   if (earlier.length > 0) {
-    const keys = isRecorded && (await keysOfHolders(store, earlier, read.readRevision));
+    const keys = isRecorded && (await keysOfHolders(store, earlier));
     if (keys && park(keys, read.readRevision)) return "parked";
     return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
   }
@@ -98,10 +97,10 @@ async function advanced(
 }
 
 /** The keys by which to await earlier holders; `undefined` if one has just stopped. */
-async function keysOfHolders(store: Store, ids: readonly string[], since: Revision) {
+async function keysOfHolders(store: Store, ids: readonly string[]) {
   const all: string[] = [];
   for (const id of ids) {
-    const keys = await keysOfOpenTree(new StoreSince(store, since), id, since);
+    const keys = await keysOfOpenTree(store, id);
     if (!keys) return undefined;
     all.push(...keys);
   }

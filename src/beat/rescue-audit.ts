@@ -11,7 +11,6 @@
  */
 import { pause } from "../base/async/loop.ts";
 import { rescueWorker, workersWithTraces } from "../broker/moves/rescue-worker.ts";
-import type { Store } from "../store/store.ts";
 import { handRange, signalRange, WORKERS_RANGE, workerKey } from "../task/keys/keyspace.ts";
 import { AuditWhenChanged } from "../task/read/audit-when-changed.ts";
 import { handoverOf } from "./handover.ts";
@@ -24,6 +23,7 @@ export async function runRescueAudit(
   beat: Omit<Leadership, "options">,
   signal: AbortSignal,
 ): Promise<void> {
+  const { store } = beat;
   const electedAt = beat.clock.monotonic();
   const handover = await handoverOf(beat);
   const waits = handover.waitsOf("workers");
@@ -32,7 +32,7 @@ export async function runRescueAudit(
     const ms = Math.max(beat.clock.monotonic() - electedAt, waits.waitedMs(worker));
     return Math.min(ms, beat.sinceOutageMs?.() ?? Infinity);
   };
-  const audit = async (store: Store, goneMs = 0) => {
+  const audit = async (goneMs = 0) => {
     let restMs = Number.POSITIVE_INFINITY;
     const spared = new Set<string>();
     for await (const worker of workersWithTraces(store)) {
@@ -48,9 +48,9 @@ export async function runRescueAudit(
     return restMs;
   };
   // Brief leaders share the pause below. Only workers can tell an outage from a crash.
-  if (handover.mayBeBrief && !signal.aborted) await audit(beat.store, AUDIT_MS);
+  if (handover.mayBeBrief && !signal.aborted) await audit(AUDIT_MS);
   const ranges = [WORKERS_RANGE, handRange(), signalRange()];
-  const audits = new AuditWhenChanged(beat.store, beat.clock, ranges);
+  const audits = new AuditWhenChanged(store, beat.clock, ranges);
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.
     await pause(beat, AUDIT_MS * (0.75 + beat.random.next() / 2), signal);

@@ -13,7 +13,6 @@ import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { keyAbsent, type Part, put } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
-import { getSince, StoreSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
@@ -95,7 +94,7 @@ async function checkReadable(
   const state = currentState(task.spec, task.state);
   if (state.state !== "scheduled" || state.dueAt === undefined || state.dueAt > now) return [];
   const due = formOf(task.spec, state).dueKey(state.dueAt, id);
-  if ((await getSince(store, due, read.readRevision)) || (await hasChanged(store, read))) return [];
+  if ((await store.get(due)) || (await hasChanged(store, read))) return [];
   // Claims and permits are left out, because another task may have them by now.
   const entries = entriesOf(task.spec, state).filter(({ stays }) => !stays);
   const writes = entries.map(({ key, value }) => put(key, value()));
@@ -128,10 +127,9 @@ async function withoutIndexEntry(
 ): Promise<TaskRecords[] | undefined> {
   if (reads.length === 0) return [];
   const unlisted = new Map(reads.map((read) => [read.id, read]));
-  const since = Math.max(...reads.map(({ specRevision }) => specRevision));
   let keys = 0;
   for (const index of [dueRange(INSTANT_MS_MAX), readyRange()]) {
-    for await (const { entries } of pagesOf(new PageReader(new StoreSince(store, since)), index)) {
+    for await (const { entries } of pagesOf(new PageReader(store), index)) {
       for (const entry of entries) {
         const isDue = entry.key.startsWith(PREFIX.due);
         unlisted.delete((isDue ? idOfDueKey(entry.key) : readOr(entry, decodeReady)?.id) ?? "");

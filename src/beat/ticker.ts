@@ -47,13 +47,12 @@ import {
 } from "../schedule/next-step.ts";
 import { isScheduleName } from "../schedule/resolve-schedule.ts";
 import { advancePart, callOf, joinPart, runPart } from "../schedule/run-part.ts";
-import { type RunNow, readRunsToChange, waitsAsFormerTask, withOrphans } from "../schedule/runs.ts";
+import { type RunNow, readRuns, waitsAsFormerTask, withOrphans } from "../schedule/runs.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
 import { decodeSchedule } from "../schedule/schedule-record.ts";
 import { reportAbbreviation } from "../schedule/zone-abbreviations.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import type { Part } from "../store/part.ts";
-import { StoreSince } from "../store/read-since.ts";
 import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/store.ts";
 import { type Additions, aroundEnqueue } from "../task/define/middleware.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
@@ -234,7 +233,7 @@ class Ticker implements ActingSink, AsyncDisposable {
     if (!isDue(record, clock.now()) && !hasBuffered(record)) return this.#remember(stored);
     // Only a run that has had to wait before is worth a watch.
     const after = pollAt > 0 ? await currentRevision(store) : 0;
-    const read = await readRunsToChange(new StoreSince(store, after), stored);
+    const read = await readRuns(store, record.runs);
     const runs = await withOrphans(store, record, read);
     const step = nextStep(name, record, runs, clock.now());
     if (!step) {

@@ -18,7 +18,6 @@ import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
-import { MonotonicStore } from "../store/read-since.ts";
 import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { Backlog, type IndexOrder } from "./backlog.ts";
@@ -46,13 +45,11 @@ export interface TimedIndex extends IndexOrder {
 
 /** Handles the index until `signal` aborts; throws what the store throws. */
 export async function runTimedIndex(
-  stored: Store,
+  store: Store,
   runtime: Runtime,
   index: TimedIndex,
   signal: AbortSignal,
 ): Promise<void> {
-  // A scan that is older than the watch would miss entries.
-  const store = new MonotonicStore(stored, 0);
   const outlook = new IndexProgress();
   const ended = new AbortController();
   const ends = AbortSignal.any([signal, ended.signal]);
@@ -170,14 +167,13 @@ async function nextTime(
 }
 
 async function watchNear(
-  store: MonotonicStore,
+  store: Store,
   { clock }: Runtime,
   index: TimedIndex,
   outlook: IndexProgress,
   signal: AbortSignal,
 ): Promise<void> {
-  const noteEntries = ({ events, revision }: WatchBatch) => {
-    store.saw(revision);
+  const noteEntries = ({ events }: WatchBatch) => {
     for (const event of events) {
       const time = event.type === "put" ? index.timeOf(event.key) : undefined;
       if (time !== undefined) outlook.note(time);

@@ -8,7 +8,6 @@ import { createIdSource } from "../base/time/ids.ts";
 import { restartFor } from "../broker/enqueue/signal-or-start.ts";
 import { beginRun } from "../broker/retry/begin-run.ts";
 import { del, keyUnchanged, put } from "../store/part.ts";
-import { requireSince } from "../store/read-since.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
 import { signalCheckKey, unreadKey } from "../task/keys/signal-keys.ts";
@@ -36,8 +35,7 @@ export async function checkSignals(
   const read = await readRecords(store, id);
   if (mustKeepEntries(read)) return true;
   const { task, readRevision } = read;
-  requireSince(entry.modRevision, readRevision);
-  const signals = task && (await readStartSignals(store, id, readRevision));
+  const signals = task && (await readStartSignals(store, id));
   const writes = [del(entry.key)];
   if (task && signals && signals.unread > 0) {
     const { state, at } = currentState(task.spec, task.state);

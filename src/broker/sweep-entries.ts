@@ -3,8 +3,7 @@ import { isEtaskError } from "../base/errors.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
-import { getSince } from "../store/read-since.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
+import type { Entry, Store } from "../store/store.ts";
 import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
 import { startKey } from "../task/keys/signal-keys.ts";
@@ -117,12 +116,12 @@ async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null>
   const id = idOfExpireKey(key);
   const [own] = sweepParts(entry);
   if (!isId(id) || !own) return null;
-  const belongings = await readBelongings(store, id, modRevision, PART_OPS_MAX);
+  const belongings = await readBelongings(store, id, PART_OPS_MAX);
   if (!belongings?.ended) return null;
-  const keep = () => keepDoubt(store, id, modRevision).catch(stayIfFull);
+  const keep = () => keepDoubt(store, id).catch(stayIfFull);
   if (belongings.hasClaim && !(await keep())) return null;
   const hasStartSignals = belongings.keys.includes(startKey(id));
-  if (hasStartSignals && (await awaitsRestart(store, id, modRevision))) return null;
+  if (hasStartSignals && (await awaitsRestart(store, id))) return null;
   const guards = [...own.guards, keyUnchanged(taskKey(id, "state"), modRevision)];
   const whole = withBelongings({ ...own, guards }, belongings);
   return whole ? { entry, parts: [whole] } : null;
@@ -139,21 +138,20 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   if (!isId(id)) return removal(entry);
   const guards = [keyUnchanged(key, modRevision)];
   const stateKey = taskKey(id, "state");
-  const found = await getSince(store, stateKey, modRevision);
+  const found = await store.get(stateKey);
   const state = found && readOr(found, decodeState);
   if (found && !state) return null;
   if (state && !isFinal(state.state)) {
     await store.commit([{ guards, writes: [del(key)] }]);
     return null;
   }
-  if (state?.state === "succeeded" && (await awaitsRestart(store, id, modRevision))) return null;
+  if (state?.state === "succeeded" && (await awaitsRestart(store, id))) return null;
   guards.push(keyUnchanged(stateKey, found?.modRevision ?? 0));
   // The entry is the intent: the next sweep finishes the removal.
   const task = await readTask(store, id);
   const intent = task && task.stateRevision === found?.modRevision ? hidingWrites(task) : [];
-  const since = Math.max(modRevision, task?.readRevision ?? 0);
-  if (task?.spec.replace && !(await keepDoubt(store, id, since))) return null;
-  if (!(await removeTree(store, { id, since, guards, intent })).isEmpty) return null;
+  if (task?.spec.replace && !(await keepDoubt(store, id))) return null;
+  if (!(await removeTree(store, { id, guards, intent })).isEmpty) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 
@@ -164,8 +162,8 @@ function stayIfFull(error: unknown): null {
 }
 
 /** Whether a task has succeeded over a signal for which `unread-signals.ts` will start it again. */
-async function awaitsRestart(store: Store, id: string, since: Revision): Promise<boolean> {
-  const signals = await readStartSignals(store, id, since);
+async function awaitsRestart(store: Store, id: string): Promise<boolean> {
+  const signals = await readStartSignals(store, id);
   if (signals.unread === 0) return false;
   const { task, unreadable } = await readRecords(store, id);
   if (!task) return unreadable !== undefined;

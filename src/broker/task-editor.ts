@@ -251,7 +251,7 @@ async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
 async function requireNotBegun(store: Store, task: StoredTask): Promise<void> {
   const { id, spec, state } = task;
   if (!spec.atMostOnce || !state || !mayHaveCalls(state)) return;
-  const calls = await searchAcceptances(store, id, task.stateRevision);
+  const calls = await searchAcceptances(store, id);
   const begun = calls.find(({ record }) => hasBegunIn(record, editionOf(spec, state)));
   if (!begun) return;
   throw new TaskRunningError(

@@ -29,7 +29,6 @@ export class QuietRanges {
 
   /**
    * Notes that the ranges are read at `revision` or later, and watches them until `signal` aborts.
-   * A read can be older than an earlier one, so use a `StoreSince` unless it returns its revision.
    */
   readAt(revision: Revision, signal: AbortSignal): void {
     for (const range of this.#ranges) {

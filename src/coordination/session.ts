@@ -217,8 +217,7 @@ export class Session implements AsyncDisposable {
   async #checkKey(): Promise<void> {
     const value = this.#value;
     const page = await this.#store.range(keyRange(this.key), { limit: 1 }).catch(() => undefined);
-    // A stale read may show the store before the session existed.
-    if (!page || page.revision < this.createRevision) return;
+    if (!page) return;
     const [entry] = page.entries;
     if (entry?.createRevision !== this.createRevision) return this.#lose();
     // A put during the read may have come after it.

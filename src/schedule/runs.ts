@@ -1,13 +1,11 @@
 /** The last runs of a schedule, with the states of their tasks. */
 
 import { readBounded } from "../store/bounded-reads.ts";
-import { StoreSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
 import { kindsKnownTo, readWorkers } from "../task/read/live-workers.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
-import type { StoredSchedule } from "./change-schedule.ts";
 import type { RunRecord, ScheduleRecord } from "./schedule-record.ts";
 
 /** A run with the present state of its task. */
@@ -22,14 +20,6 @@ export interface RunNow extends RunRecord {
 /** Adds their present states to runs. Reads only those tasks whose end is not recorded yet. */
 export function readRuns(store: Store, runs: readonly RunRecord[]): Promise<RunNow[]> {
   return readBounded(store, runs, (run, store) => readRun(store, run));
-}
-
-/**
- * The same for a change of the schedule, which stores the ends. So no read may be older than the
- * schedule: it would lack the newest run, or show the end of a run that has been retried since.
- */
-export function readRunsToChange(store: Store, stored: StoredSchedule): Promise<RunNow[]> {
-  return readRuns(new StoreSince(store, stored.revision), stored.record.runs);
 }
 
 async function readRun(store: Store, run: RunRecord): Promise<RunNow> {

@@ -51,7 +51,7 @@ import {
 } from "./resolve-schedule.ts";
 import { nextTick, nextTicks, type RhythmRecord } from "./rhythm.ts";
 import { callOf, joinPart, runPart, withRun } from "./run-part.ts";
-import { type RunNow, readRuns, readRunsToChange, runRecord } from "./runs.ts";
+import { type RunNow, readRuns, runRecord } from "./runs.ts";
 import {
   InvalidScheduleError,
   ScheduleConflictError,
@@ -314,7 +314,7 @@ export class Schedules {
       if (stored.record.runs.some(({ id }) => id === run.id)) {
         return this.#app.handle({ id: run.id, revision: stored.revision, created: true });
       }
-      const runs = (await readRunsToChange(this.#store, stored)).map(runRecord);
+      const runs = (await readRuns(this.#store, stored.record.runs)).map(runRecord);
       const next = withRun({ ...stored.record, runs }, run);
       const part = runPart(stored, next, run, { sequence, now }, added);
       const [result] = await commitWith(this.#store, [part], this.#app.extras());

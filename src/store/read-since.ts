@@ -1,6 +1,7 @@
 /**
- * For code that acts on missing entries, or on entries that no guard covers. A read may be older
- * than what is already known, for instance with etcd 3.4.23, and then proves nothing.
+ * Needed only for a revision that has not come from this process's store: one in a user's receipt
+ * or cursor, in a worker's call to an agent, or in the inbox's search for requests. No read is
+ * older than any other revision that was known when it began (`fresh-reads.ts`).
  */
 import { PassingStore } from "./passing-store.ts";
 import { type KeyRange, keyRange } from "./range.ts";

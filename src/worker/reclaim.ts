@@ -15,7 +15,6 @@ import { pause, type Runtime, runLoop } from "../base/async/loop.ts";
 import { startLeaseKeeper } from "../coordination/lease-keeper.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { keyUnchanged, put } from "../store/part.ts";
-import { getSince } from "../store/read-since.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { isUnavailable, StoreBusyError } from "../store/store-errors.ts";
 import { reclaimedKey, taskKey, workerKey } from "../task/keys/keyspace.ts";
@@ -33,12 +32,6 @@ interface ReclaimDeps {
   /** The lease that was lost. */
   readonly lease: Lease;
   readonly executor: Pick<Executor, "survivors">;
-}
-
-/** A write of the key. */
-interface ReclaimedKey {
-  readonly revision: Revision;
-  readonly permits: readonly string[];
 }
 
 /** Keeps `reclaimed/{worker}` until no attempt needs it or `signal` aborts. Never rejects. */
@@ -80,9 +73,8 @@ async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<voi
     // A failed read must not end the renewals.
     await runLoop("reclaim", runtime, ends, async () => {
       while (isNeeded(own, ends)) {
-        await inLanes(own.executor.survivors, (run) => abortIfLost(store, run, written.revision));
-        if (lentPermits(own).length < written.permits.length)
-          written = await writeReclaimed(own, lease);
+        await inLanes(own.executor.survivors, (run) => abortIfLost(store, run));
+        if (lentPermits(own).length < written.length) written = await writeReclaimed(own, lease);
         await pause(runtime, ttlMs / 5, ends);
       }
     });
@@ -94,8 +86,11 @@ async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<voi
   }
 }
 
-/** The guard keeps a late copy from moving the key back to a lease that nobody renews. */
-async function writeReclaimed(own: ReclaimDeps, lease: Lease): Promise<ReclaimedKey> {
+/**
+ * Returns the permits that it has listed. The guard keeps a late copy from moving the key back to a
+ * lease that nobody renews.
+ */
+async function writeReclaimed(own: ReclaimDeps, lease: Lease): Promise<readonly string[]> {
   const key = reclaimedKey(own.worker);
   const permits = lentPermits(own);
   const writes = [put(key, encodeRecord({ permits }), lease.id)];
@@ -104,7 +99,7 @@ async function writeReclaimed(own: ReclaimDeps, lease: Lease): Promise<Reclaimed
     const guards = [keyUnchanged(key, seen)];
     const [result] = await own.store.commit([{ guards, writes, otherwise: [key] }]);
     seen = result?.reads[0]?.modRevision ?? 0;
-    return result?.applied ? { permits, revision: result.revision } : AGAIN;
+    return result?.applied ? permits : AGAIN;
   };
   return untilHeld(write, () => new StoreBusyError(`The key ${key} kept changing.`));
 }
@@ -113,8 +108,8 @@ function lentPermits({ executor }: ReclaimDeps): readonly string[] {
   return executor.survivors.flatMap(({ attempt }) => attempt.lent ?? []).map(({ key }) => key);
 }
 
-async function abortIfLost(store: Store, run: AttemptRun, since: Revision): Promise<void> {
-  const entry = await getSince(store, taskKey(run.attempt.id, "state"), since);
+async function abortIfLost(store: Store, run: AttemptRun): Promise<void> {
+  const entry = await store.get(taskKey(run.attempt.id, "state"));
   const state = entry && readOr(entry, decodeState);
   const { worker, began } = run.attempt.state;
   const holds = state?.state === "running" && state.worker === worker && !(began && !state.began);

@@ -7,7 +7,6 @@ import { deleteRange } from "../../store/delete-range.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Write } from "../../store/part.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { claimOf } from "../../task/define/claim.ts";
@@ -44,11 +43,11 @@ export async function whyKept(
 ): Promise<LeftReason | undefined> {
   // A workflow that has succeeded has dealt with what its steps left open.
   const isSettled = root.state?.state === "succeeded";
-  for await (const { id, state, readRevision } of treeOf(store, root)) {
+  for await (const { id, state } of treeOf(store, root)) {
     const own = calls.get(id) ?? [];
     if (isUndoing(state) && waitsForKey(state)) return "key-missing";
     if (!state || !isFinal(state.state) || own.some(isUnderWay)) return "running";
-    const races = state.undo ? await readRaces(new StoreSince(store, readRevision), id) : undefined;
+    const races = state.undo ? await readRaces(store, id) : undefined;
     const undos = [...undosIn(races?.steps ?? []).values()].map(({ record }) => record);
     if (isUndoing(state) || undos.some(({ error }) => error)) return "undo-failed";
     const isOpen =
@@ -112,7 +111,7 @@ async function removeWith(store: Store, root: StoredTask, first: Part[], writes:
 async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTask, void> {
   yield root;
   if (!hasSteps(root.state)) return;
-  for await (const { task } of tasksBelow(store, root.id, { since: root.readRevision })) yield task;
+  for await (const { task } of tasksBelow(store, root.id)) yield task;
 }
 
 /** An attempt that was cut off may have committed its first step without recording it. */
@@ -121,10 +120,9 @@ function mayHaveCommitted({ state }: StoredTask): boolean {
 }
 
 /** The signals of a task without steps would stay until the Beat checks them. */
-async function looseMail(store: Store, { id, state, readRevision }: StoredTask) {
+async function looseMail(store: Store, { id, state }: StoredTask) {
   if (hasSteps(state)) return [];
-  const since = new StoreSince(store, readRevision);
-  const { entries } = await since.range(mailRange(id), { limit: PART_OPS_MAX });
+  const { entries } = await store.range(mailRange(id), { limit: PART_OPS_MAX });
   return entries.map(({ key }) => key);
 }
 

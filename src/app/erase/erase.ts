@@ -27,7 +27,6 @@ import { readBounded, readInBatches } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { callingTask } from "../../task/attempts/attempt-here.ts";
 import { TaskNotFoundError, TaskRunningError } from "../../task/failure.ts";
@@ -309,7 +308,7 @@ class Erasure {
   }
 
   async #calls(): Promise<Calls> {
-    return groupBy(await listAcceptances(this.#store, { since: this.#begin }), ({ id }) => id);
+    return groupBy(await listAcceptances(this.#store), ({ id }) => id);
   }
 
   async *#topLevelPages() {
@@ -320,11 +319,10 @@ class Erasure {
   /** The tasks in an index of the tag. Cleans up after those that are gone. */
   async *#pages(prefixOf: (tag: string) => string) {
     const { tag, dryRun, signal } = this.#options;
-    const reader = new PageReader(new StoreSince(this.#store, this.#begin));
+    const reader = new PageReader(this.#store);
     const breather = new Breather(this.#clock);
     for await (const page of pagesOf(reader, prefixRange(prefixOf(tag)), { limit: PAGE })) {
       signal?.throwIfAborted();
-      const since = new StoreSince(this.#store, page.revision);
       const unreadable: string[] = [];
       const gone = new Map<string, Revision>();
       const taskOf = async (entry: Entry, store: Store) => {
@@ -337,10 +335,10 @@ class Erasure {
         else if (read.task.spec.tags?.includes(tag)) return [read.task];
         return [];
       };
-      for await (const found of readInBatches(since, page.entries, taskOf, PAGE)) {
+      for await (const found of readInBatches(this.#store, page.entries, taskOf, PAGE)) {
         yield { tasks: found.flat(), unreadable: unreadable.splice(0) };
       }
-      if (!dryRun) await cleanUpTrees(since, gone);
+      if (!dryRun) await cleanUpTrees(this.#store, gone);
       if (breather.isDue) await breather.breathe();
     }
   }

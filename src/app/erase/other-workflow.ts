@@ -18,7 +18,7 @@ export async function otherWorkflowAdvice(
   const { spec, state } = (await readOutline(store, id)) ?? {};
   const tags = new Set(spec?.tags);
   let read = 0;
-  for await (const { task } of tasksBelow(store, id, {})) {
+  for await (const { task } of tasksBelow(store, id)) {
     for (const each of task.spec.tags ?? []) tags.add(each);
     read += 1;
     if (read === STEPS_MAX) break;

@@ -63,7 +63,7 @@ export async function enqueueClaimed(
     const isFull = isSameEntry && (!spec.replace || (await store.get(ADMISSION_KEY)));
     if (isFull) throw nearlyFull(spec.id);
     if (spec.replace) {
-      held = await restoredClaim(store, claimOf(spec) as string, revision, clock.now());
+      held = await restoredClaim(store, claimOf(spec) as string, clock.now());
       seen = held?.modRevision ?? 0;
       return AGAIN;
     }

@@ -97,7 +97,7 @@ async function inheritance(
   now: number,
 ) {
   const ids = [...(record?.earlier ?? []), ...(record && !last ? [record.id] : [])];
-  const found = await standingsOf(store, entry, ids, record);
+  const found = await standingsOf(store, entry.key, ids, record);
   if (!record || !found.doubt) return found;
   const { task } = last ? { task: last } : await readRecords(store, record.id);
   const doubtUntil = endOfDoubt(found.doubt, task);

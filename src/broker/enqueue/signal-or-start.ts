@@ -103,7 +103,7 @@ export async function signalOrStart(
     // The removal has taken some of its signals and their ids already.
     if (task && isBeingRemoved(task)) throw beingRemoved(id);
     if (task) await requireAddressee(store, spec, task);
-    const before = await readSent(store, sent, task ?? read);
+    const before = await readSent(store, sent, task?.spec);
     if (task && before && before.modRevision >= task.createRevision) {
       return { id, revision: before.modRevision, created: false };
     }
@@ -152,7 +152,7 @@ async function startPart(
   given: SpecRecord,
   read: TaskRecords,
 ): Promise<Part | undefined> {
-  const { id, task, readRevision } = read;
+  const { id, task } = read;
   if (task?.state?.state === "failed") {
     throw new TaskEndedError(
       `Task ${id} has failed, and signalOrStart does not replace a failed task. The signal was ` +
@@ -160,7 +160,7 @@ async function startPart(
     );
   }
   if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
-  const signals = await readStartSignals(store, id, readRevision);
+  const signals = await readStartSignals(store, id);
   if (task) return restartPart(store, deps, task, given, signals.read);
   // No signal that a removed task has left is unread for the new one.
   const spec = { ...given, signalsRead: signals.read + signals.unread };

@@ -15,8 +15,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { acceptancesRange, parseAcceptanceKey } from "../../task/keys/call-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { heldKey, parsePermitKey } from "../../task/keys/limit-keys.ts";
@@ -38,8 +37,8 @@ import { isFinal, type TaskState } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { hasClosed } from "../../task/steps/undo.ts";
 
-/** A task that gives up permits. Reads must be as of `stateRevision` or later. */
-export interface PermitOwner extends Pick<StoredTask, "state" | "stateRevision"> {
+/** A task that gives up permits. */
+export interface PermitOwner extends Pick<StoredTask, "state"> {
   readonly spec: Pick<SpecRecord, "id" | "parent">;
   /** What its attempt knows of its own calls: a node has one, or none can be open. */
   readonly calls?: "at node" | "none" | undefined;
@@ -49,23 +48,23 @@ export interface PermitOwner extends Pick<StoredTask, "state" | "stateRevision">
 export async function holdingPermits(store: Store, owner: PermitOwner, part: Part): Promise<Part> {
   const freed = part.writes.filter(({ op, key }) => op === "delete" && parsePermitKey(key));
   if (freed.length === 0) return part;
-  const { spec, state: from, stateRevision: since, calls } = owner;
+  const { spec, state: from, calls } = owner;
   const written = part.writes.find(({ key }) => key === taskKey(spec.id, "state"));
   const to = written?.op === "put" ? decodeState(written.value) : from;
   // Another input may give a workflow other keys.
   const dropsKept = from?.kept !== undefined && to?.kept === undefined;
   // A permit that a handler has left behind may be freed after its workflow was retried or removed.
   const steps = !to || (hasSteps(to) && (isFinal(to.state) || !written || dropsKept));
-  const isCertain = calls === "at node" || (await stopsSiblings(store, spec, to, since));
+  const isCertain = calls === "at node" || (await stopsSiblings(store, spec, to));
   const mayBeAtNode = steps || calls !== "none";
-  if (!isCertain && !(mayBeAtNode && (await hasNodes(store, since)))) return part;
+  if (!isCertain && !(mayBeAtNode && (await hasNodes(store)))) return part;
   const holds = await inLanes(freed, async ({ key }): Promise<HoldRecord[]> => {
     // A workflow takes a `running` permit each time it resumes, so its steps are older than that.
     const isResumed = steps && to?.state !== "succeeded" && from?.permits?.includes(key);
-    const takenAt = isResumed ? 0 : ((await getSince(store, key, since))?.createRevision ?? 0);
+    const takenAt = isResumed ? 0 : ((await store.get(key))?.createRevision ?? 0);
     const record = { id: spec.id, permit: key, since: takenAt, ...(steps && { steps: 1 }) };
     const hold = { record, revision: Number.POSITIVE_INFINITY };
-    const isHeld = isCertain || (await isAtNode(store, hold, since, (state) => !isFinal(state)));
+    const isHeld = isCertain || (await isAtNode(store, hold, (state) => !isFinal(state)));
     return isHeld ? [record] : [];
   });
   const held = holds.flat();
@@ -85,9 +84,9 @@ function holdWrites(record: HoldRecord): Write[] {
  * Frees the held permits that nothing needs any more, of the tasks whose ids begin with `prefix`.
  * Returns how many of them no call holds.
  */
-export async function releaseHolds(store: Store, prefix = "", since = 0): Promise<number> {
-  const holds = await listHolds(store, prefix, since);
-  const calls = holds.length > 0 ? await listAcceptances(store, { since }) : [];
+export async function releaseHolds(store: Store, prefix = ""): Promise<number> {
+  const holds = await listHolds(store, prefix);
+  const calls = holds.length > 0 ? await listAcceptances(store) : [];
   const others = holds.filter((hold) => !calls.some((call) => callHolds(call, hold)));
   await readBounded(store, others, async (hold, store) => {
     if (await isNeeded(store, hold)) return;
@@ -101,12 +100,11 @@ export async function releaseHolds(store: Store, prefix = "", since = 0): Promis
 async function isNeeded(store: Store, hold: PermitHold): Promise<boolean> {
   const read = await readRecords(store, hold.record.id);
   if (mustKeepEntries(read)) return true;
-  const { task, state, readRevision } = read;
-  requireSince(hold.revision, readRevision);
+  const { task, state } = read;
   if (task && state && !isFinal(state.state) && inherits(task.spec, hold.record)) return true;
-  if (task && (await stopsSiblings(store, task.spec, state, readRevision))) return true;
+  if (task && (await stopsSiblings(store, task.spec, state))) return true;
   // No step is taken after the end of its workflow.
-  return isAtNode(store, hold, readRevision, (step) => step === "running");
+  return isAtNode(store, hold, (step) => step === "running");
 }
 
 /** A task that has got the limit back since its retry waits for a permit of its own. */
@@ -119,17 +117,13 @@ function inherits({ inherited, limits = [] }: SpecRecord, hold: HoldRecord): boo
 async function isAtNode(
   store: Store,
   hold: PermitHold,
-  since: Revision,
   mayCall: (step: TaskState) => boolean,
 ): Promise<boolean> {
   const { id, steps } = hold.record;
-  let readAt = since;
-  for await (const { task } of steps ? tasksBelow(store, id, { since }) : []) {
+  for await (const { task } of steps ? tasksBelow(store, id) : []) {
     if (mayCall(currentState(task.spec, task.state).state)) return true;
-    readAt = Math.max(readAt, task.readRevision);
   }
-  const { entries, revision } = await listAll(store, acceptancesRange());
-  requireSince(readAt, revision);
+  const { entries } = await listAll(store, acceptancesRange());
   return entries.some((entry) => {
     const call = acceptanceIn(entry);
     if (call) return callHolds(call, hold);
@@ -139,9 +133,8 @@ async function isAtNode(
   });
 }
 
-async function hasNodes(store: Store, since: Revision): Promise<boolean> {
-  const { entries, revision } = await store.range(NODES_RANGE, { limit: 1 });
-  requireSince(since, revision);
+async function hasNodes(store: Store): Promise<boolean> {
+  const { entries } = await store.range(NODES_RANGE, { limit: 1 });
   return entries.length > 0;
 }
 
@@ -150,16 +143,15 @@ async function stopsSiblings(
   store: Store,
   { id, parent }: PermitOwner["spec"],
   end: StateRecord | undefined,
-  since: Revision,
 ): Promise<boolean> {
   if (!parent?.stops || !end || !isFinal(end.state) || end.state === "succeeded") return false;
-  const entry = await getSince(store, taskKey(parent.id, "state"), since);
+  const entry = await store.get(taskKey(parent.id, "state"));
   const workflow = entry && readOr(entry, decodeState);
   if (entry && !workflow) return true;
   if (!workflow || hasClosed(workflow)) return false;
   if (generationOf(workflow) !== parent.generation) return false;
   const mapOf = (task: string) => task.slice(0, task.lastIndexOf("."));
-  for await (const { task } of tasksBelow(store, parent.id, { since })) {
+  for await (const { task } of tasksBelow(store, parent.id)) {
     const isSibling = task.id !== id && task.spec.parent?.id === parent.id;
     if (isSibling && mapOf(task.id) === mapOf(id) && isUnstarted(task.state)) return true;
   }

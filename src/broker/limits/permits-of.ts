@@ -1,6 +1,5 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { requireSince } from "../../store/read-since.ts";
 import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
 import { budgetKey, limitKey, lineOf, permitRange, poolOf } from "../../task/keys/limit-keys.ts";
@@ -27,7 +26,6 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
     const apart = keys.size <= sampleSize(store, KEYS_APART) ? [...keys] : [undefined];
     await inLanes(apart, async (key) => {
       const { entries, revision } = await listAll(store, permitRange({ name, key }));
-      requireSince(settings?.modRevision ?? 0, revision);
       book.seen(revision);
       for (const entry of entries) book.taken(entry);
     });

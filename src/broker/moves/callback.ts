@@ -6,7 +6,6 @@ import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../base/time/clock.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import { countIn } from "../../store/range.ts";
-import { getSince, StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { changeTask, type Decision, taskAsRead } from "../../task/changes/change.ts";
@@ -58,7 +57,7 @@ export async function sendToCallback(
   let tried: Omit<SentValue, "revision"> | undefined;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
     // The store's answer may have been lost, and the worker may have accepted the value since.
-    const stored = tried && (await getSince(store, tried.sentKey, task.readRevision));
+    const stored = tried && (await store.get(tried.sentKey));
     if (stored) return { answer: stored.createRevision };
     const wait = currentKey(task.spec, own);
     await requireToken(store, task, wait, token);
@@ -124,7 +123,7 @@ async function whyClosed(
 ): Promise<CallbackClosedReason | undefined> {
   const [record, { steps }] = await Promise.all([
     readStep(store, task, wait),
-    readRaces(new StoreSince(store, task.readRevision), task.id),
+    readRaces(store, task.id),
   ]);
   const { done, result, until = Number.POSITIVE_INFINITY } = record ?? {};
   if (done) return result === undefined ? "timed-out" : "completed";
@@ -139,7 +138,7 @@ async function whyClosed(
   return now > until && generationOf(record) === generationOf(state) ? "timed-out" : undefined;
 }
 
-async function readStep(store: Store, { id, readRevision }: StoredTask, key: string) {
-  const entry = await getSince(store, stepKey(id, key), readRevision);
+async function readStep(store: Store, { id }: StoredTask, key: string) {
+  const entry = await store.get(stepKey(id, key));
   return entry && readOr(entry, decodeStep);
 }

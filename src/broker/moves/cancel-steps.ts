@@ -45,13 +45,13 @@ export async function* cancelSteps(
   runtime: Runtime,
   ended: OverTask,
 ): AsyncGenerator<void, readonly string[]> {
-  const { id, stateRevision: since } = ended;
+  const { id } = ended;
   const running: string[] = [];
   const left: string[] = [];
   let waiting: StoredTask[] = [];
   let bytes = 0;
   let seen = 0;
-  for await (const { task, entries } of tasksBelow(store, id, { since })) {
+  for await (const { task, entries } of tasksBelow(store, id)) {
     const { state, undo } = currentState(task.spec, task.state);
     // A step that has something to undo does not end at once either.
     if (state === "running" || (undo && !isFinal(state))) running.push(task.id);
@@ -70,7 +70,7 @@ export async function* cancelSteps(
   const goOn = await cancelBelow(store, runtime, ended, running);
   left.push(...goOn.filter((step) => !step.includes("/", id.length + 1)));
   left.push(...(await endWaiting(store, runtime, ended, waiting)));
-  if (seen > 0) await releaseHolds(store, id, since);
+  if (seen > 0) await releaseHolds(store, id);
   return left;
 }
 
@@ -82,7 +82,7 @@ export async function* cancelSteps(
 export async function cancelBelow(
   store: Store,
   runtime: Pick<Runtime, "clock">,
-  { id: top, stateRevision }: Pick<OverTask, "id" | "stateRevision">,
+  { id: top }: Pick<OverTask, "id">,
   ids: readonly string[],
 ): Promise<readonly string[]> {
   const levels: Set<string>[] = [];
@@ -92,11 +92,9 @@ export async function cancelBelow(
     }
   }
   const ended = new Set<string>();
-  for (const [level, steps] of levels.entries()) {
-    // The revision at which their parents ended is not known for the levels below.
-    const since = level === 0 ? stateRevision : 0;
+  for (const steps of levels) {
     await readBounded(store, [...steps], async (step, store) => {
-      if (await cancelOrphan(store, runtime, step, since)) ended.add(step);
+      if (await cancelOrphan(store, runtime, step)) ended.add(step);
     });
   }
   return ids.filter((id) => !ended.has(id));
@@ -134,5 +132,5 @@ async function endWaiting(
   });
   const applied = await commitEach(store, parts);
   const orphans = tasks.filter((_, index) => !applied[index]).map((task) => task.id);
-  return cancelBelow(store, runtime, { id, stateRevision }, orphans);
+  return cancelBelow(store, runtime, { id }, orphans);
 }

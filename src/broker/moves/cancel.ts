@@ -19,8 +19,7 @@ import { durationMs } from "../../base/time/duration.ts";
 import { requireBoolean, requireKnownKeys, requireText } from "../../base/values/options.ts";
 import type { Extras } from "../../store/extras.ts";
 import { keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store/part.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { actOnTask } from "../../task/changes/actions.ts";
 import { changeTask, type Decision, stateAsRead } from "../../task/changes/change.ts";
 import type { CancelOptions, CancelReceipt } from "../../task/define/control.ts";
@@ -88,9 +87,9 @@ export async function cancelTask(
   const action = { action: "cancel", at: clock.now(), ...(isAction && author) } as const;
   const act = async (task: StoredTask) => ({ ...(await decide(task)), extras, confirm: isAction });
   const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
-  if (skipsUndos) await terminateBelow(store, clock, id, revision).catch(leaveToBeat);
+  if (skipsUndos) await terminateBelow(store, clock, id).catch(leaveToBeat);
   if (skipsUndos && found) {
-    const released = releaseSuccessor(store, found.spec, revision);
+    const released = releaseSuccessor(store, found.spec);
     // For a task that had ended, the release is what the caller has asked for.
     await (answer.outcome === "ended" ? released : released.catch(leaveToBeat));
   }
@@ -137,7 +136,7 @@ export async function decideCancel(
 }
 
 /**
- * Cancels a step whose parent ended at `since`. A running step is also told to stop as soon as its
+ * Cancels a step whose parent has ended. A running step is also told to stop as soon as its
  * parent is asked to cancel: the parent's attempt will end, whatever its outcome. Returns whether
  * the step has ended.
  */
@@ -145,15 +144,11 @@ export async function cancelOrphan(
   store: Store,
   { clock }: Pick<Runtime, "clock">,
   id: string,
-  since: Revision,
 ): Promise<boolean> {
   const decide = async (task: StoredTask): Promise<Decision<boolean>> => {
     const current = currentState(task.spec, task.state);
-    // Both reads must be as new as that end; an older one proves nothing.
-    requireSince(since, task.readRevision);
     if (isFinal(current.state)) return { answer: true };
     const parent = await readParent(store, task.spec);
-    requireSince(since, parent?.revision ?? since);
     if (!parent || task.cancel || isUndoing(current)) return { answer: false };
     const isRunning = current.state === "running";
     // The parent may have been retried, and then goes on with its steps.
@@ -177,8 +172,8 @@ export async function cancelOrphan(
     return (await changeTask(store, id, decide)).answer;
   } catch (error) {
     if (!(error instanceof TaskNotFoundError)) throw error;
-    // That read may be from before the step existed.
-    return (await getSince(store, taskKey(id, "spec"), since)) === undefined;
+    // Its records may only be unreadable.
+    return (await store.get(taskKey(id, "spec"))) === undefined;
   }
 }
 

@@ -6,9 +6,7 @@ import { RecordMalformedError } from "../../base/errors.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, type Guard, keyUnchanged, type Part, put } from "../../store/part.ts";
-import { keyRange } from "../../store/range.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf, THROTTLE_MS_MAX } from "../../task/define/claim.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";
@@ -53,9 +51,6 @@ export interface Holder {
 /**
  * The holder of a claim. `undefined` if its entry is damaged or obsolete; another task may then
  * take the claim if the entry is still unchanged.
- *
- * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read shows the store as it was before
- *   the entry was written.
  */
 export async function holderOf(
   store: Store,
@@ -85,16 +80,14 @@ async function holderWithId(
   id: string,
 ): Promise<Holder | undefined> {
   const read = await readRecords(store, id);
-  const { task, readRevision } = read;
-  // The task was created in the same commit as the entry, so an older read would not show it.
-  requireSince(entry.modRevision, readRevision);
+  const { task } = read;
   if (mustKeepEntries(read)) return { id, task: undefined, unreadable: `task ${id}` };
   if (!task || claimOf(task.spec) !== entry.key) return undefined;
   return holds(kind, task) ? { id, task } : undefined;
 }
 
 /**
- * The entry of a key that is used with `replace`, as of `since` or later.
+ * The entry of a key that is used with `replace`.
  *
  * The end of a task with plain `unique` deletes the entry without a guard, even if that task was
  * replaced while it ran. So the entry is restored from its copy first. If a plain call has taken
@@ -103,14 +96,11 @@ async function holderWithId(
 export function restoredClaim(
   store: Store,
   claim: string,
-  since: Revision,
   now: number,
 ): Promise<Entry | undefined> {
   const restore = async (): Promise<Entry | undefined | typeof AGAIN> => {
-    const { entries, revision } = await store.range(keyRange(claimCopyKey(claim)), { limit: 1 });
-    requireSince(since, revision);
-    const [copy] = entries;
-    const entry = await getSince(store, claim, revision);
+    const copy = await store.get(claimCopyKey(claim));
+    const entry = await store.get(claim);
     const lost = copy && readOr(copy, decodeClaim);
     if (!copy || !lost) return entry;
     const plain = entry && readOr(entry, decodeClaim);
@@ -190,7 +180,7 @@ export async function requireFree(store: Store, spec: SpecRecord, now: number): 
   const key = unique ?? next?.key;
   if (key === undefined) return [];
   const claim = claimKey(next ? "debounce" : "unique", name, key);
-  const entry = await (replace ? restoredClaim(store, claim, 0, now) : store.get(claim));
+  const entry = await (replace ? restoredClaim(store, claim, now) : store.get(claim));
   const waiting = entry && (await holderOf(store, entry, now));
   // A task that has already started is found here; one that is created later changes the claim.
   const holders = [waiting?.id, ...(next ? await holdersOf(store, next) : [])];

@@ -12,8 +12,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
-import { getSince, MonotonicStore } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { failureOf, ReplacedTooLateError, type TaskFailure } from "../../task/failure.ts";
@@ -61,7 +60,7 @@ export interface Doubt {
  */
 export async function standingsOf(
   store: Store,
-  { key, modRevision }: Pick<Entry, "key" | "modRevision">,
+  claim: string,
   ids: readonly string[],
   recorded: Partial<Doubt> = {},
 ): Promise<{ earlier: string[]; settled: string[]; doubt: Doubt | undefined }> {
@@ -69,11 +68,9 @@ export async function standingsOf(
   const settled: string[] = [];
   let doubt: Doubt | undefined;
   let refused: StoredTask | undefined;
-  // A read that finds the children removed must be followed by one that finds their mark.
-  const inOrder = new MonotonicStore(store, modRevision);
   for (const id of ids) {
-    const read = await readRecords(inOrder, id);
-    const standing = await standingOf(inOrder, key, read);
+    const read = await readRecords(store, id);
+    const standing = await standingOf(store, claim, read);
     if (read.task && isRefused(read.task)) refused ??= read.task;
     (standing === "active" ? earlier : settled).push(id);
     if (standing === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
@@ -106,14 +103,14 @@ async function standingOf(
   read: TaskRecords,
 ): Promise<"active" | "in-doubt" | "stopped"> {
   if (mustKeepEntries(read)) return "active";
-  const { id, task, readRevision } = read;
+  const { id, task } = read;
   const end = task && claimOf(task.spec) === claim && currentState(task.spec, task.state);
   if (end && !isFinal(end.state)) return "active";
   // `signalOrStart` may have restarted it without the key, while its old children are stopping.
   if (task && !end && (await stoppingSteps(store, task, 1)).length > 0) return "active";
   let hasDoubt = false;
   if (end && hasSteps(end)) {
-    for await (const { task: child } of tasksBelow(store, id, { since: readRevision })) {
+    for await (const { task: child } of tasksBelow(store, id)) {
       const step = currentState(child.spec, child.state);
       if (!isFinal(step.state)) return "active";
       // An earlier end was for the workflow to handle. Revisions decide where clocks disagree.
@@ -124,7 +121,7 @@ async function standingOf(
   }
   const isPlain = end && task.spec.unique !== undefined;
   if (isPlain && !hasDoubt && !mayHaveWorked(end, hadAtMostOnce(task.spec, end))) return "stopped";
-  const mark = await getSince(store, replacedKey(claim, id), readRevision);
+  const mark = await store.get(replacedKey(claim, id));
   return hasDoubt || mark ? "in-doubt" : "stopped";
 }
 
@@ -132,19 +129,18 @@ async function standingOf(
  * Writes the mark of an ended workflow if its children say that the work may have been done, and a
  * successor may ask. Returns whether retention may remove them now.
  */
-export async function keepDoubt(store: Store, id: string, since: Revision): Promise<boolean> {
-  const inOrder = new MonotonicStore(store, since);
-  const read = await readRecords(inOrder, id);
+export async function keepDoubt(store: Store, id: string): Promise<boolean> {
+  const read = await readRecords(store, id);
   if (!read.task?.spec.replace) return true;
   const claim = claimOf(read.task.spec) as string;
-  const entry = (await inOrder.get(claimCopyKey(claim))) ?? (await inOrder.get(claim));
+  const entry = (await store.get(claimCopyKey(claim))) ?? (await store.get(claim));
   const record = entry && readOr(entry, decodeClaim);
   const named = [record?.id, record?.inDoubt, ...(record?.earlier ?? [])];
   if (!entry || !named.includes(id)) return true;
-  const standing = await standingOf(inOrder, claim, read);
+  const standing = await standingOf(store, claim, read);
   if (standing !== "in-doubt") return standing === "stopped";
   const key = replacedKey(claim, id);
-  if (await inOrder.get(key)) return true;
+  if (await store.get(key)) return true;
   // The Beat deletes the marks with the entry, so none may be written after that.
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const [result] = await store.commit([{ guards, writes: [put(key, encodeRecord({}))] }]);
@@ -156,12 +152,12 @@ export async function keepDoubt(store: Store, id: string, since: Revision): Prom
  * step nor one above it was undone.
  */
 async function hasLastingEffect(store: Store, child: StoredTask, root: string): Promise<boolean> {
-  const { spec, state, readRevision } = child;
+  const { spec, state } = child;
   if (!state || !hadAtMostOnce(spec, state) || !mayHaveWorked(state, true)) return false;
   for (let id = child.id; id.length > root.length; ) {
     const parent = id.slice(0, id.lastIndexOf("/"));
     const key = recordKey(parent, attachedKey(id.slice(parent.length + 1), "undo"));
-    const undo = await getSince(store, key, readRevision);
+    const undo = await store.get(key);
     if (undo && readOr(undo, decodeStep)?.result === "undone") return false;
     id = parent;
   }
@@ -170,27 +166,26 @@ async function hasLastingEffect(store: Store, child: StoredTask, root: string): 
 
 /** The outcome of an attempt that must not begin, because of the tasks that its task replaces. */
 export async function heldByReplaced(
-  { state, accepted, fence }: Attempt,
+  { state, accepted }: Attempt,
   spec: SpecRecord,
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
 ): Promise<Outcome | undefined> {
   // An earlier attempt has passed this check.
   if (hasSteps(state) || accepted) return undefined;
-  const check = () => checkEarlier(store, spec, fence, runtime.clock.now());
+  const check = () => checkEarlier(store, spec, runtime.clock.now());
   return untilAnswered(check, runtime, giveUp);
 }
 
-async function checkEarlier(store: Store, spec: SpecRecord, fence: Revision, now: number) {
+async function checkEarlier(store: Store, spec: SpecRecord, now: number) {
   const claim = claimOf(spec) as string;
-  const entry = await restoredClaim(store, claim, fence, now);
+  const entry = await restoredClaim(store, claim, now);
   const record = entry && readOr(entry, decodeClaim);
   if (record?.id !== spec.id) {
     // It has been replaced itself. A task that waits again with a request is cancelled.
-    const request = await getSince(store, taskKey(spec.id, "cancel"), entry?.modRevision ?? fence);
+    const request = await store.get(taskKey(spec.id, "cancel"));
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
-  const seen = { key: claim, modRevision: Math.max(fence, entry?.modRevision ?? 0) };
-  const { awaited, doubt } = await readOldWork(store, spec, seen, record);
+  const { awaited, doubt } = await readOldWork(store, spec, claim, record);
   // Usually the task was deferred until they had stopped; see `wait-for-replaced.ts`.
   if (awaited) return deferredOutcome(untilStopped(awaited.id));
   if (!refuses(doubt, spec)) return undefined;
@@ -205,14 +200,13 @@ export type OldWork =
 export async function readOldWork(
   store: Store,
   spec: SpecRecord,
-  seen: Pick<Entry, "key" | "modRevision">,
+  claim: string,
   record: ClaimRecord,
 ): Promise<{ awaited: OldWork | undefined; doubt: Doubt | undefined }> {
   // The commit that ends a task writes the mark of its zombie, so the marks are read last.
-  const inOrder = new MonotonicStore(store, seen.modRevision);
-  const { earlier, doubt } = await standingsOf(inOrder, seen, record.earlier ?? [], record);
+  const { earlier, doubt } = await standingsOf(store, claim, record.earlier ?? [], record);
   if (earlier[0] !== undefined) return { awaited: { is: "replaced", id: earlier[0] }, doubt };
-  const zombie = refuses(doubt, spec) ? undefined : await awaitedZombie(inOrder, spec);
+  const zombie = refuses(doubt, spec) ? undefined : await awaitedZombie(store, spec);
   return { awaited: zombie && { is: "zombie", ...zombie }, doubt };
 }
 

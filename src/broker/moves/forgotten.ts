@@ -8,8 +8,7 @@
  */
 import { publish } from "../../base/events/events.ts";
 import { keyUnchanged, type Part } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { mailRange } from "../../task/keys/step-keys.ts";
@@ -35,10 +34,9 @@ export async function sleepOnPart(
 ): Promise<Part | undefined> {
   const { id, spec, state } = task;
   if (!state?.asleep || state.asleep.until !== undefined) return undefined;
-  const newsAt = await newsOf(store, id, state.asleep);
-  if (newsAt !== undefined) {
+  if (await hasNews(store, id, state.asleep)) {
     // Usually this happened after the task was read, and woke it at the same revision.
-    const asleep = await getSince(store, taskKey(id, "state"), newsAt);
+    const asleep = await store.get(taskKey(id, "state"));
     if (asleep?.modRevision === task.stateRevision) {
       publish("etask:task:woken-late", { id, waitsFor: state.waitsFor ?? "" });
     }
@@ -59,7 +57,7 @@ export async function wakeIfForgotten(
   asleep: AsleepRecord,
   now: number,
 ): Promise<void> {
-  if (asleep.until !== undefined || (await newsOf(store, id, asleep)) === undefined) return;
+  if (asleep.until !== undefined || !(await hasNews(store, id, asleep))) return;
   const { task } = await readRecords(store, id);
   const state = task?.state;
   if (!task || !state?.asleep || state.asleep.until !== undefined) return;
@@ -67,20 +65,20 @@ export async function wakeIfForgotten(
   await store.commit([movePart(task.spec, state, due, { guards: [stateAsRead(task)] })]);
 }
 
-/** The revision of an event that should wake the task; `undefined` if there is none. */
-async function newsOf(
+/** Whether there is an event that should wake the task. */
+async function hasNews(
   store: Store,
   id: string,
   { on, signals = [] }: AsleepRecord,
-): Promise<Revision | undefined> {
+): Promise<boolean> {
   const states = await Promise.all(on.map((step) => store.get(taskKey(step, "state"))));
-  const ended = states.find((entry) => {
+  const hasEnded = states.some((entry) => {
     const state = entry && readOr(entry, decodeState);
     return state !== undefined && isFinal(state.state);
   });
-  if (ended) return ended.modRevision;
+  if (hasEnded) return true;
   const mail = signals.map((signal) =>
     store.range(mailRange(id, signal), { limit: 1, keysOnly: true }),
   );
-  return (await Promise.all(mail)).flatMap(({ entries }) => entries)[0]?.modRevision;
+  return (await Promise.all(mail)).some(({ entries }) => entries.length > 0);
 }

@@ -8,7 +8,6 @@
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskRunningError } from "../../task/failure.ts";
@@ -29,8 +28,6 @@ export function endedBy(
   const id = idOfStopKey(key);
   const look = async () => {
     const read = await readRecords(store, id);
-    // The state and the key were written at the same revision, so an older read proves nothing.
-    requireSince(modRevision, read.readRevision);
     const { task } = read;
     if (!task || key !== overKey(id) || cancelsSteps(currentState(task.spec, task.state)))
       return read;

@@ -14,7 +14,6 @@ import { listAll } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -104,7 +103,7 @@ export async function endPreemption(
   keys: readonly string[],
 ): Promise<void> {
   for (const key of keys) {
-    const entry = await getSince(store, key, its.since);
+    const entry = await store.get(key);
     if (!entry || !isPermitOf(entry, its)) continue;
     const { preempt, ...permit } = fieldsIn(entry.value);
     if (!preempt) continue;
@@ -126,15 +125,15 @@ export async function freePermits(
   const stateKey = taskKey(id, "state");
   for (const key of keys) {
     const free = async () => {
-      const entry = await getSince(store, key, since);
+      const entry = await store.get(key);
       if (!entry || !isPermitOf(entry, { id, worker, since })) return true;
-      const found = await getSince(store, stateKey, since);
+      const found = await store.get(stateKey);
       const state = found && readOr(found, decodeState);
       if (found && !state) return true;
       if (state && permitsIn(state).includes(key)) {
         if (state.state !== "running") return true;
         // Another worker may have taken the task between the two reads, which rewrites the permit.
-        const now = await getSince(store, key, Math.max(since, found?.modRevision ?? 0));
+        const now = await store.get(key);
         if (now?.modRevision !== entry.modRevision) return AGAIN;
         throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
       }
@@ -142,8 +141,7 @@ export async function freePermits(
         keyUnchanged(key, entry.modRevision),
         keyUnchanged(stateKey, found?.modRevision ?? 0),
       ];
-      const stateRevision = Math.max(since, found?.modRevision ?? 0);
-      const owner = { spec: { id, ...(parent && { parent }) }, state, stateRevision };
+      const owner = { spec: { id, ...(parent && { parent }) }, state };
       const part = await holdingPermits(store, owner, { guards, writes: [del(key)] });
       const [result] = await store.commit([part]);
       return result?.applied ? true : AGAIN;
@@ -165,8 +163,7 @@ export async function freePermitsOf(
   goneAt: Revision,
   inUse: { readonly tasks: ReadonlySet<string>; isLent(key: string): boolean },
 ): Promise<boolean> {
-  const { entries, revision } = await listAll(store, PERMITS_RANGE);
-  requireSince(goneAt, revision);
+  const { entries } = await listAll(store, PERMITS_RANGE);
   const lent: Part[] = [];
   let isAll = true;
   for (const entry of entries) {

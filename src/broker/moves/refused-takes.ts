@@ -16,7 +16,6 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -84,7 +83,7 @@ export async function settleRefused(
       ? await voidTakes(store, runtime, taker, lost)
       : Math.max(...held.map((each) => each.revision));
   if (revision === undefined) return { ...nothing, isGone: true };
-  const read = (key: string) => untilAnswered(() => getSince(store, key, revision), runtime, lost);
+  const read = (key: string) => untilAnswered(() => store.get(key), runtime, lost);
   const attempts = await inLanes(resent, async ({ entry, mayHavePermits }) => {
     const state = await read(taskKey(entry.record.id, "state"));
     const attempt = take.attemptIn(entry, state);

@@ -3,7 +3,7 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyAbsent } from "../../store/part.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { restartKey } from "../../task/keys/call-keys.ts";
 import { agentKey } from "../../task/keys/keyspace.ts";
@@ -31,7 +31,6 @@ const GONE = { is: "lost", code: "AGENT_GONE", forgotten: true } as const;
 
 /** Does nothing once the node has a live agent. Safe to repeat. */
 export async function releaseNode(store: Store, agent: string): Promise<void> {
-  let since: Revision = 0;
   const end = async (call: Acceptance) => {
     const restart = await store.get(restartKey(agent, call.id));
     // A task with labels can go on elsewhere, unless it has taken this node down.
@@ -43,25 +42,24 @@ export async function releaseNode(store: Store, agent: string): Promise<void> {
     ]);
     const writes = [...part.writes, del(restartKey(agent, call.id))];
     const [result] = await store.commit([{ ...part, writes }]);
-    since = Math.max(since, result?.revision ?? 0);
     if (result?.applied) await disinherit(store, call.id);
   };
   const endAll = async () => {
-    const calls = await listAcceptances(store, { agent, since });
+    const calls = await listAcceptances(store, agent);
     const open = calls.filter((call) => isUnderWay(call) || isDown(call));
     if (open.length === 0 || (await store.get(agentKey(agent)))) return true;
     await inLanes(open, end);
     return AGAIN;
   };
   await untilHeld(endAll, () => new StoreBusyError(`The calls of node ${agent} kept changing.`));
-  await releaseHolds(store, "", since);
+  await releaseHolds(store);
   await deleteRestarts(store, agent);
 }
 
 /** Deletes the entries of earlier reboots, which the agent would have deleted later. */
 async function deleteRestarts(store: Store, agent: string): Promise<void> {
-  for (const [id, restart] of await listRestarts(store, agent, 0)) {
-    const call = await readAcceptance(store, { agent, id }, 0);
+  for (const [id, restart] of await listRestarts(store, agent)) {
+    const call = await readAcceptance(store, { agent, id });
     const { spec, state } = (await readTask(store, id)) ?? {};
     // A call without a record needs the entry until that run of its task has ended.
     const isNeeded = call

@@ -6,8 +6,7 @@
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf, prefixRange } from "../../store/range.ts";
-import { getSince, StoreSince } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import { limitOnceMore, onceMoreName } from "../../task/define/limit-options.ts";
 import { claimKey, ZOMBIE_MARKS, zombiesPrefix } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -19,14 +18,9 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isEnded } from "../../task/records/state-record.ts";
 import { awaitingClaim } from "./zombie-marks.ts";
 
-/** Releases the successor of a task that had ended at `since`. */
-export async function releaseSuccessor(
-  store: Store,
-  spec: SpecRecord,
-  since: Revision,
-): Promise<void> {
-  const current = new StoreSince(store, since);
-  for (const range of rangesOf(spec)) await releaseIn(current, spec.id, range);
+/** Releases the successor of a task that has ended. */
+export async function releaseSuccessor(store: Store, spec: SpecRecord): Promise<void> {
+  for (const range of rangesOf(spec)) await releaseIn(store, spec.id, range);
 }
 
 /** Whether {@link releaseSuccessor} has something to do for a task that has ended. */
@@ -90,9 +84,9 @@ async function permitPart(store: Store, entry: Entry, id: string): Promise<Part 
   const name = limit.slice(0, limit.lastIndexOf("."));
   if (limit !== onceMoreName(name) || readOr(entry, decodePermit)?.id !== id) return undefined;
   // Tasks with `unique.again` have this limit too, but another claim.
-  if (!(await getSince(store, claimKey("unique", name, key), modRevision))) return undefined;
+  if (!(await store.get(claimKey("unique", name, key)))) return undefined;
   const stateKey = taskKey(id, "state");
-  const found = await getSince(store, stateKey, modRevision);
+  const found = await store.get(stateKey);
   const state = found && readOr(found, decodeState);
   if (found && !(state && isEnded(state))) return undefined;
   return {

@@ -7,7 +7,6 @@
  * else the worker's own audit. A list may name too many tasks, so this does no harm.
  */
 import { keyAbsent, keyPresent, keyUnchanged, put } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { handKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { NO_TASKS, stoppingKey } from "../../task/processes/stopping-key.ts";
@@ -47,10 +46,10 @@ export async function isUnlisted(
 
 /** Lists a task if it is running and on no list. False if nothing was changed. */
 export async function relist(store: Store, id: string): Promise<boolean> {
-  const { task, state, stateRevision, readRevision } = await readRecords(store, id);
+  const { task, state, stateRevision } = await readRecords(store, id);
   if (state?.state !== "running" || state.worker === undefined) return false;
   const key = handKeyOf(state);
-  const entry = await getSince(store, key, readRevision);
+  const entry = await store.get(key);
   if (listsTask(entry, id)) return false;
   const { queue } = task ? positionOf(task.spec, state) : unknownTask(id, state);
   const others = entry && readOr(entry, decodeHand)?.queues;

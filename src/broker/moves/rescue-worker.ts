@@ -14,16 +14,14 @@
  * the list to the next one. An agent accepts nothing for a worker that is gone, so its records are
  * complete, too. A task with `atMostOnce` may be left to its worker (`rescue-grace.ts`).
  *
- * Finding that a task is done relies on a read alone, and a read may be old: it may show the task
- * as it was before the worker took it. So a guarded commit first proves a revision at which the
- * worker was gone, and reads older than that do not count.
+ * Finding that a task is done relies on a read alone, which must not lack the worker's last writes.
+ * So a guarded commit first proves that the worker is gone, and no later read is older than that.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { del, keyAbsent, keyPresent, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
-import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   handRange,
@@ -108,15 +106,14 @@ export async function rescueWorker(
 ): Promise<number | undefined> {
   const goneAt = await goneRevision(store, who.worker);
   if (goneAt === undefined) return undefined;
-  const { entries, revision } = await listAll(store, handRange(who.worker));
-  requireSince(goneAt, revision);
+  const { entries } = await listAll(store, handRange(who.worker));
   const hands = readHands(entries);
   const wasRestored = await isFromBeforeRestore(store, entries);
   const remains = { ...remainsOf(who.worker, hands), ...(wasRestored && { stopping: true }) };
-  const accepted = hands.length > 0 ? await listAcceptances(store, { since: goneAt }) : [];
+  const accepted = hands.length > 0 ? await listAcceptances(store) : [];
   const from = keyAbsent(workerKey(who.worker));
   const grace = new RescueGrace(store, who.worker, who.sinceOutageMs);
-  const facts = { ...who, since: goneAt, from, remains, accepted, grace };
+  const facts = { ...who, from, remains, accepted, grace };
   const rescue = new TaskRescue(store, runtime, facts);
   // If the worker took a task twice, after a failure, two batches list it. The tasks taken last are
   // returned first: if one of them is accused, workers should find it before the others.
@@ -143,11 +140,10 @@ export async function rescueWorker(
   return grace.retryInMs;
 }
 
-/** A batch of a live worker, as it was listed at `since`. */
+/** A batch of a live worker. */
 export interface OwnBatch {
   readonly worker: string;
   readonly batch: number;
-  readonly since: Revision;
   readonly adopter: Adopter;
 }
 
@@ -161,8 +157,8 @@ export async function rescueOwn(
   own: OwnBatch,
   ids: readonly string[],
 ): Promise<boolean> {
-  const { worker, since } = own;
-  const accepted = await listAcceptances(store, { since });
+  const { worker } = own;
+  const accepted = await listAcceptances(store);
   const remains = { stopping: false, count: ids.length, newest: [], stray: "" };
   const from = keyPresent(workerKey(worker));
   const rescue = new TaskRescue(store, runtime, { ...own, by: worker, from, remains, accepted });

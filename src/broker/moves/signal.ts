@@ -23,7 +23,6 @@ import { deleteRange } from "../../store/delete-range.ts";
 import type { Extras } from "../../store/extras.ts";
 import { keyUnchanged, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { actOnTask } from "../../task/changes/actions.ts";
 import { type Decision, taskAsRead } from "../../task/changes/change.ts";
@@ -127,7 +126,7 @@ export async function sendSignal(
   const sent = hasId ? keyOfSent(id, signal) : receiptKey(id, sequence);
   let mayBeStored = hasId;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    const before = mayBeStored ? await readSent(store, sent, task) : undefined;
+    const before = mayBeStored ? await readSent(store, sent, task.spec) : undefined;
     mayBeStored = true;
     // An earlier task with the same id may have left the record.
     if (before && before.modRevision >= task.createRevision) {
@@ -157,11 +156,12 @@ export async function sendSignal(
 export async function readSent(
   store: Store,
   key: string,
-  { spec, readRevision }: { readonly spec?: SpecRecord; readonly readRevision: Revision },
+  spec: SpecRecord | undefined,
 ): Promise<Entry | undefined> {
-  const sent = await getSince(store, key, readRevision);
+  const sent = await store.get(key);
   if (!spec || !sent || sent.modRevision > (spec.signalsAfter ?? 0)) return sent;
-  return getSince(store, key, await deleteDiscarded(store, spec, readRevision));
+  await deleteDiscarded(store, spec);
+  return store.get(key);
 }
 
 /** The writes that store a signal for a task in this state, and the key of the signal. */

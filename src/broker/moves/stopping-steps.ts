@@ -1,4 +1,4 @@
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -8,17 +8,16 @@ import { stepEnded } from "../../task/removal/belongings.ts";
 
 /**
  * The tasks that an ended run of a task has left below it, and that have not stopped yet; at most
- * `most`, as of `since` or later. There are none unless it has ended, or its next run is deferred.
+ * `most`. There are none unless it has ended, or its next run is deferred.
  */
 export async function stoppingSteps(
   store: Store,
-  { id, state, readRevision }: StoredTask,
+  { id, state }: StoredTask,
   most: number,
-  since: Revision = readRevision,
 ): Promise<StoredTask[]> {
   if (!state || !(isFinal(state.state) || isDeferred(state))) return [];
   const open: StoredTask[] = [];
-  for await (const below of tasksBelow(store, id, { since })) {
+  for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below) && open.push(outlineOf(below.task)) >= most) break;
   }
   return open;

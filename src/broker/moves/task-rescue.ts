@@ -20,8 +20,7 @@ import { publish } from "../../base/events/events.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { readInBatches } from "../../store/bounded-reads.ts";
 import type { Guard, Part } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { DEFAULT_RETENTION } from "../../task/define/enqueue-options.ts";
 import { type FindPublished, publishedOnce } from "../../task/enqueue/published-definition.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -53,13 +52,11 @@ export interface TaskRescueFacts {
   /** The id of the worker that rescues. */
   readonly by: string;
   readonly adopter?: Adopter;
-  /** A read from before this revision may lack the last writes of the worker, and is refused. */
-  readonly since: Revision;
   /** Added to every commit: the condition under which the worker's tasks may be taken from it. */
   readonly from: Guard;
   /** What the worker held when it vanished, from which `suspects.ts` assigns the blame. */
   readonly remains: Remains;
-  /** The calls that agents had accepted at `since`. */
+  /** The calls that agents had accepted when the rescue began. */
   readonly accepted: readonly Acceptance[];
   /** Absent if the worker rescues its own tasks. */
   readonly grace?: RescueGrace;
@@ -131,10 +128,9 @@ export class TaskRescue {
   }
 
   async #judge(store: Store, id: string, find: FindPublished): Promise<Rescue | undefined> {
-    const { worker, batch, by, since, from, remains, accepted, grace } = this.#facts;
+    const { worker, batch, by, from, remains, accepted, grace } = this.#facts;
     const read = await readRecords(store, id);
-    const { task, state, stateRevision: modRevision, readRevision } = read;
-    requireSince(since, readRevision);
+    const { task, state, stateRevision: modRevision } = read;
     if (read.unreadable === "newer" || read.unreadable === "damaged-state") {
       this.left.add(id);
       return undefined;
@@ -159,7 +155,7 @@ export class TaskRescue {
     // earlier losses are forgiven. The state was last written when the attempt took the task or
     // recorded its first step, so any step that was recorded since then is this attempt's.
     const hasProgressed =
-      isWorkflowLostBefore(state) && (await hasStoredStepSince(store, id, modRevision, since));
+      isWorkflowLostBefore(state) && (await hasStoredStepSince(store, id, modRevision));
     const known = { ...facts, parent, hasProgressed, seeds: usesSeeds(store) };
     const rescue = (of: StoredTask) => rescuePart(entry, state, of, known);
     // Only a failure starts a hook, so only then is the published definition read for one.
@@ -168,7 +164,7 @@ export class TaskRescue {
       plain.state === "failed" ? rescue(await withPublishedHook(store, task, find)) : plain;
     // A task keeps its permits while an agent may still run its call; "none" says that none does.
     const calls = accepted.some((call) => call.id === id) ? undefined : "none";
-    const part = await holdingPermits(store, { ...task, stateRevision: since, calls }, moved);
+    const part = await holdingPermits(store, { ...task, calls }, moved);
     return { id, part: state.began && grace ? grace.unlessReclaimed(part) : part, state: next };
   }
 

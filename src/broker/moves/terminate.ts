@@ -12,8 +12,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, type Part, put } from "../../store/part.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -82,23 +81,18 @@ function endPart(
 }
 
 /**
- * If a task has a mark as of `since` or later, ends all tasks and hooks below it, and deletes the
- * mark. Any number of processes may do this at once. Resolves to a revision without the mark.
+ * If a task has a mark, ends all tasks and hooks below it, and deletes the mark. Any number of
+ * processes may do this at once.
  */
-export function terminateBelow(
-  store: Store,
-  clock: Clock,
-  id: string,
-  since: Revision,
-): Promise<Revision> {
+export async function terminateBelow(store: Store, clock: Clock, id: string): Promise<void> {
   const pass = async () => {
-    const mark = await readNoUndoMark(store, id, since);
-    if (typeof mark === "number") return mark;
+    const mark = await readNoUndoMark(store, id);
+    if (!mark) return true;
     if (await new Pass(store, clock, mark).run()) return AGAIN;
     const [result] = await store.commit([{ guards: mark.guards, writes: [del(noUndoKey(id))] }]);
-    return result?.applied ? result.revision : AGAIN;
+    return result?.applied ? true : AGAIN;
   };
-  return untilHeld(pass, () => new TaskRunningError(`The steps of task ${id} kept changing.`));
+  await untilHeld(pass, () => new TaskRunningError(`The steps of task ${id} kept changing.`));
 }
 
 /** One reading of the tasks below a mark. It ends those whose parents have ended. */
@@ -121,12 +115,12 @@ class Pass {
 
   /** Returns whether any task or hook had not ended. */
   async run(): Promise<boolean> {
-    const { id, revision: since } = this.#mark;
-    const top = await getSince(this.#store, taskKey(id, "state"), since);
+    const { id } = this.#mark;
+    const top = await this.#store.get(taskKey(id, "state"));
     const parents = new Map([[id, parentIn(id, top)]]);
-    for await (const { task } of tasksBelow(this.#store, id, { since })) {
+    for await (const { task } of tasksBelow(this.#store, id)) {
       const { spec, state, stateRevision: revision } = task;
-      for (const hook of state?.hooks ?? []) await this.#endHook(hook, revision);
+      for (const hook of state?.hooks ?? []) await this.#endHook(hook);
       if (!state || !isFinal(state.state))
         await this.#end(task, parents.get(spec.parent?.id ?? ""));
       else if (hasSteps(state)) parents.set(task.id, { id: task.id, state: undefined, revision });
@@ -147,15 +141,13 @@ class Pass {
   }
 
   /** A hook is a top-level task, so it gets a mark of its own. */
-  async #endHook(id: string, since: Revision): Promise<void> {
-    const { task, readRevision } = await readRecords(this.#store, id);
-    requireSince(since, readRevision);
+  async #endHook(id: string): Promise<void> {
+    const { task } = await readRecords(this.#store, id);
     const part = task && (await terminatePart(this.#store, task, this.#cancel));
     if (!part) return;
     const [result] = await this.#store.commit([this.#underMark(part)]);
     if (!result?.applied) this.#hasFoundOpen = true;
-    else if (hasSteps(task.state))
-      await terminateBelow(this.#store, this.#clock, id, result.revision);
+    else if (hasSteps(task.state)) await terminateBelow(this.#store, this.#clock, id);
   }
 
   async #failedMsOf({ spec, state }: StoredTask): Promise<number> {

@@ -4,7 +4,6 @@
  */
 
 import type { Write } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { claimCopyKey } from "../../task/keys/claim-keys.ts";
@@ -38,16 +37,13 @@ export async function deferredAtBirth(
 
 /** The replaced work that a deferred task still waits for. */
 export async function activeReplaced(store: Store, task: StoredTask): Promise<OldWork | undefined> {
-  const { id, spec, state, stateRevision } = task;
+  const { id, spec, state } = task;
   // A task that has steps has passed this wait.
   if (!spec.replace || hasSteps(state)) return undefined;
   const key = claimOf(spec) as string;
   // The end of a holder with plain `unique` deletes the entry; see `restoredClaim`.
-  const entry =
-    (await getSince(store, key, stateRevision)) ??
-    (await getSince(store, claimCopyKey(key), stateRevision));
+  const entry = (await store.get(key)) ?? (await store.get(claimCopyKey(key)));
   const record = entry && readOr(entry, decodeClaim);
-  if (!entry || record?.id !== id) return undefined;
-  const seen = { key, modRevision: Math.max(stateRevision, entry.modRevision) };
-  return (await readOldWork(store, spec, seen, record)).awaited;
+  if (record?.id !== id) return undefined;
+  return (await readOldWork(store, spec, key, record)).awaited;
 }

@@ -13,7 +13,6 @@
 import { digestOf } from "../../base/values/digest.ts";
 import { put, type Write } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { claimKey, zombiesPrefix } from "../../task/keys/claim-keys.ts";
 import { handKey } from "../../task/keys/keyspace.ts";
@@ -62,7 +61,7 @@ export function zombieWrites(task: Task, running: StateRecord): Write[] {
 export async function zombieOf(store: Store, mark: Entry): Promise<Zombie | undefined> {
   const { id, root, worker, hand } = readOr(mark, decodePermit) ?? {};
   if (id === undefined || worker === undefined || hand === undefined) return undefined;
-  const batch = await getSince(store, handKey(worker, hand), mark.modRevision);
+  const batch = await store.get(handKey(worker, hand));
   return batch && { id, root: root ?? id, worker, keys: [mark.key, batch.key] };
 }
 

@@ -29,7 +29,7 @@ export interface NodeCall {
 
 /** The calls that an agent has recorded, the oldest first. */
 export async function readRecordedCalls(store: Store, agent: string): Promise<NodeCall[]> {
-  const accepted = (await listAcceptances(store, { agent })).filter(isUnderWay);
+  const accepted = (await listAcceptances(store, agent)).filter(isUnderWay);
   accepted.sort((a, b) => a.revision - b.revision);
   return readBounded(store, accepted, async (each, store) =>
     recordedCall(store, each, await readTask(store, each.id)),
@@ -88,7 +88,7 @@ export async function withStrayCalls(
   const entry = await store.get(agentKey(agent));
   const live = entry && agentIn(entry);
   if (!live?.strays?.length) return [...calls];
-  const strays = straysOf(agent, live, await listAcceptances(store, { agent }));
+  const strays = straysOf(agent, live, await listAcceptances(store, agent));
   const missing = strays.filter(({ id }) => !calls.some((call) => call.id === id));
   const others = await readBounded(store, missing, async ({ id, at }, store): Promise<NodeCall> => {
     const task = await readTask(store, id);

@@ -6,7 +6,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { del, keyAbsent, put } from "../../store/part.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { agentKey } from "../../task/keys/keyspace.ts";
 import { drainKey } from "../../task/keys/node-keys.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
@@ -54,7 +54,7 @@ export async function drainNode(
   ]);
   // Calls without a record are not guarded by the key, so the agent has to know of it.
   await pollUntil(clock, CONFIRM_MS, async () => !(await readAgent(store, name))?.free);
-  const isDone = () => hasNoCalls(store, name, result?.revision ?? 0);
+  const isDone = () => hasNoCalls(store, name);
   if (waitMs === undefined || (await pollUntil(clock, waitMs, isDone))) {
     return result?.applied === true;
   }
@@ -68,10 +68,10 @@ export async function drainNode(
 }
 
 /** An agent that has lost its lease goes on with its calls, so a missing key proves nothing. */
-async function hasNoCalls(store: Store, name: string, since: Revision): Promise<boolean> {
+async function hasNoCalls(store: Store, name: string): Promise<boolean> {
   const agent = await readAgent(store, name);
   if (agent && !agent.drained) return false;
-  if ((await listAcceptances(store, { agent: name, since })).some(isUnderWay)) return false;
+  if ((await listAcceptances(store, name)).some(isUnderWay)) return false;
   return agent !== undefined || (await readNodeCalls(store, name)).length === 0;
 }
 

@@ -13,7 +13,6 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 import { del, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
 import { drainKey, forgottenNodeKey, nodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
@@ -62,11 +61,9 @@ export async function forgetNode(
   if (!begin.applied) {
     throw new InvalidOptionsError(`Node ${name} has a live agent. Stop the agent first.`);
   }
-  // No guard covers a task or a call that a stale read omits.
-  const fresh = new StoreSince(store, begin.revision);
-  const { done, skipped, ids } = await cancelTasksOf(fresh, clock, name, { keepTasks, ...author });
-  await releaseNode(fresh, name);
-  if (!(await deleteIfOffSince(fresh, name, begin.revision))) {
+  const { done, skipped, ids } = await cancelTasksOf(store, clock, name, { keepTasks, ...author });
+  await releaseNode(store, name);
+  if (!(await deleteIfOffSince(store, name, begin.revision))) {
     throw new InvalidOptionsError(
       `Node ${name} came back while it was being forgotten. It stays registered, but its tasks ` +
         `may have been cancelled or failed. To see them, run: etask tasks list --node ${name}`,
@@ -107,9 +104,9 @@ async function cancelTasksOf(
   agent: string,
   { keepTasks = false, ...author }: ForgetNodeOptions,
 ): Promise<ManyReport> {
-  const accepted = await listAcceptances(store, { agent });
+  const accepted = await listAcceptances(store, agent);
   const calls = new Map(accepted.map(({ id, record }) => [id, record]));
-  const restarts = await listRestarts(store, agent, 0);
+  const restarts = await listRestarts(store, agent);
   const needsNode = (task: StoredTask) => {
     const { id, spec, state } = task;
     if (state?.state !== "running") return agentOfTask(task) === agent;

@@ -32,9 +32,7 @@ export async function readReboots(
   const { entries } = await listAll(store, restartsRange(only));
   const restarts = new Map(entries.map((entry) => [entry.key, readOr(entry, decodeRestart)]));
   const reboots = new Map<string, NodeReboot>();
-  for (const call of restarts.size > 0
-    ? await listAcceptances(store, only ? { agent: only } : {})
-    : []) {
+  for (const call of restarts.size > 0 ? await listAcceptances(store, only) : []) {
     const { agent, id, record } = call;
     const restart = restarts.get(restartKey(agent, id));
     if (restart?.edition !== record.edition) continue;

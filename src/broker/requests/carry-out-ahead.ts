@@ -65,6 +65,7 @@ async function carryOutStored(
   signal: AbortSignal,
 ): Promise<void> {
   const places = page.flatMap(({ stored }) => stored ?? []);
+  // The search is no read of the store, so `fresh-reads.ts` has not seen these revisions.
   const read = await inLanes(places, ({ key, revision }) => getSince(deps.store, key, revision));
   const entries = read.flatMap((entry) => entry ?? []);
   await carryOutEntries(deps, entries, signal);

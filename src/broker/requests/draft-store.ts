@@ -20,15 +20,7 @@ import {
 import { guardHolds, keyUnchanged, type Part, type Write } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
-import { MonotonicStore } from "../../store/read-since.ts";
-import type {
-  Entry,
-  PartResult,
-  RangeOptions,
-  RangePage,
-  Revision,
-  Store,
-} from "../../store/store.ts";
+import type { Entry, PartResult, RangeOptions, RangePage, Revision } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 
 /** Above every revision of a store. */
@@ -48,11 +40,6 @@ export class DraftStore extends PassingStore {
   readonly #writes = new Map<string, Write>();
   readonly #whenApplied: (() => void)[] = [];
   #revision = PROVISIONAL;
-
-  /** No read is older than `since`, or than an earlier one. */
-  constructor(store: Store, since: Revision) {
-    super(new MonotonicStore(store, since));
-  }
 
   /** Whether the draft should be sent before further operations begin. */
   get isFull(): boolean {

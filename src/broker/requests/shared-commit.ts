@@ -36,9 +36,8 @@ export async function carryOutTogether<Request extends DraftableRequest>(
   requests: readonly Request[],
 ): Promise<Request[]> {
   const waves = wavesOf(requests);
-  const since = Math.max(...requests.map(({ entry }) => entry.modRevision));
   for (let refusals = 0; refusals < REFUSALS_MAX; refusals += 1) {
-    const draft = new DraftStore(store, since);
+    const draft = new DraftStore(store);
     if (refusals === 0) for (const { entry } of requests) draft.assume(entry);
     await readAhead(draft, requests);
     const done = await runWaves(draft, waves);

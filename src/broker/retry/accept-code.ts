@@ -9,7 +9,6 @@ import { isDeepStrictEqual } from "node:util";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireBoolean, shown } from "../../base/values/options.ts";
 import { put, type Write } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { ChangedSinceError } from "../../task/changes/if-revision.ts";
 import type { ManualRetryOptions, RetryDivergence } from "../../task/define/control.ts";
@@ -75,7 +74,7 @@ export async function planAcceptance(
   const { id, state, stateRevision } = task;
   requirePaused(task);
   const key = stepKey(id, PASSED_STEPS);
-  const entry = await getSince(store, key, stateRevision);
+  const entry = await store.get(key);
   const record = entry && readOr(entry, decodeStep);
   const { diverged, ...passed } = passedIn(record);
   if (entry && entry.modRevision > stateRevision) throw beingReplayed(id);

@@ -30,7 +30,7 @@ export async function forgottenAtMostOnce(
   run: EndedRun,
   keys: Iterable<string>,
 ): Promise<TaskAtEnd[]> {
-  const { id, stateRevision: since } = run.task;
+  const { id } = run.task;
   const hasTasks = (key: string) => run.records.get(key)?.record.kind.startsWith("task");
   const steps = new Set([...keys].filter(hasTasks));
   if (steps.size === 0) return [];
@@ -38,7 +38,7 @@ export async function forgottenAtMostOnce(
   // The tasks that were undone, and their descendants. Parents are listed before their children.
   const undoneTasks = new Set(undoneIn(run));
   const found: TaskAtEnd[] = [];
-  for await (const below of tasksBelow(store, id, { since })) {
+  for await (const below of tasksBelow(store, id)) {
     const task = asEnded(amendedTask(outlineOf(below.task), run.amendment));
     const [childName = ""] = task.id.slice(id.length + 1).split("/");
     if (undoneTasks.has(task.spec.parent?.id ?? "")) undoneTasks.add(task.id);

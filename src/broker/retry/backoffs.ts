@@ -157,7 +157,7 @@ async function* activeTasks(store: Store, workflow: StoredTask): AsyncGenerator<
   yield workflow;
   const closed = new Set<string | undefined>();
   if (cancelsSteps(currentState(workflow.spec, workflow.state))) closed.add(workflow.id);
-  for await (const { task } of tasksBelow(store, workflow.id, { since: workflow.stateRevision })) {
+  for await (const { task } of tasksBelow(store, workflow.id)) {
     const state = currentState(task.spec, task.state);
     const isOrphan = closed.has(task.spec.parent?.id);
     if (isOrphan || cancelsSteps(state)) closed.add(task.id);

@@ -7,7 +7,6 @@
 
 import type { Clock } from "../../base/time/clock.ts";
 import { del, keyAbsent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
@@ -75,7 +74,7 @@ export async function beginRun(
   const kept = isWorkflow ? await notRemoved(store, task, isAnew) : NOTHING;
   const claimant = (way.is === "restart" && way.call) || task.spec;
   const free = await requireFree(store, claimant, clock.now());
-  const discards = isOther && (await discardedSignals(store, id, since, since)).entries.length > 0;
+  const discards = isOther && (await discardedSignals(store, id, since)).length > 0;
   const { hasOpenSteps, ...unmarked } =
     isWorkflow && !dryRun
       ? await leftBelow(store, clock, task)
@@ -84,7 +83,7 @@ export async function beginRun(
   const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
   const stopped = await stopHooks(store, task, clock.now(), byHook);
   const hooks = [...stopping, ...stopped.open];
-  const facts = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook, since };
+  const facts = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook };
   const run =
     isWorkflow && !dryRun
       ? await nextRunAfterHooks(store, last, way, facts)
@@ -116,15 +115,15 @@ export async function beginRun(
 async function leftBelow(
   store: Store,
   clock: BeginFacts["clock"],
-  { id, stateRevision: since }: StoredTask,
+  { id }: StoredTask,
 ): Promise<Part & { readonly hasOpenSteps: boolean }> {
   let hasHooks = false;
-  for await (const below of tasksBelow(store, id, { since })) {
+  for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below)) return { ...NOTHING, hasOpenSteps: true };
     hasHooks ||= below.task.state?.hooks !== undefined;
   }
   if (!hasHooks) return { ...NOTHING, hasOpenSteps: false };
-  await terminateBelow(store, clock, id, since);
+  await terminateBelow(store, clock, id);
   return { guards: [keyAbsent(noUndoKey(id))], writes: [], hasOpenSteps: false };
 }
 
@@ -144,7 +143,7 @@ async function notRemoved(store: Store, task: StoredTask, isAnew: boolean): Prom
   // A child whose undo has failed can be retried by itself, and is removed with its workflow.
   const [root = task.id] = isUndoing(task.state) ? tasksAbove(task.spec) : [];
   const key = removingKey(root);
-  const begun = await getSince(store, key, task.readRevision);
+  const begun = await store.get(key);
   if (!begun) return { guards: [keyAbsent(key)], writes: [] };
   if (!isAnew || isBeingRemoved(task)) throw new TaskNotFoundError(task.id);
   const flag = keyUnchanged(taskKey(task.id, "progress"), task.progressRevision);
@@ -191,7 +190,7 @@ async function inheritPermits(
   isSameInput: boolean,
 ): Promise<Part & { readonly spec: SpecRecord }> {
   const { limits = [], ...unlimited } = next;
-  const holds = limits.length > 0 ? await listHolds(store, `${task.id}#`, task.stateRevision) : [];
+  const holds = limits.length > 0 ? await listHolds(store, `${task.id}#`) : [];
   const inputSince = next.inputSince ?? task.createRevision;
   const covers = ({ record, revision }: PermitHold, limit: LimitRecord) =>
     isSameInput &&

@@ -23,8 +23,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { del, type Part } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { awaitedKeyOf } from "../../task/read/awaited-keys.ts";
@@ -63,14 +62,14 @@ export type Awaited =
 
 /** Reads what a deferred run waits for first. */
 export async function readAwaited(store: Store, task: StoredTask): Promise<Awaited> {
-  const { spec, stateRevision } = task;
-  const steps = await stoppingSteps(store, task, OPEN_MAX, stateRevision);
+  const { spec } = task;
+  const steps = await stoppingSteps(store, task, OPEN_MAX);
   if (steps.length > 0) return { is: "steps", steps };
   const own = await awaitedHooks(store, task, undefined);
   // An undo starts no step that could take the place of a forgotten one.
   const { failures: forgotten, open }: ForgottenWork = isUndoing(task.state)
     ? { failures: [] }
-    : await forgottenWork(store, spec, stateRevision, OPEN_MAX);
+    : await forgottenWork(store, spec, OPEN_MAX);
   if (open) return { is: "steps", steps: [open] };
   if (own.length + forgotten.length > 0) return { is: "hooks", own, forgotten };
   const oldWork = await activeReplaced(store, task);
@@ -107,14 +106,14 @@ export async function startDeferred(
       const hooks = [...awaited.own, ...awaited.forgotten.flatMap((failure) => failure.hooks)];
       await stopTakenBack(store, awaited.forgotten, clock.now());
       await giveUpMissing(store, clock, hooks, missingSince);
-      const first = await keysOfOpenTree(store, hooks[0]?.id, task.stateRevision);
+      const first = await keysOfOpenTree(store, hooks[0]?.id);
       if (!first || missingSince.size > 0) return { steps: [] };
       const all = [...hooks, ...awaited.forgotten.map((failure) => failure.task)];
       const keys = [...first, ...all.map(({ id }) => awaitedKeyOf(id))];
       return { steps: [], keys, needsWorkers: true };
     }
     case "replaced":
-      return { steps: [], keys: await keysOfOpenTree(store, awaited.id, task.stateRevision) };
+      return { steps: [], keys: await keysOfOpenTree(store, awaited.id) };
     case "zombie":
       return { steps: [], keys: awaited.keys };
     case "nothing": {
@@ -134,18 +133,16 @@ async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[]
 }
 
 /**
- * The keys by which to await a task and all tasks below it, as of `since` or later. `undefined` if
- * they have ended.
+ * The keys by which to await a task and all tasks below it; `undefined` if they have ended.
  */
 export async function keysOfOpenTree(
   store: Store,
   id: string | undefined,
-  since: Revision,
 ): Promise<string[] | undefined> {
   const { task } = id === undefined ? {} : await readRecords(store, id);
   if (!task) return undefined;
   const hasEnded = task.state !== undefined && isFinal(task.state.state);
-  const below = await stoppingSteps(store, task, 1, since);
+  const below = await stoppingSteps(store, task, 1);
   if (hasEnded && below.length === 0) return undefined;
   return [task, ...below].map((each) => awaitedKeyOf(each.id));
 }
@@ -172,7 +169,7 @@ function startPart(task: StoredTask, at: number): Part {
  */
 export async function stayDeferredPart(store: Store, task: StoredTask, now: number): Promise<Part> {
   const state = task.state as StateRecord;
-  const over = await getSince(store, overKey(task.id), task.readRevision);
+  const over = await store.get(overKey(task.id));
   const also = over ? [] : [overWrite(task.id, now)];
   const deferral = deferredUntil(ownDueAt(state), now + DISTANT_CHECK_MS, state.deferred?.loop);
   return move(task, toScheduled(state, state.at, { ...deferral, dated: state.dated }), { also });

@@ -1,7 +1,6 @@
 /** The history of a task that has ended, as a manual retry reads it. */
 
 import { readBounded } from "../../store/bounded-reads.ts";
-import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import { outlineOf } from "../../task/read/outline.ts";
@@ -54,20 +53,19 @@ export async function readEndedRun(
   amendment?: Amendment,
 ): Promise<EndedRun> {
   const task = asEnded(stored);
-  const { id, spec, state, stateRevision } = task;
+  const { id, spec, state } = task;
   const hasThrown = state.reason === "error" || state.reason === "no-retry";
   const tasks = new Map<string, TaskAtEnd & StepTask>();
   const wasStopped = state.state !== "succeeded" && !hasThrown;
   const run = { task, tasks, error: state.error, wasStopped, amendment };
   if (!hasSteps(state)) return { ...run, records: new Map(), fatal: {} };
-  const { records, passed } = await readAllSteps(store, id, stateRevision);
+  const { records, passed } = await readAllSteps(store, id);
   if (amendment) amendSteps(id, records, amendment);
   takeForgotten(spec, records);
   const sorted = [...records].sort(([, one], [, other]) => one.created - other.created);
   await readBounded(store, sorted, async ([key, { record }], store) => {
     if (record.kind !== "task" || record.error) return;
     const read = await readRecords(store, `${id}/${key}`);
-    requireSince(stateRevision, read.readRevision);
     const child = read.task && asEnded(amendedTask(outlineOf(read.task), amendment));
     const failed = child?.state.state === "succeeded" ? undefined : child;
     if (child) tasks.set(key, { ...child, failed });

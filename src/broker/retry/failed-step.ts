@@ -102,11 +102,11 @@ function failedUndos(records: FailedWorkflow["records"]): FailedStep[] {
 /** By the keys of their steps. Those of the latest generation come first, and then the earliest. */
 async function failedChildren(
   store: Store,
-  { id, stateRevision }: StoredTask,
+  { id }: StoredTask,
   records: FailedWorkflow["records"],
 ): Promise<ReadonlyMap<string, StoredTask[]>> {
   const children = new Map<string, StoredTask[]>();
-  for await (const { task } of tasksBelow(store, id, { since: stateRevision })) {
+  for await (const { task } of tasksBelow(store, id)) {
     const { state = "pending" } = task.state ?? {};
     if (task.spec.parent?.id !== id || !isFinal(state) || state === "succeeded") continue;
     const key = stepOfTask(task.id.slice(id.length + 1), records);

@@ -9,8 +9,7 @@
  * and the states of the failed tasks, which stay until the run removes them.
  */
 
-import { getSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { recordKey } from "../../task/keys/step-keys.ts";
 import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
@@ -34,39 +33,35 @@ export interface ForgottenFailure {
 /** What a run waits for among the tasks of its forgotten steps. */
 export interface ForgottenWork {
   readonly failures: readonly ForgottenFailure[];
-  /**
-   * A task that this read shows as not ended. The read may be older than the one that showed its
-   * end, so it does not prove that the task has no hook.
-   */
+  /** A task that has not ended, and so may still get a hook. */
   readonly open?: StoredTask;
 }
 
-/** The next run of a workflow, deferred if it has to wait for such a hook. Reads as of `since`. */
+/** The next run of a workflow, deferred if it has to wait for such a hook. */
 export async function nextRunAfterHooks(
   store: Store,
   last: LastRun,
   way: Way,
-  facts: NextRunFacts & { readonly since: Revision },
+  facts: NextRunFacts,
 ): Promise<NextRun> {
   const run = nextRun(last, way, facts);
   if (isDeferred(run.state)) return run;
-  const { failures, open } = await forgottenWork(store, run.spec, facts.since, 1);
+  const { failures, open } = await forgottenWork(store, run.spec, 1);
   if (open) return nextRun(last, way, { ...facts, hasOpenSteps: true });
   const [failure] = failures;
   return failure ? nextRun(last, way, { ...facts, hookedStep: failure.task.id }) : run;
 }
 
-/** Up to `most` failures for whose hooks the run with this spec waits, as of `since` or later. */
+/** Up to `most` failures for whose hooks the run with this spec waits. */
 export async function forgottenWork(
   store: Store,
   run: SpecRecord,
-  since: Revision,
   most: number,
 ): Promise<ForgottenWork> {
   const failures: ForgottenFailure[] = [];
   // A task without a round has forgotten nothing.
   if (run.round === undefined) return { failures };
-  for await (const below of tasksBelow(store, run.id, { since })) {
+  for await (const below of tasksBelow(store, run.id)) {
     const { task } = below;
     const hasEnded = stepEnded(below);
     if (hasEnded && !task.state?.hooks) continue;
@@ -84,6 +79,6 @@ export async function forgottenWork(
 async function stepAbove(store: Store, id: string, task: StoredTask): Promise<string> {
   const [child = task.id] = tasksBetween(id, task.id);
   const own = child.slice(id.length + 1);
-  const record = await getSince(store, recordKey(id, own), task.readRevision);
+  const record = await store.get(recordKey(id, own));
   return stepOfTask(own, new Set(record ? [own] : []));
 }

@@ -9,7 +9,6 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { progressWrite } from "../../task/attempts/progress.ts";
 import type { RetryPlan } from "../../task/define/control.ts";
@@ -34,15 +33,13 @@ const NOTHING: Part = { guards: [], writes: [] };
 /** The calls whose results a retry would take, and what removes the late result from the task. */
 async function readLateCalls(
   store: Store,
-  { id, spec, state, stateRevision, readRevision }: StoredTask,
+  { id, spec, state }: StoredTask,
 ): Promise<{ readonly calls: readonly Acceptance[]; readonly clear: Part }> {
   if (!state || !mayHaveCalls(state)) return { calls: [], clear: NOTHING };
-  const { entries, revision } = await listAll(store, acceptancesRange());
-  // The plan of a resolve shows states that are not written yet.
-  requireSince(Math.min(stateRevision, readRevision), revision);
+  const { entries } = await listAll(store, acceptancesRange());
   const all = entries.flatMap((entry) => acceptanceIn(entry) ?? []).filter((it) => it.id === id);
   // Read second, because the Beat moves a result in this direction.
-  const entry = await getSince(store, taskKey(id, "progress"), revision);
+  const entry = await store.get(taskKey(id, "progress"));
   const stored = entry && readOr(entry, decodeProgress);
   let clear = NOTHING;
   if (entry && stored) {

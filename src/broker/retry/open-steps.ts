@@ -19,7 +19,7 @@ export interface NamedStep extends StoredStep {
 /** Reads the records of a task, oldest first. They hold for as long as it stays in its wait. */
 export async function readNamedSteps(store: Store, task: StoredTask): Promise<NamedStep[]> {
   if (!hasSteps(task.state)) return [];
-  const { records } = await readAllSteps(store, task.id, task.stateRevision);
+  const { records } = await readAllSteps(store, task.id);
   takeForgotten(task.spec, records);
   const losers = new Set(racesIn(records).flatMap(({ lost }) => lost));
   const steps = [...records].map(([key, stored]) => {

@@ -297,7 +297,7 @@ interface Child {
 }
 
 async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision): Promise<Child[]> {
-  const { id, stateRevision: since } = run.task;
+  const { id } = run.task;
   const keys = reruns.filter((key) => !forgets.has(key));
   const children: Child[] = [];
   const add = (key: string, task: TaskAtEnd | undefined) => {
@@ -306,7 +306,7 @@ async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision)
   for (const key of keys) add(key, run.tasks.get(key));
   const maps = new Set(keys.filter((key) => run.records.get(key)?.record.kind === "tasks"));
   if (maps.size === 0) return children;
-  for await (const { task } of tasksBelow(store, id, { since })) {
+  for await (const { task } of tasksBelow(store, id)) {
     const key = stepOfTask(task.id.slice(id.length + 1), run.records);
     if (maps.has(key)) add(key, asEnded(amendedTask(outlineOf(task), run.amendment)));
   }

@@ -167,7 +167,7 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
 export async function runningCallWarnings(store: Store, task: StoredTask): Promise<string[]> {
   const isOwn = (id: string) =>
     id === task.id || (hasSteps(task.state) && id.startsWith(`${task.id}/`));
-  const calls = await listAcceptances(store, { since: task.stateRevision });
+  const calls = await listAcceptances(store);
   return calls
     .filter((call) => isOwn(call.id) && isUnderWay(call))
     .slice(0, 5)
@@ -179,7 +179,7 @@ export async function runningCallWarnings(store: Store, task: StoredTask): Promi
 }
 
 async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]> {
-  const { records } = await readAllSteps(store, task.id, task.stateRevision);
+  const { records } = await readAllSteps(store, task.id);
   takeForgotten(task.spec, records);
   const undone = undoneSteps({ records }).map((key) => nameOfStep({ records }, key));
   if (undone.length === 0) return [];

@@ -97,8 +97,8 @@ async function resolveWhole(store: Store, task: StoredTask, given: GivenResult) 
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if the workflow's end would start undos. */
-async function remainingStepsWarning(store: Store, { id, stateRevision }: StoredTask) {
-  for await (const { task } of tasksBelow(store, id, { since: stateRevision })) {
+async function remainingStepsWarning(store: Store, { id }: StoredTask) {
+  for await (const { task } of tasksBelow(store, id)) {
     if (hasEnded(task) || !task.state?.undo) continue;
     throw new InvalidOptionsError(
       `The end of task ${id} would cancel its step ${task.id} and run the undos of that, so ` +

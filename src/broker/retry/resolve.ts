@@ -130,7 +130,7 @@ export async function resolveTask(
   const action = { action: "resolve", ...given.resolved, detail: step } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide, options);
   const { plan, name, stopping = [] } = answer;
-  const running = dryRun ? stopping : await awaitHooks(store, facts.clock, stopping, revision);
+  const running = dryRun ? stopping : await awaitHooks(store, facts.clock, stopping);
   const warnings = [...running.map(runningHookWarning), ...plan.warnings];
   for (const warning of dryRun ? [] : warnings) {
     publish("etask:task:retry-warning", { id, name, warning });

@@ -13,8 +13,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { del, type Part, put } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import { TaskEndedError } from "../../task/failure.ts";
@@ -84,16 +83,16 @@ export async function awaitedHooks(
   const awaited: StoredTask[] = [];
   for (const hook of await otherHooks(store, task, byHook)) {
     if (!(await isOpen(store, hook))) continue;
-    const givenUp = await getSince(store, missingHookKey(hook.id), hook.readRevision);
+    const givenUp = await store.get(missingHookKey(hook.id));
     if (!givenUp) awaited.push(hook);
   }
   return awaited;
 }
 
-/** The hooks among `ids` that have not ended, as of `since` or later. */
-async function openHooks(store: Store, ids: readonly string[], since: Revision): Promise<string[]> {
+/** The hooks among `ids` that have not ended. */
+async function openHooks(store: Store, ids: readonly string[]): Promise<string[]> {
   const open: string[] = [];
-  for (const hook of await readHooks(store, ids, since)) {
+  for (const hook of await readHooks(store, ids)) {
     if (await isOpen(store, hook)) open.push(hook.id);
   }
   return open;
@@ -104,7 +103,6 @@ export async function awaitHooks(
   store: Store,
   clock: Clock,
   ids: readonly string[],
-  since: Revision,
 ): Promise<readonly string[]> {
   const end = clock.monotonic() + WAIT_MS;
   const { signal } = new AbortController();
@@ -112,7 +110,7 @@ export async function awaitHooks(
   try {
     while (open[0] !== undefined) {
       const after = await currentRevision(store);
-      open = await openHooks(store, open, since);
+      open = await openHooks(store, open);
       if (open[0] === undefined || clock.monotonic() >= end) break;
       const wait = { after, signal, limit: { clock, ms: POLL_MS } };
       await untilKeys(store, [keyRange(taskKey(open[0], "state"))], wait, firstChange);
@@ -131,7 +129,6 @@ export async function awaitHooks(
  */
 export async function stillFailed(store: Store, hook: StoredTask, id: string): Promise<Part> {
   const read = await readRecords(store, id);
-  requireSince(hook.stateRevision, read.readRevision);
   // Once the task is gone, only the hook's own records tell.
   const isCurrent = read.task
     ? hookOfEnd(read.task.state) === hook.id
@@ -150,28 +147,24 @@ async function otherHooks(store: Store, task: StoredTask, byHook: string | undef
   const spared = [byHook];
   if (parent && hooks.length > 0) {
     const root = await readRecords(store, parent.root ?? parent.id);
-    requireSince(task.readRevision, root.readRevision);
     spared.push(root.task?.spec.byHook);
   }
   const others = hooks.filter((id) => !spared.includes(id));
-  return readHooks(store, others, task.stateRevision);
+  return readHooks(store, others);
 }
 
-async function readHooks(store: Store, ids: readonly string[], since: Revision) {
+async function readHooks(store: Store, ids: readonly string[]) {
   const hooks: StoredTask[] = [];
   for (const id of ids) {
-    const { task, readRevision } = await readRecords(store, id);
-    requireSince(since, readRevision);
+    const { task } = await readRecords(store, id);
     if (task) hooks.push(task);
   }
   return hooks;
 }
 
-async function isOpen(store: Store, { id, state, stateRevision }: StoredTask): Promise<boolean> {
+async function isOpen(store: Store, { id, state }: StoredTask): Promise<boolean> {
   if (!state || !isFinal(state.state)) return true;
-  for await (const below of hasSteps(state)
-    ? tasksBelow(store, id, { since: stateRevision })
-    : []) {
+  for await (const below of hasSteps(state) ? tasksBelow(store, id) : []) {
     if (!stepEnded(below)) return true;
   }
   return false;

@@ -25,7 +25,7 @@ export async function whyAtNode(
     const text = "Its handler returned after the task had ended, so a retry would repeat its work";
     return seen.lateResult ? [because("late-result", text, `etask tasks get ${task.id}`)] : [];
   }
-  const all = await listAcceptances(store, named === undefined ? {} : { agent: named });
+  const all = await listAcceptances(store, named);
   const call = all.find(({ id, record }) => id === task.id && record.end?.is !== "lost");
   // The name of the agent is hidden from readers who may not see the task's input.
   const name = seen.agent === undefined ? "its agent" : `agent ${seen.agent}`;

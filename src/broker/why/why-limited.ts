@@ -102,7 +102,7 @@ async function guardedNode(
 ): Promise<string | undefined> {
   const agent = key === undefined ? undefined : keyText(key);
   if (!isTaskName(agent)) return undefined;
-  const calls = await listAcceptances(store, { agent });
+  const calls = await listAcceptances(store, agent);
   const isOfHolder = (call: string) => holders.some(({ id }) => `${call}/`.startsWith(`${id}/`));
   return calls.some(({ id }) => isOfHolder(id)) ? agent : undefined;
 }

@@ -30,7 +30,7 @@ export async function whyOpenWaits(
   // Reading all steps is costly, and a workflow that is only queued will soon sleep again.
   const isUnserved = state.state === "pending" && has("no-worker");
   if (!isUnserved && !has("worker-gone") && !has("worker-silent")) return [];
-  const { records, passed } = await readAllSteps(store, id, 0);
+  const { records, passed } = await readAllSteps(store, id);
   takeForgotten(spec, records);
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
   const isLeftOut = (key: string) =>

@@ -59,7 +59,7 @@ export async function whyUndo(
 async function skippedBelow(store: Store, id: string): Promise<string[]> {
   const ids: string[] = [];
   let read = 0;
-  for await (const { task } of tasksBelow(store, id, {})) {
+  for await (const { task } of tasksBelow(store, id)) {
     if (hasSkippedUndos(task.state) && task.state?.undo) ids.push(task.id);
     read += 1;
     if (read === BELOW_MAX) break;

@@ -8,9 +8,9 @@ import { because, type WhyReason } from "./reason.ts";
 
 /** The signals that a task had not read when it ended. */
 export async function whyUnread(store: Store, task: StoredTask): Promise<WhyReason[]> {
-  const { id, state, stateRevision } = task;
+  const { id, state } = task;
   if (!state || !isFinal(state.state)) return [];
-  const unread = await readUnread(store, id, stateRevision);
+  const unread = await readUnread(store, id);
   if (unread.length === 0) return [];
   const names = firstFew([...new Set(unread.map(({ name }) => name))], 5);
   const next = state.state === "failed" ? "a retry" : "the next signalOrStart";

@@ -215,6 +215,7 @@ export class CheckedWatch {
         : sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, count, revision });
     const isActive = clock.monotonic() - this.#heardAt < ACTIVE_MS && position > this.#start;
     const present = isActive ? undefined : await read();
+    // The watch may have started at a user's cursor.
     if (present) requireSince(position, present.revision);
     const isBehind = present !== undefined && !tally.explains(present, initial);
     let matched = isBehind ? undefined : present;

@@ -13,7 +13,6 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyRange } from "../../store/range.ts";
-import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { SharedWatch, TopicCatchUp } from "../shared-watch.ts";
 import { IDLE_TRUST_MS, readActivity, type StoreActivity } from "./activity.ts";
@@ -142,7 +141,6 @@ export class TopicChecks<Listener> {
     if (last?.writes === activity.writes && at < last.at + IDLE_TRUST_MS) return true;
     const sample = await sampleKeys(store, rangeOf(topic), { limit: SHORT_RANGE_MAX });
     const { count, revision } = sample;
-    requireSince(activity.revision, revision);
     if (this.#epochEnded?.aborted || watch.topics.get(topic) !== listeners) return false;
     for (const { modRevision } of sample.entries) {
       this.changedAt = Math.max(this.changedAt, modRevision);

@@ -41,7 +41,7 @@ import { storeWarning } from "../../env/store-warnings.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { withFreshReads } from "../../store/fresh-reads.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { isUnavailable } from "../../store/store-errors.ts";
 import { confirmCaller } from "../../task/nodes/callers.ts";
 import { type Enrolment, enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
@@ -296,8 +296,7 @@ export class Agent implements AsyncDisposable {
   }
 
   #noteReturn(): void {
-    const { session } = this.#presence as AgentPresence;
-    this.#strays.noteReturn(this.#dispatcher.begun, session.createRevision);
+    this.#strays.noteReturn(this.#dispatcher.begun);
   }
 
   async #register(incarnation: string): Promise<void> {
@@ -305,7 +304,7 @@ export class Agent implements AsyncDisposable {
     let free = 0;
     const open = async () => {
       const enrolment = await this.#enrol();
-      if (!this.#dispatcher.open) await this.#open(incarnation, enrolment?.revision ?? 0);
+      if (!this.#dispatcher.open) await this.#open(incarnation);
       free = this.#dispatcher.free === 0 ? 0 : this.#dispatcher.callsMax;
       const { recalls } = this.#recovery;
       return {
@@ -336,10 +335,10 @@ export class Agent implements AsyncDisposable {
   }
 
   /** Reads the store only now, because an earlier life could write there while it had the name. */
-  async #open(incarnation: string, enrolledAt: Revision): Promise<void> {
+  async #open(incarnation: string): Promise<void> {
     const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
     dispatcher.isDrained = this.#records && (await isDrained(store, name));
-    this.#restarts = await Restarts.read(store, name, enrolledAt);
+    this.#restarts = await Restarts.read(store, name, this.#records);
     this.#restarts.forgetEnded(clock, this.#stop.signal);
     await this.#line.read();
     dispatcher.incarnation = incarnation;

@@ -6,7 +6,6 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { publish } from "../../base/events/events.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import {
   type Acceptance,
@@ -92,7 +91,7 @@ export class CallBook {
       const seen = this.#open.get(task);
       if (!seen) return;
       if (isSent) await hurry.waitFor(CONFIRM_MS, this.#deps.clock);
-      await this.#storeEnd(seen, end).finally(() => this.#open.delete(task));
+      await this.#storeEnd(seen.accepted, end).finally(() => this.#open.delete(task));
     });
   }
 
@@ -120,16 +119,16 @@ export class CallBook {
   restore(served: ServedCall, incarnation: string): Promise<Standing["is"] | undefined> {
     const name = { agent: this.#deps.agent, id: served.request.task };
     return this.#write(name.id, async () => {
-      const [epoch, store] = [this.#epoch, this.#restoredStore];
+      const [epoch, { store }] = [this.#epoch, this.#deps];
       const known = this.#knownCall(served.request, served.digest, incarnation);
       const standing = await readStanding(store, name.id, known);
-      let found = await readAcceptance(store, name, 0);
+      let found = await readAcceptance(store, name);
       const [{ end }, runs] = [served, served.state !== "ended"];
       if (!found && standing.is === "due" && (runs || end)) {
         found = await recordAgain(store, name, { ...known, ...(end && { end }) }, standing);
       }
       if (!found || !isSameCall(found.record, known)) return standing.is;
-      if (end) await this.#storeEnd({ accepted: found, epoch }, end);
+      if (end) await this.#storeEnd(found, end);
       else if (runs) this.#open.set(name.id, { accepted: found, epoch });
       if (isUnderWay(found)) await served.renewPromise();
       return standing.is;
@@ -142,14 +141,14 @@ export class CallBook {
    * @throws what the store throws.
    */
   async endUnknown(incarnation: string, known: ReadonlySet<string>): Promise<void> {
-    const { agent } = this.#deps;
+    const { store, agent } = this.#deps;
     const epoch = this.#epoch;
-    for (const accepted of await listAcceptances(this.#restoredStore, { agent })) {
+    for (const accepted of await listAcceptances(store, agent)) {
       const { id, record } = accepted;
       if (known.has(id) || !isUnderWay(accepted) || record.incarnation !== incarnation) continue;
       await this.#write(id, async () => {
         if (this.#open.has(id) || epoch !== this.#epoch) return;
-        await this.#storeEnd({ accepted, epoch }, { is: "lost", code: "AGENT_GONE" });
+        await this.#storeEnd(accepted, { is: "lost", code: "AGENT_GONE" });
       });
     }
   }
@@ -158,22 +157,15 @@ export class CallBook {
     return this.#deps.store.epochs?.current;
   }
 
-  /** Refuses reads from before the loss was noticed. */
-  get #restoredStore(): Store {
-    return new StoreSince(this.#deps.store, this.#epoch?.since ?? 0);
-  }
-
   #knownCall(request: CallRequest, call: string, incarnation: string): KnownCall {
     const { edition = "", outcomes = 0, byLabels } = request;
     const [address, at] = [this.#deps.address(), this.#deps.clock.now()];
     return { incarnation, address, call, edition, outcomes, at, ...(byLabels && { byLabels: 1 }) };
   }
 
-  #storeEnd({ accepted, epoch }: SeenRecord, end: MethodEnd): Promise<void> {
+  #storeEnd(accepted: Acceptance, end: MethodEnd): Promise<void> {
     const { store, giveUp } = this.#deps;
-    // A restored store may need long to reach a revision of the lost history again.
-    const since = () => (epoch === this.#epoch ? accepted.revision : (this.#epoch?.since ?? 0));
-    return storeEnd(store, this.#deps, accepted, end, giveUp, since);
+    return storeEnd(store, this.#deps, accepted, end, giveUp);
   }
 
   #write<T>(task: string, write: (hurry: Wakeup) => Promise<T>): Promise<T | undefined> {

@@ -43,9 +43,9 @@ export async function readEarlierCalls(options: CallOptions): Promise<EarlierCal
  * @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if it has.
  */
 export async function requireFirstCall({ context, directory }: CallOptions): Promise<void> {
-  const { id, store, fence, calls, signal, edition = "", outcomes } = context;
+  const { id, store, calls, signal, edition = "", outcomes } = context;
   if (!calls?.mustBeFirst || (!calls.isRepeat && calls.agents.length === 0)) return;
-  const search = () => searchAcceptances(store, id, fence);
+  const search = () => searchAcceptances(store, id);
   for (const { agent, record } of await untilAnswered(search, directory.runtime, signal)) {
     if (!hasBegunIn(record, edition) || record.outcomes !== outcomes) continue;
     calls.accepted(agent, record.begun);
@@ -55,7 +55,7 @@ export async function requireFirstCall({ context, directory }: CallOptions): Pro
 
 async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
   const { choice, context, directory } = options;
-  const { id, store, fence, calls, signal } = context;
+  const { id, store, calls, signal } = context;
   if (!calls) return { records: [] };
   const isNamed = typeof choice === "string";
   const recalling = recallingAgent(options)?.name;
@@ -63,12 +63,12 @@ async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
   if (!(isNamed ? calls.mayBeAt(choice) : calls.isRepeat || agents.length > 0)) {
     return { records: [] };
   }
-  const readAt = (agent: string) => readAcceptance(store, { agent, id }, fence);
+  const readAt = (agent: string) => readAcceptance(store, { agent, id });
   const read = async () => {
     const own = await Promise.all(agents.map(readAt));
     const found = own.filter((call) => call !== undefined);
     if (isNamed || !calls.isRepeat || found.some((call) => isRecordOf(options, call))) return found;
-    return searchAcceptances(store, id, fence);
+    return searchAcceptances(store, id);
   };
   // A node that is back has ended the call for which the task would wait.
   const judged = async (call: Acceptance) => {

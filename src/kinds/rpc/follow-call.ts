@@ -70,8 +70,6 @@ class RecordedCall {
   readonly #options: CallOptions;
   readonly #calls: AgentCalls;
   readonly #agent: string;
-  /** Reads must be as of this revision or later. */
-  #since: number;
   #attachedAt = Number.NEGATIVE_INFINITY;
   /** The method's log has come by a stream. */
   #hasListened = false;
@@ -82,7 +80,6 @@ class RecordedCall {
     this.#options = options;
     this.#calls = options.context.calls as AgentCalls;
     this.#agent = agent;
-    this.#since = options.context.fence;
   }
 
   /** Calls `end`, and gives the handler its slot back afterwards. */
@@ -96,7 +93,7 @@ class RecordedCall {
 
   #read(): Promise<Acceptance | undefined> {
     const { id, store } = this.#options.context;
-    return this.#patiently(() => readAcceptance(store, { agent: this.#agent, id }, this.#since));
+    return this.#patiently(() => readAcceptance(store, { agent: this.#agent, id }));
   }
 
   async offer(agent: KnownAgent, seen: number): Promise<unknown> {
@@ -124,7 +121,6 @@ class RecordedCall {
     let giveUpAt = Number.POSITIVE_INFINITY;
     this.#calls.accepted(this.#agent, first.record.begun);
     for (let [found, doubt] = [first, before]; ; found = await this.#readAgain()) {
-      this.#since = Math.max(this.#since, found.revision);
       const { end } = found.record;
       if (end) return this.#resultOf(found, await this.#calls.decodeEnd(this.#agent, end));
       this.#calls.note(this.#agent, { is: "open" });

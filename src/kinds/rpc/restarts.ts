@@ -17,7 +17,7 @@ import { untilOver } from "../../base/async/within.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { inEachEpoch } from "../../coordination/each-epoch.ts";
 import { keyAbsent, keyPresent } from "../../store/part.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { acceptanceKey, restartKey } from "../../task/keys/call-keys.ts";
 import {
   acceptanceAsRead,
@@ -56,13 +56,10 @@ export class Restarts {
     this.#records = records;
   }
 
-  /**
-   * Reads the promises of an agent's earlier lives as of `since` or later, and removes those that
-   * nobody needs any more. `since` is 0 for an agent that does not record its calls.
-   */
-  static async read(store: Store, agent: string, since: Revision): Promise<Restarts> {
-    const restarts = new Restarts(store, agent, since > 0);
-    await restarts.#readLeft(since);
+  /** Reads the promises of an agent's earlier lives, and removes those that nobody needs. */
+  static async read(store: Store, agent: string, records: boolean): Promise<Restarts> {
+    const restarts = new Restarts(store, agent, records);
+    await restarts.#readLeft();
     return restarts;
   }
 
@@ -135,7 +132,7 @@ export class Restarts {
   forgetEnded(clock: Clock, signal: AbortSignal): Promise<void> {
     let mustRead = false;
     const read = async () => {
-      await this.#readLeft(this.#store.epochs?.current.since ?? 0);
+      await this.#readLeft();
       mustRead = false;
     };
     return inEachEpoch(this.#store, signal, async (_, ends) => {
@@ -150,9 +147,9 @@ export class Restarts {
     });
   }
 
-  async #readLeft(since: Revision): Promise<void> {
+  async #readLeft(): Promise<void> {
     const [store, agent] = [this.#store, this.#agent];
-    for (const [task, record] of await listRestarts(store, agent, since)) {
+    for (const [task, record] of await listRestarts(store, agent)) {
       if (this.#own.has(task)) continue;
       if (record) this.#left.set(task, record);
       await (record ? this.#forget(task) : write(store, agent, task, undefined));

@@ -11,7 +11,7 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { isUnderWay, readAcceptance } from "../../task/nodes/acceptances.ts";
 import { agentRunning } from "../../task/read/task-agent.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
@@ -38,9 +38,8 @@ export class StrayCalls {
   readonly #wakeup = new Wakeup();
   /** The calls that are lost, or may be. */
   #suspects: readonly ServedCall[] = [];
-  /** When the agent last registered again, by the monotonic clock and in the store. */
+  /** When the agent last registered again, by the monotonic clock. */
   #returnedAt = 0;
-  #revision: Revision = 0;
   /** The tasks that the agent's key lists; `undefined` after a write that may have failed. */
   #reported: string | undefined = "";
 
@@ -49,8 +48,7 @@ export class StrayCalls {
   }
 
   /** Call this when the agent has registered again, with the calls whose methods run. */
-  noteReturn(calls: readonly ServedCall[], revision: Revision): void {
-    this.#revision = revision;
+  noteReturn(calls: readonly ServedCall[]): void {
     this.#suspects = calls.filter(({ isRecorded }) => isRecorded);
     this.#returnedAt = this.#deps.clock.monotonic();
     if (this.#reported !== "") this.#reported = undefined;
@@ -83,7 +81,7 @@ export class StrayCalls {
     const { store, agent } = this.#deps;
     const { request } = call;
     // The record of a lost call is deleted when its task is removed, or after a day.
-    const found = await readAcceptance(store, { agent, id: request.task }, this.#revision);
+    const found = await readAcceptance(store, { agent, id: request.task });
     if (found && isUnderWay(found)) return false;
     if (call.signal.aborted) return true;
     const hasMoved = await this.#hasMoved(request, found?.record.begun ?? request.begun ?? 1);

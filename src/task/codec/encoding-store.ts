@@ -18,7 +18,6 @@ import type { Deposit, NewValue, StoreInbox } from "../../store/inbox.ts";
 import type { Part, Write } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import { keyRange } from "../../store/range.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { isUnavailable } from "../../store/store-errors.ts";
 import type { EncodedStore } from "../../store/views.ts";
@@ -200,7 +199,7 @@ async function refusalOf(store: Store, part: Part): Promise<PartResult | undefin
     if (guard.is !== "unchanged") continue;
     const { entries, revision } = await store.range(keyRange(guard.key), { limit: 1 });
     if (revision < guard.modRevision || entries[0]?.modRevision === guard.modRevision) continue;
-    const reads = (part.otherwise ?? []).map((key) => getSince(store, key, revision));
+    const reads = (part.otherwise ?? []).map((key) => store.get(key));
     return { applied: false, revision, reads: await Promise.all(reads) };
   }
   return undefined;

@@ -25,7 +25,6 @@ import {
   pagesOf,
   prefixRange,
 } from "../../store/range.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   cleanupBelowRange,
@@ -72,11 +71,10 @@ export async function cleanUpAfter(
   gone: ReadonlyMap<string, Revision>,
 ): Promise<void> {
   const ranges = [...gone.keys()].map(cleanupRange).sort((a, b) => (a.start < b.start ? -1 : 1));
-  const since = [...gone.values()].reduce((a, b) => Math.max(a, b), 0);
   const isOver = ({ key, modRevision }: Entry) =>
     modRevision <= (gone.get(idOfCleanupKey(key) ?? "") ?? 0);
   while (ranges.length > 0) {
-    const entries = await entriesIn(new StoreSince(store, since), ranges.splice(0, TASKS_AT_ONCE));
+    const entries = await entriesIn(store, ranges.splice(0, TASKS_AT_ONCE));
     await carryOut(store, entries.filter(isOver));
   }
 }
@@ -106,10 +104,9 @@ export async function cleanUpTrees(
   store: Store,
   gone: ReadonlyMap<string, Revision>,
 ): Promise<void> {
-  await readBounded(store, [...gone], async ([id, at], store) => {
-    const since = new StoreSince(store, at);
-    for await (const { entries } of pagesOf(since, cleanupBelowRange(id))) {
-      await cleanUpOrphans(since, entries);
+  await readBounded(store, [...gone.keys()], async (id, store) => {
+    for await (const { entries } of pagesOf(store, cleanupBelowRange(id))) {
+      await cleanUpOrphans(store, entries);
     }
   });
   await cleanUpAfter(store, gone);
@@ -121,9 +118,8 @@ export async function cleanUpOrphans(store: Store, entries: readonly Entry[]): P
     const id = idOfCleanupKey(entry.key);
     return id === undefined ? [] : [{ entry, spec: taskKey(id, "spec") }];
   });
-  const since = entries.reduce((max, { modRevision }) => Math.max(max, modRevision), 0);
   const specs = new Set(owned.map(({ spec }) => spec));
-  const created = await createRevisions(new StoreSince(store, since), specs);
+  const created = await createRevisions(store, specs);
   const orphans = owned.flatMap(({ entry, spec }) => {
     const at = created.get(spec);
     return at !== undefined && at <= entry.modRevision ? [] : [entry];

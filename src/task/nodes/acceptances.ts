@@ -29,7 +29,6 @@ import {
   type Part,
   put,
 } from "../../store/part.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   acceptanceKey,
@@ -131,22 +130,20 @@ export function acceptanceIn(entry: Entry | undefined): Acceptance | undefined {
   return names && record && { ...names, record, revision: entry.modRevision };
 }
 
-/** The record of a task at an agent, as of `since` or later. */
+/** The record of a task at an agent. */
 export async function readAcceptance(
   store: Store,
   { agent, id }: Pick<Acceptance, "agent" | "id">,
-  since: Revision,
 ): Promise<Acceptance | undefined> {
-  return acceptanceIn(await getSince(store, acceptanceKey(agent, id), since));
+  return acceptanceIn(await store.get(acceptanceKey(agent, id)));
 }
 
-/** The records of one agent or of all, as of `since` or later. */
+/** The records of one agent or of all. */
 export async function listAcceptances(
   store: Store,
-  { agent, since = 0 }: { readonly agent?: string; readonly since?: Revision } = {},
+  agent?: string,
 ): Promise<readonly Acceptance[]> {
-  const { entries, revision } = await listAll(store, acceptancesRange(agent));
-  requireSince(since, revision);
+  const { entries } = await listAll(store, acceptancesRange(agent));
   return entries.flatMap((entry) => acceptanceIn(entry) ?? []);
 }
 
@@ -208,19 +205,15 @@ function isSameOffer(one: Acceptance["record"], other: Acceptance["record"]): bo
   return isOfSameAttempt && one.call === other.call;
 }
 
-/**
- * Stores how a method has ended, unless its record is gone or is that of another call. `since`
- * returns the oldest revision that a read may show.
- */
+/** Stores how a method has ended, unless its record is gone or is that of another call. */
 export async function storeEnd(
   store: Store,
   runtime: Runtime,
   accepted: Acceptance,
   end: MethodEnd,
   giveUp: AbortSignal,
-  since: () => Revision,
 ): Promise<void> {
-  const read = () => readAcceptance(store, accepted, since());
+  const read = () => readAcceptance(store, accepted);
   let found = await untilAnswered(read, runtime, giveUp);
   const { fence, call } = accepted.record;
   while (found?.record.fence === fence && found.record.call === call) {

@@ -1,6 +1,5 @@
 /** Reads the permits that outlast their tasks; see `broker/limits/held-permits.ts`. */
 import { listAll } from "../../coordination/follower.ts";
-import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { keyText } from "../keys/key-text.ts";
 import { heldRange, parsePermitKey } from "../keys/limit-keys.ts";
@@ -27,10 +26,9 @@ export interface NodePermit {
   readonly overdue: boolean;
 }
 
-/** The holds of the tasks whose ids begin with `prefix`, as of `since` or later. */
-export async function listHolds(store: Store, prefix = "", since = 0): Promise<PermitHold[]> {
-  const { entries, revision } = await listAll(store, heldRange(prefix));
-  requireSince(since, revision);
+/** The holds of the tasks whose ids begin with `prefix`. */
+export async function listHolds(store: Store, prefix = ""): Promise<PermitHold[]> {
+  const { entries } = await listAll(store, heldRange(prefix));
   return entries.flatMap((entry) => {
     const record = readOr(entry, decodeHold);
     return record ? [{ record, revision: entry.modRevision }] : [];
@@ -49,7 +47,7 @@ export function callHolds(call: Acceptance, { record, revision }: PermitHold): b
 export async function listNodePermits(store: Store, node?: string): Promise<NodePermit[]> {
   const holds = await listHolds(store);
   if (holds.length === 0) return [];
-  const calls = await listAcceptances(store, node === undefined ? {} : { agent: node });
+  const calls = await listAcceptances(store, node);
   return holds.flatMap((hold) => {
     const { name = "", key } = parsePermitKey(hold.record.permit) ?? {};
     const permit = { limit: name, key: key ? keyText(key) : undefined, task: hold.record.id };

@@ -25,7 +25,6 @@ const RESTARTS_KEPT = 10;
 
 /** A stored record of a node. */
 export interface Enrolment {
-  readonly revision: Revision;
   /** The agent's registration repeats it, so that a concurrent `forget` cannot lose the node. */
   readonly write: Write;
 }
@@ -52,7 +51,7 @@ export async function enrolNode(
     const writes = [write, ...others];
     const part = { guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] };
     const [result] = await store.commit([part]);
-    return result && { revision: result.revision, write };
+    return result && { write };
   } catch (error) {
     if (isEtaskError(error) && error.code === "STORE_DENIED") return undefined;
     throw error;
@@ -64,7 +63,7 @@ async function restartsOf(store: Store, name: string, start: readonly number[]) 
   const entry = await store.get(nodeKey(name));
   if (!entry) return undefined;
   const before = readOr(entry, decodeNode)?.restarts ?? [];
-  const isAnnounced = start.length > 0 && (await listRestarts(store, name, 0)).size > 0;
+  const isAnnounced = start.length > 0 && (await listRestarts(store, name)).size > 0;
   return isAnnounced ? before : [...before, ...start].slice(-RESTARTS_KEPT);
 }
 
@@ -94,11 +93,11 @@ export async function readDrainedNodes(store: Store): Promise<Set<string>> {
   return new Set((await readNamed(store, DRAINS_RANGE, decodeDrain)).keys());
 }
 
-/** Whether a task has `whileDrained`, as of `since` or later. */
+/** Whether a task has `whileDrained`. `since`: the revision in a worker's call, if any. */
 export async function runsWhileDrained(
   store: Store,
   id: string,
-  since: Revision,
+  since: Revision = 0,
 ): Promise<boolean> {
   const entry = await getSince(store, taskKey(id, "spec"), since);
   return entry !== undefined && readOr(entry, decodeSpec)?.whileDrained === 1;

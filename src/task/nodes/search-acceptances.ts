@@ -6,32 +6,24 @@
 import { shared } from "../../base/async/shared.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { requireSince } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import { acceptancesRange, parseAcceptanceKey } from "../keys/call-keys.ts";
 import { type Acceptance, acceptanceIn } from "./acceptances.ts";
 
-interface Listing {
-  readonly byTask: ReadonlyMap<string, readonly Entry[]>;
-  readonly revision: Revision;
-}
+/** The records by task. */
+type Listing = ReadonlyMap<string, readonly Entry[]>;
 
 const searches = new WeakMap<Store, () => Promise<Listing>>();
 
-/** The records of a task, as of this call and of `since`. */
-export async function searchAcceptances(
-  store: Store,
-  id: string,
-  since: Revision,
-): Promise<Acceptance[]> {
+/** The records of a task, as of this call. */
+export async function searchAcceptances(store: Store, id: string): Promise<Acceptance[]> {
   const search = searches.get(store) ?? shared(() => list(store));
   searches.set(store, search);
-  const { byTask, revision } = await search();
-  requireSince(since, revision);
+  const byTask = await search();
   return (byTask.get(id) ?? []).flatMap((entry) => acceptanceIn(entry) ?? []);
 }
 
 async function list(store: Store): Promise<Listing> {
-  const { entries, revision } = await listAll(store, acceptancesRange());
-  return { byTask: groupBy(entries, ({ key }) => parseAcceptanceKey(key)?.id ?? ""), revision };
+  const { entries } = await listAll(store, acceptancesRange());
+  return groupBy(entries, ({ key }) => parseAcceptanceKey(key)?.id ?? "");
 }

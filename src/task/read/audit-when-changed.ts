@@ -1,11 +1,10 @@
 import type { Clock } from "../../base/time/clock.ts";
 import { QuietRanges } from "../../coordination/quiet-ranges.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { KeyRange, Store } from "../../store/store.ts";
 import { currentRevision } from "./current-revision.ts";
 
 /** Returns for how long another audit is needless unless the ranges change. */
-type Audit = (store: Store) => Promise<number>;
+type Audit = () => Promise<number>;
 
 /** A periodic audit of some ranges, which is skipped while it would find nothing new. */
 export class AuditWhenChanged {
@@ -32,7 +31,7 @@ export class AuditWhenChanged {
     let restMs = 0;
     try {
       const revision = await currentRevision(this.#store);
-      restMs = await audit(new StoreSince(this.#store, revision));
+      restMs = await audit();
       if (restMs > 0) this.#ranges.readAt(revision, signal);
     } finally {
       this.#dueAt = Math.min(this.#dueAt, this.#clock.monotonic() + restMs);

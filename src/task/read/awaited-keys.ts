@@ -71,7 +71,7 @@ export class AwaitedKeys implements AsyncDisposable {
     const waits = new Map<string, Wait>();
     for (const key of new Set(keys)) {
       const wait = before?.get(key) ?? this.#begin({ waiter, key, after });
-      // A stale read has missed what the watch has reported already.
+      // The watch has overtaken the read.
       if (after < wait.after) this.#doubt(wait);
       wait.after = after;
       waits.set(key, wait);

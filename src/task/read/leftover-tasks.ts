@@ -14,7 +14,7 @@ export async function* leftoverTasks(
   const over = await store.get(overKey(id));
   if (!over) return;
   let read = 0;
-  for await (const { task } of tasksBelow(store, id, { since: over.modRevision })) {
+  for await (const { task } of tasksBelow(store, id)) {
     if (!task.state || !isFinal(task.state.state)) yield task;
     read += 1;
     if (read >= readMax) return;

@@ -5,8 +5,7 @@
  */
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import {
   callRange,
   expectedKey,
@@ -84,10 +83,8 @@ export async function readLeader(store: Store): Promise<LeaderRecord | undefined
 export async function listRestarts(
   store: Store,
   agent: string,
-  since: Revision,
 ): Promise<ReadonlyMap<string, RestartRecord | undefined>> {
-  const { entries, revision } = await listAll(store, restartsRange(agent));
-  requireSince(since, revision);
+  const { entries } = await listAll(store, restartsRange(agent));
   return new Map(
     entries.map((entry) => [taskOfRestart(entry.key), readOr(entry, decodeRestart)] as const),
   );

@@ -1,6 +1,5 @@
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { tasksRange } from "../keys/keyspace.ts";
 import { hasSteps } from "../records/current.ts";
@@ -14,26 +13,18 @@ export interface TaskBelow {
   readonly entries: readonly Entry[];
 }
 
-/** The revision of a read. */
-export interface ReadAt {
-  /** At that revision. */
-  readonly revision?: Revision;
-  /** At that revision or later, as in `store/read-since.ts`. */
-  readonly since?: Revision;
-}
-
 const PAGE_FIRST = 100;
 
 /**
- * All tasks below a task, each after its parent. Other tasks whose ids begin in the same way are
- * skipped.
+ * All tasks below a task, now or at `revision`, each after its parent. Other tasks whose ids begin
+ * in the same way are skipped.
  */
 export async function* tasksBelow(
   store: Store,
   id: string,
-  { revision, since = 0 }: ReadAt,
+  revision?: Revision,
 ): AsyncGenerator<TaskBelow, void> {
-  const reader = new PageReader(revision === undefined ? new StoreSince(store, since) : store);
+  const reader = new PageReader(store);
   const source: Pick<PageReader, "range"> =
     revision === undefined
       ? reader

@@ -5,8 +5,7 @@
  */
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { del, type Guard, keyAbsent, keyUnchanged, type Part } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
-import type { RangePage, Revision, Store } from "../../store/store.ts";
+import type { RangePage, Store } from "../../store/store.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
 import { taskKey, tasksRange } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
@@ -42,15 +41,12 @@ export interface Belongings {
 }
 
 /**
- * Reads what belongs to a task as of `since` or later; `undefined` if that is more than `most`
- * keys. It reads little beyond these keys, because each may have a payload.
- *
- * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when the store shows an earlier revision.
+ * Reads what belongs to a task; `undefined` if that is more than `most` keys. It reads little
+ * beyond these keys, because each may have a payload.
  */
 export async function readBelongings(
   store: Store,
   id: string,
-  since: Revision,
   most: number,
 ): Promise<Belongings | undefined> {
   const reading = store.range(tasksRange(`${id}/`), { limit: most });
@@ -59,7 +55,6 @@ export async function readBelongings(
     mail: store.range(mailBelowRange(id), { limit: MAIL_MAX, keysOnly: true }),
   };
   const [below, ...pages] = await Promise.all([reading, ...Object.values(records)]);
-  for (const { revision } of [below, ...pages]) requireSince(since, revision);
   if (below.more || pages.some(({ more }) => more)) return undefined;
   const owners = new Set([id]);
   const read = { groups: groupsOf(below.entries), revision: below.revision };
@@ -78,7 +73,7 @@ export async function readBelongings(
     .filter(({ key }) => key === noUndoKey(ownerInKey(key)));
   const hooked = new Set(tasks.flatMap((task) => aboveHooks(id, task)));
   const marked = marks.map(({ key }) => ownerInKey(key)).filter((owner) => hooked.has(owner));
-  const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, marked, since));
+  const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, marked));
   const guards = tasks.filter(mayBeRetried).map(unretried);
   if (!keys.includes(noUndoKey(id))) guards.push(keyAbsent(noUndoKey(id)));
   const hasClaim = tasks.some(({ task }) => task.spec.parent?.claim);
@@ -94,13 +89,8 @@ export function aboveHooks(top: string, { task: { spec, state } }: TaskBelow): s
  * Whether a cancel without undos is under way below one of these tasks. Hooks outlive their tasks,
  * so they would start if a removal deleted its mark.
  */
-export async function isAnyMarked(
-  store: Store,
-  ids: Iterable<string>,
-  since: Revision,
-): Promise<boolean> {
-  for (const id of ids)
-    if (typeof (await readNoUndoMark(store, id, since)) === "object") return true;
+export async function isAnyMarked(store: Store, ids: Iterable<string>): Promise<boolean> {
+  for (const id of ids) if (await readNoUndoMark(store, id)) return true;
   return false;
 }
 

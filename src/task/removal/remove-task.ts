@@ -3,7 +3,6 @@
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Write } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreFullError } from "../../store/store-errors.ts";
 import type { Decision } from "../changes/change.ts";
@@ -111,7 +110,6 @@ export async function removeWorkflow(
   });
   if (result?.applied) return result.revision;
   const now = await readRecords(store, task.id);
-  requireSince(result?.revision ?? task.readRevision, now.readRevision);
   if (now.specRevision === 0) return now.readRevision;
   // The id was free just before its next task was created.
   const { createRevision = 0 } = now.task ?? {};

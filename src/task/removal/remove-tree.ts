@@ -22,8 +22,7 @@ import { PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
 import { del, type Guard, keyPresent, type Part, put, type Write } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
-import { StoreSince } from "../../store/read-since.ts";
-import type { PartResult, Revision, Store } from "../../store/store.ts";
+import type { PartResult, Store } from "../../store/store.ts";
 import { progressWrite } from "../attempts/progress.ts";
 import { taskAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
@@ -61,8 +60,6 @@ const PAGE: Record<RemovedBy<"tree">, number> = { step: DELETIONS_MAX, mail: 50 
 /** An ended task as it was read, and what its removal writes. */
 export interface TreeRemoval {
   readonly id: string;
-  /** The revision at which it was read: earlier reads may miss a step, or the retry of an undo. */
-  readonly since: Revision;
   /** Guards that hold while the task is as it was read. */
   readonly guards: readonly Guard[];
   /** Further writes of the first commit. */
@@ -99,12 +96,11 @@ export function hidingWrites(task: StoredTask): Write[] {
 
 /** The removal of an ended top-level workflow that a caller asks for, with further writes. */
 export function removalOf(task: StoredTask, also: readonly Write[] = []): TreeRemoval {
-  const { id, readRevision: since } = task;
+  const { id } = task;
   const hiding = hidingWrites(task);
   const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
   return {
     id,
-    since,
     guards: taskAsRead(task),
     intent: [...intent, ...also],
     last: removePart(task),
@@ -124,7 +120,7 @@ export async function* removingTree(
   store: Store,
   tree: TreeRemoval,
 ): AsyncGenerator<void, RemovedTree> {
-  const few = await readBelongings(store, tree.id, tree.since, DELETIONS_MAX);
+  const few = await readBelongings(store, tree.id, DELETIONS_MAX);
   if (few && !few.ended) return { isEmpty: false };
   const whole = few && wholePart(tree, few);
   if (whole) {
@@ -157,7 +153,7 @@ async function* emptying(
   if (!(await beginRemoval(store, task, first))) return false;
   const begun = [keyPresent(removingKey(id))];
   let deletes: Write[] = [];
-  for await (const keys of keysInOrder(store, task)) {
+  for await (const keys of keysInOrder(store, id)) {
     if (deletes.length + keys.length > DELETIONS_MAX) {
       if (!(await commitAll(store, begun, deletes))) return false;
       deletes = [];
@@ -171,36 +167,33 @@ async function* emptying(
 /** Commits `first` if all tasks below have ended. Returns whether they may be deleted now. */
 async function beginRemoval(
   store: Store,
-  { id, since, guards }: TreeRemoval,
+  { id, guards }: TreeRemoval,
   first: readonly Write[],
 ): Promise<boolean> {
   const undos: Guard[] = [];
   const hooked = new Set<string>();
-  for await (const below of tasksBelow(store, id, { since })) {
+  for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below)) return false;
     for (const above of aboveHooks(id, below)) hooked.add(above);
     if (!mayBeRetried(below) || undos.length > UNDO_GUARDS_MAX) continue;
     undos.push(unretried(below));
   }
-  if (await isAnyMarked(store, hooked, since)) return false;
+  if (await isAnyMarked(store, hooked)) return false;
   const [result] = await store.commit([{ guards: [...guards, ...undos], writes: first }]);
   if (!result?.applied) return false;
   if (undos.length <= UNDO_GUARDS_MAX) return true;
   // Some steps had no guard. If one was retried, the removal goes on once it has ended again.
-  for await (const below of tasksBelow(store, id, { since: result.revision })) {
+  for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below)) return false;
   }
   return true;
 }
 
 /** The keys of all that belongs to a task, children first, in groups that go in one commit. */
-async function* keysInOrder(
-  store: Store,
-  { id, since }: TreeRemoval,
-): AsyncGenerator<readonly string[], void> {
-  const source = new PageReader(new StoreSince(store, since));
+async function* keysInOrder(store: Store, id: string): AsyncGenerator<readonly string[], void> {
+  const source = new PageReader(store);
   const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
-  for await (const below of tasksBelow(store, id, { since })) {
+  for await (const below of tasksBelow(store, id)) {
     const keys = keysOf(below);
     if (hasSteps(below.task.state)) parents.push({ id: below.task.id, keys });
     else yield keys;

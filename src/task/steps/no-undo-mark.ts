@@ -7,9 +7,7 @@
  * Whoever reads such a mark deletes it.
  */
 import { del, type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
-import { keyRange } from "../../store/range.ts";
-import { StoreSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { noUndoKey, overKey } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeCancel } from "../records/decode.ts";
@@ -20,7 +18,6 @@ import { overWrite } from "./over.ts";
 export interface NoUndoMark {
   /** The marked task. */
   readonly id: string;
-  readonly revision: Revision;
   /** How long the handlers below it have to stop. */
   readonly graceMs: number;
   /** Hold while it counts. */
@@ -32,26 +29,18 @@ export function noUndoWrites(id: string, { at, graceMs }: CancelRecord): Write[]
   return [put(noUndoKey(id), encodeRecord({ at, graceMs })), overWrite(id, at, true)];
 }
 
-/** The mark of a task as of `since` or later, or else a revision at which none counted. */
-export async function readNoUndoMark(
-  store: Store,
-  id: string,
-  since: Revision,
-): Promise<NoUndoMark | Revision> {
-  const marks = await new StoreSince(store, since).range(keyRange(noUndoKey(id)), { limit: 1 });
-  const [mark] = marks.entries;
-  if (!mark) return marks.revision;
+/** The mark of a task, if it has one that counts. */
+export async function readNoUndoMark(store: Store, id: string): Promise<NoUndoMark | undefined> {
+  const mark = await store.get(noUndoKey(id));
+  if (!mark) return undefined;
   const revision = mark.modRevision;
-  const overs = await new StoreSince(store, marks.revision).range(keyRange(overKey(id)), {
-    limit: 1,
-  });
-  const [over] = overs.entries;
+  const over = await store.get(overKey(id));
   if (!over || over.createRevision > revision) {
     // A removal that had read the task before its mark would leave that for good.
     await store.commit([{ guards: [keyUnchanged(mark.key, revision)], writes: [del(mark.key)] }]);
-    return overs.revision;
+    return undefined;
   }
   const sameOver = { key: over.key, is: "created", createRevision: over.createRevision } as const;
   const { graceMs = 0 } = readOr(mark, decodeCancel) ?? {};
-  return { id, revision, graceMs, guards: [keyUnchanged(mark.key, revision), sameOver] };
+  return { id, graceMs, guards: [keyUnchanged(mark.key, revision), sameOver] };
 }

@@ -8,7 +8,6 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../attempts/attempt.ts";
 import { sentKey } from "../keys/step-keys.ts";
@@ -33,12 +32,12 @@ export function openAsksIn(records: ReadonlyMap<string, StoredStep>): string[] {
 /** Tells their senders, unless they have an answer. Safe to repeat. */
 export async function refuseAsks(
   { store, runtime }: { readonly store: Store; readonly runtime: Pick<Runtime, "clock"> },
-  { id, fence }: Pick<Attempt, "id" | "fence">,
+  { id }: Pick<Attempt, "id">,
   asks: readonly string[],
 ): Promise<void> {
   await inLanes(asks, async (ask) => {
     const key = sentKey(id, ask);
-    const sent = await getSince(store, key, fence);
+    const sent = await store.get(key);
     if (!sent || readOr(sent, decodeSent)?.answer) return;
     const refusal: SentRecord = { at: runtime.clock.now(), answer: { error: STARTED_OVER } };
     const writes = [put(key, WITH_STEPS.encode(refusal))];
@@ -52,9 +51,9 @@ export async function refuseForgottenAsks(
   clock: Clock,
   task: StoredTask,
 ): Promise<void> {
-  const { id, spec, readRevision } = task;
+  const { id, spec } = task;
   if (!spec.round) return;
-  const { records } = await readAllSteps(store, id, readRevision);
+  const { records } = await readAllSteps(store, id);
   const asks = openAsksIn(new Map(takeForgotten(spec, records)));
-  await refuseAsks({ store, runtime: { clock } }, { id, fence: readRevision }, asks);
+  await refuseAsks({ store, runtime: { clock } }, task, asks);
 }

@@ -8,7 +8,6 @@
 
 import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   LINKS,
@@ -30,24 +29,8 @@ import {
   type StreamPartRecord,
 } from "./stream-records.ts";
 
-/** Reads from the store. Each read is at least as recent as all that have ended before it. */
-export class OrderedReads {
-  since: Revision;
-  readonly #store: Store;
-  readonly #patiently: <T>(read: () => Promise<T>) => Promise<T>;
-
-  constructor(store: Store, since: Revision, patiently: <T>(read: () => Promise<T>) => Promise<T>) {
-    this.#store = store;
-    this.since = since;
-    this.#patiently = patiently;
-  }
-
-  async read<T>(read: (store: Store) => Promise<T>, revisionOf?: (got: T) => Revision): Promise<T> {
-    const got = await this.#patiently(() => read(new StoreSince(this.#store, this.since)));
-    this.since = Math.max(this.since, revisionOf?.(got) ?? 0);
-    return got;
-  }
-}
+/** Makes a read of the store, and may repeat it while the store is unavailable. */
+export type PatientRead = <T>(read: (store: Store) => Promise<T>) => Promise<T>;
 
 interface Link {
   readonly parent: ShownTask;
@@ -131,20 +114,22 @@ export class ShownTask {
    * Reads what is stale, here and below, and adds those tasks to `read`. Returns whether a task was
    * found to be missing.
    */
-  async refresh(reads: OrderedReads, read: Set<ShownTask> = new Set()): Promise<boolean> {
+  async refresh(patiently: PatientRead, read: Set<ShownTask> = new Set()): Promise<boolean> {
     let isMissing = false;
     do {
       if (this.#isStale) {
-        await this.#read(reads);
+        await this.#read(patiently);
         read.add(this);
       }
       const links = [...this.#staleLinks];
       this.#staleLinks.clear();
-      const found = await inLanes(links, async (id) => this.children.get(id)?.refresh(reads, read));
+      const found = await inLanes(links, async (id) =>
+        this.children.get(id)?.refresh(patiently, read),
+      );
       const missing = links.filter((_, index) => found[index]);
       if (missing.length === 0) break;
       isMissing = true;
-      this.#isStale = await this.#mayHaveRemoved(reads, missing);
+      this.#isStale = await this.#mayHaveRemoved(patiently, missing);
     } while (this.#isStale);
     return isMissing || !this.task;
   }
@@ -221,25 +206,25 @@ export class ShownTask {
    * Whether a task that is missing below these links may have been removed, rather than not be
    * created yet. The parts of a child are listed in its link before any task below that is removed.
    */
-  async #mayHaveRemoved(reads: OrderedReads, links: readonly string[]): Promise<boolean> {
+  async #mayHaveRemoved(patiently: PatientRead, links: readonly string[]): Promise<boolean> {
     const headKey = streamHeadKey(this.prefix ?? "");
     const changes = await inLanes(links, async (id) => {
-      const entry = await reads.read((store) => store.get(headKey + id));
+      const entry = await patiently((store) => store.get(headKey + id));
       return entry?.modRevision !== this.streams?.records.get(id)?.modRevision;
     });
-    const task = await this.#find(reads);
+    const task = await this.#find(patiently);
     if (!task?.state || task.createRevision !== this.task?.createRevision) return true;
     const isGone = (id: string) => isForgotten(task.spec, this.link(id).child ?? "");
     return changes.includes(true) || isFinal(task.state.state) || links.some(isGone);
   }
 
-  async #read(reads: OrderedReads): Promise<void> {
+  async #read(patiently: PatientRead): Promise<void> {
     this.#isStale = false;
-    const before = this.task ?? (await this.#find(reads));
+    const before = this.task ?? (await this.#find(patiently));
     const prefix = before && streamsPrefix(this.id, before.createRevision);
-    const streams = prefix === undefined ? undefined : await this.#readStreams(reads, prefix);
+    const streams = prefix === undefined ? undefined : await this.#readStreams(patiently, prefix);
     // Streams are deleted after their task. So they were whole if the task is still there.
-    const after = streams?.head || this.task ? await this.#find(reads) : before;
+    const after = streams?.head || this.task ? await this.#find(patiently) : before;
     this.task = after?.createRevision === before?.createRevision ? after : undefined;
     this.streams = this.task && streams;
     this.isComplete =
@@ -261,16 +246,13 @@ export class ShownTask {
     for (const id of this.resets.keys()) if (!this.children.has(id)) this.resets.delete(id);
   }
 
-  async #readStreams(reads: OrderedReads, prefix: string): Promise<StoredStreams> {
-    const streams = await reads.read(
-      (store) => readStreams(store, prefix),
-      ({ revision }) => revision,
-    );
+  async #readStreams(patiently: PatientRead, prefix: string): Promise<StoredStreams> {
+    const streams = await patiently((store) => readStreams(store, prefix));
     const isNew = ([id, { child, reset }]: [string, StreamPartRecord]) =>
       child !== undefined && reset !== undefined && !this.resets.has(id);
     if (![...streams.parts].some(isNew)) return streams;
     const range = streamEntriesRange(prefix, LINKS);
-    for (const { key, modRevision } of (await reads.read((store) => listAll(store, range)))
+    for (const { key, modRevision } of (await patiently((store) => listAll(store, range)))
       .entries) {
       const { offset, part } = parseStreamEntryKey(key);
       if (streams.parts.get(part)?.reset === offset) this.resets.set(part, modRevision);
@@ -279,11 +261,8 @@ export class ShownTask {
   }
 
   /** Another task may have the id of a step, and must not be shown. */
-  async #find(reads: OrderedReads): Promise<StoredTask | undefined> {
-    const { task } = await reads.read(
-      (store) => readRecords(store, this.id),
-      ({ readRevision }) => readRevision,
-    );
+  async #find(patiently: PatientRead): Promise<StoredTask | undefined> {
+    const { task } = await patiently((store) => readRecords(store, this.id));
     if (!task || !this.#above) return task;
     const parent = this.#above.parent.task;
     const isStep = parent && task.spec.parent?.id === parent.id;

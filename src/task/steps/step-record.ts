@@ -2,7 +2,6 @@
 
 import { decodeJson } from "../../base/values/json.ts";
 import { afterKey, type KeyRange, pagesOf } from "../../store/range.ts";
-import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { isRaceKey, racesRange, stepKey, stepRange } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
@@ -302,14 +301,9 @@ export function readRaces(
   return readRange(store, racesRange(id), at);
 }
 
-/**
- * Reads the records of a task's steps and races together, including forgotten ones.
- *
- * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
- */
-export async function readAllSteps(store: Store, id: string, since: Revision): Promise<AllSteps> {
+/** Reads the records of a task's steps and races together, including forgotten ones. */
+export async function readAllSteps(store: Store, id: string): Promise<AllSteps> {
   const [own, raced] = await Promise.all([readJournal(store, id), readRaces(store, id)]);
-  requireSince(since, Math.min(own.revision, raced.revision));
   return { records: new Map([...own.steps, ...raced.steps]), passed: own.passed };
 }
 
@@ -361,17 +355,13 @@ export function passedIn(record: StepRecord | undefined): PassedSteps {
 /** Records per read: results may be large, and one new record is enough. */
 const PAGE = 50;
 
-/**
- * Whether any step of a task was recorded at `since` or later, by a read as of `seenAt` or later.
- */
+/** Whether any step of a task was recorded at `since` or later. */
 export async function hasStoredStepSince(
   store: Store,
   id: string,
   since: Revision,
-  seenAt: Revision,
 ): Promise<boolean> {
-  for await (const { entries, revision } of pagesOf(store, stepRange(id), { limit: PAGE })) {
-    requireSince(seenAt, revision);
+  for await (const { entries } of pagesOf(store, stepRange(id), { limit: PAGE })) {
     if (entries.some(({ modRevision }) => modRevision >= since)) return true;
   }
   return false;

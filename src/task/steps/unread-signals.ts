@@ -2,7 +2,6 @@
 
 import { PageReader } from "../../store/page-reader.ts";
 import { pagesOf } from "../../store/range.ts";
-import { getSince, StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { startKey } from "../keys/signal-keys.ts";
@@ -24,13 +23,9 @@ export interface UnreadSignal {
   readonly starts: boolean;
 }
 
-/** The unread signals of a task as of `since` or later, without a namesake's or discarded ones. */
-export async function readUnread(
-  store: Store,
-  id: string,
-  since: Revision,
-): Promise<UnreadSignal[]> {
-  const source = new PageReader(new StoreSince(store, since));
+/** The unread signals of a task, without a namesake's or discarded ones. */
+export async function readUnread(store: Store, id: string): Promise<UnreadSignal[]> {
+  const source = new PageReader(store);
   const unread: (UnreadSignal & { readonly asks: boolean })[] = [];
   for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
     for (const entry of entries) {
@@ -41,7 +36,7 @@ export async function readUnread(
     }
   }
   if (unread.length === 0) return unread;
-  const spec = await getSince(store, taskKey(id, "spec"), since);
+  const spec = await store.get(taskKey(id, "spec"));
   const { signalsAfter = 0 } = (spec && readOr(spec, decodeSpec)) ?? {};
   return unread.filter(
     ({ revision, asks }) =>
@@ -59,15 +54,11 @@ export interface StartSignals {
 }
 
 /** Counts the signals from `signalOrStart`. The counts are exact while no handler reads any. */
-export async function readStartSignals(
-  store: Store,
-  id: string,
-  since: Revision,
-): Promise<StartSignals> {
-  const start = await getSince(store, startKey(id), since);
+export async function readStartSignals(store: Store, id: string): Promise<StartSignals> {
+  const start = await store.get(startKey(id));
   if (!start) return { revision: 0, call: undefined, read: 0, unread: 0 };
   const { modRevision: revision, version: sent } = start;
-  const all = await readUnread(store, id, Math.max(since, revision));
+  const all = await readUnread(store, id);
   const unread = all.filter((signal) => signal.starts && signal.revision <= revision).length;
   return { revision, call: readOr(start, decodeMail), read: sent - unread, unread };
 }

@@ -10,7 +10,6 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import { cancelSteps } from "../../broker/moves/cancel-steps.ts";
 import { startDeferred } from "../../broker/retry/deferral.ts";
 import type { MissingSince } from "../../broker/retry/missing-hooks.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { AwaitedKeys, awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { readLeader } from "../../task/read/live-agents.ts";
@@ -65,10 +64,9 @@ export class DeferredRuns {
       if (!this.#due.has(id)) this.#runs.delete(id);
       return awaited.delete(id);
     }
-    const store = new StoreSince(this.#store, task.readRevision);
-    for await (const _chunk of cancelSteps(store, this.#runtime, task));
+    for await (const _chunk of cancelSteps(this.#store, this.#runtime, task));
     const missingSince = this.#runs.get(id) ?? new Map();
-    const waits = await startDeferred(store, this.#runtime.clock, task, missingSince);
+    const waits = await startDeferred(this.#store, this.#runtime.clock, task, missingSince);
     if (waits === "started" || !waits.keys || waits.needsWorkers) this.#due.add(id);
     else awaited.set(id, [awaitedKeyOf(id), ...waits.keys], task.readRevision);
   }

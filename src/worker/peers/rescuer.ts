@@ -94,8 +94,8 @@ export class Rescuer {
       if (isFirst || now >= this.#auditAt) {
         this.#auditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
         // The first audit opens no watches, which would delay the worker's start.
-        if (isFirst) await this.#audit(this.#deps.store);
-        else await this.#audits.run(signal, (store) => this.#audit(store));
+        if (isFirst) await this.#audit();
+        else await this.#audits.run(signal, () => this.#audit());
       }
       for (const [worker, { at }] of this.#vanished) {
         if (at <= now) await this.#rescue(worker, signal);
@@ -152,8 +152,8 @@ export class Rescuer {
   }
 
   /** Finds workers that have left entries but have no key. */
-  async #audit(store: Store): Promise<number> {
-    for await (const worker of workersWithTraces(store)) {
+  async #audit(): Promise<number> {
+    for await (const worker of workersWithTraces(this.#deps.store)) {
       if (!this.#deps.roster.has(worker) && !this.#vanished.has(worker)) this.vanished(worker);
     }
     return Number.POSITIVE_INFINITY;

@@ -80,7 +80,7 @@ export class Unattended implements Adopter {
       if (batch === undefined) continue;
       const strays = ids.filter((id) => !takenBatches.attends(batch, id));
       if (strays.length === 0) continue;
-      const own = { worker, batch, since: revision, adopter: this };
+      const own = { worker, batch, adopter: this };
       const rest = (await rescueOwn(store, runtime, own, strays))
         ? takenBatches.leftOver(batch)
         : [];

@@ -13,7 +13,7 @@ import { outcomeUnknown } from "../../broker/moves/rescue.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
+import { StoreUnavailableError } from "../../store/store-errors.ts";
 import {
   type Attempt,
   attemptHolds,
@@ -73,6 +73,12 @@ export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
   return { kind: "failed", error: outcomeUnknown(run.attempt.ready, why), reason: "no-retry" };
 }
 
+/** @throws StoreUnavailableError (`STORE_UNAVAILABLE`) while the task still has the attempt. */
+export function requireAttemptOver({ fence, heldAt = fence }: Attempt, task: StoredTask): void {
+  if (task.stateRevision !== heldAt) return;
+  throw new StoreUnavailableError(`The end of task ${task.id} is not stored yet.`, "no");
+}
+
 /**
  * Keeps the result of an attempt that has lost its task, if the task ended with that attempt.
  *
@@ -83,11 +89,10 @@ export async function keepLateResult(
   result: unknown,
   { store, runtime, giveUp }: AttemptRunDeps,
 ): Promise<void> {
-  const { id, state: own, fence, heldAt = fence } = run.attempt;
+  const { id, state: own } = run.attempt;
   const agent = run.agentCalls?.facts?.agent;
   const decide = (task: StoredTask) => {
-    // The outcome was refused, so a read that still shows the attempt is stale.
-    if (task.stateRevision === heldAt) requireSince(task.readRevision + 1, task.readRevision);
+    requireAttemptOver(run.attempt, task);
     const { state, worker, attempt } = task.state ?? {};
     const isIts = worker === own.worker && attempt === own.attempt;
     if (!isIts || (state !== "failed" && state !== "cancelled")) return { answer: undefined };

@@ -15,7 +15,6 @@ import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelForForgottenNode } from "../../broker/nodes/forget.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Part } from "../../store/part.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { readLogRecords } from "../../task/attempts/log.ts";
 import { fieldsOfCall } from "../../task/codec/user-fields.ts";
@@ -173,8 +172,7 @@ export class AttemptCalls implements AgentCalls {
     // `forget` itself finds the tasks that name their agent.
     if (spec?.agent === agent) return false;
     const { store, runtime, giveUp } = this.#deps;
-    const fresh = new StoreSince(store, attempt.fence);
-    const cancel = () => cancelForForgottenNode(fresh, runtime.clock, attempt.id, agent);
+    const cancel = () => cancelForForgottenNode(store, runtime.clock, attempt.id, agent);
     const result = await untilAnswered(cancel, runtime, giveUp);
     if (result === "cancelled") return true;
     this.forgottenSeen = result;
@@ -220,7 +218,7 @@ export class AttemptCalls implements AgentCalls {
     const { store, runtime } = this.#deps;
     const { attempt, output, signal } = this.#run;
     if (!attempt.state.logged || output.relayed) return;
-    const read = () => readLogRecords(new StoreSince(store, attempt.fence), attempt.id);
+    const read = () => readLogRecords(store, attempt.id);
     const records = await untilAnswered(read, runtime, signal);
     output.relayed ??= records.findLast(({ relayed }) => relayed)?.relayed;
   }
@@ -316,7 +314,7 @@ export class AttemptCalls implements AgentCalls {
     const { store, runtime, giveUp } = this.#deps;
     const { id } = this.#run.attempt;
     for (const agent of this.#agents("open", "offered")) {
-      const read = () => readAcceptance(store, { agent, id }, since);
+      const read = () => readAcceptance(store, { agent, id });
       for (;;) {
         const found = await untilAnswered(read, runtime, giveUp);
         if (!found || !isUnderWay(found) || found.record.fence > since) break;

@@ -23,11 +23,9 @@ export function holdingCommit(
   commit: EndingCommit,
 ): EndingCommit {
   return async (ending) => {
-    const { ready, state, fence } = run.attempt;
-    const stateRevision = Math.max(fence, run.workflow?.journal.revision ?? 0);
+    const { ready, state } = run.attempt;
     const calls = run.agentCalls || state.accepted ? run.agentCalls?.known : "none";
-    const hold = () =>
-      holdingPermits(worker.store, { spec: ready, state, stateRevision, calls }, ending.part);
+    const hold = () => holdingPermits(worker.store, { spec: ready, state, calls }, ending.part);
     const part = await untilAnswered(hold, worker.runtime, worker.giveUp);
     const result = await commit({ ...ending, part });
     const holds = part !== ending.part || run.spec?.inherited;
@@ -44,7 +42,7 @@ export async function releaseAfterCalls(
 ): Promise<void> {
   try {
     await agentCalls?.over(since);
-    await releaseHolds(store, `${attempt.id}#`, since);
+    await releaseHolds(store, `${attempt.id}#`);
   } catch {
     // The Beat frees them.
   }

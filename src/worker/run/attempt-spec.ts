@@ -2,7 +2,6 @@ import { NEXT_STAGE } from "../../base/async/next-stage.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { getSince } from "../../store/read-since.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { fieldsOfSpec } from "../../task/codec/user-fields.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -32,9 +31,9 @@ function isEncodedSpec({ input, parentInputs, ending, hookOf }: SpecRecord): boo
  */
 export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<SpecRecord> {
   const { store, runtime, giveUp, coder } = deps;
-  const { id, fence } = run.attempt;
+  const { id } = run.attempt;
   if (!run.spec) {
-    const read = () => getSince(store, taskKey(id, "spec"), fence);
+    const read = () => store.get(taskKey(id, "spec"));
     const entry = await untilAnswered(read, runtime, giveUp);
     run.spec = entry && readOr(entry, decodeSpec);
     run.specBytes = entry?.value.byteLength ?? 0;
@@ -57,9 +56,9 @@ export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<S
  * that fails, the journal reads them itself, and handles the error.
  */
 export function readStepsBesideSpec(run: AttemptRun, { store, coder }: AttemptRunDeps): void {
-  const { id, fence, state } = run.attempt;
+  const { id, state } = run.attempt;
   if (!hasSteps(state)) return;
   // An envelope must not pass for the result of a step.
   const decoded = decodingStore(store, coder, (error) => Promise.reject(error));
-  run.stepsRead = readAllSteps(decoded, id, fence).catch(() => undefined);
+  run.stepsRead = readAllSteps(decoded, id).catch(() => undefined);
 }

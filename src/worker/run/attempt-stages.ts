@@ -94,8 +94,7 @@ export async function runStages(
     if (run.attempt.state.logged) await run.recallStreams();
 
     // 4. Begin, unless it is too late by now.
-    const isStopped =
-      mayBeMarked(run, spec) && (await isTerminated(deps, run.attempt, spec, run.attempt.fence));
+    const isStopped = mayBeMarked(run, spec) && (await isTerminated(deps, run.attempt, spec));
     if (isStopped) return { kind: "released" };
     const refused = refusedStart(run, spec, deps);
     if (refused) return refused;

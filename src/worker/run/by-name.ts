@@ -8,7 +8,6 @@
 import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { getSince } from "../../store/read-since.ts";
 import { LATE, OPTION_TABLE, resolveDelayOptions } from "../../task/define/enqueue-options.ts";
 import { resolveLimits } from "../../task/define/limit-options.ts";
 import type { OptionRow } from "../../task/define/option-cells.ts";
@@ -99,7 +98,7 @@ export async function withRequestRevision(
   spec: SpecRecord,
 ): Promise<SpecRecord> {
   if (!task?.callsAgent) return spec;
-  const read = () => getSince(store, taskKey(attempt.id, "spec"), attempt.fence);
+  const read = () => store.get(taskKey(attempt.id, "spec"));
   const entry = await untilAnswered(read, runtime, giveUp);
   return entry ? { ...spec, requestRevision: entry.modRevision } : spec;
 }

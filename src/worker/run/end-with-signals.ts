@@ -34,16 +34,13 @@ export async function endWithSignals(
 ): Promise<Ended | undefined> {
   const { store, runtime, giveUp } = deps;
   const { id } = attempt;
-  let knownAt = run.workflow?.journal.revision ?? attempt.fence;
-  const read = () => untilAnswered(() => readStartSignals(store, id, knownAt), runtime, giveUp);
+  const read = () => untilAnswered(() => readStartSignals(store, id), runtime, giveUp);
   let signals = await read();
   while (signals.unread === 0) {
     const { revision } = signals;
-    const unlessSignalled: EndingCommit = async (ending) => {
+    const unlessSignalled: EndingCommit = (ending) => {
       const guards = [...ending.part.guards, keyUnchanged(startKey(id), revision)];
-      const result = await commit({ ...ending, part: { ...ending.part, guards } });
-      knownAt = result.revision;
-      return result;
+      return commit({ ...ending, part: { ...ending.part, guards } });
     };
     const ended = await endAttempt(unlessSignalled, attempt, outcome, facts);
     if (ended) return ended;
@@ -71,13 +68,13 @@ export async function endWithSignals(
 /** Publishes `etask:task:signals-unread` if a workflow has ended over signals. Never rejects. */
 export async function reportUnread(
   { store }: AttemptRunDeps,
-  { attempt, workflow }: AttemptRun,
+  { attempt }: AttemptRun,
   { kind }: Ended,
 ): Promise<void> {
   if (!ENDS.includes(kind) || !hasListeners("etask:task:signals-unread")) return;
-  const { id, fence } = attempt;
+  const { id } = attempt;
   try {
-    const unread = await readUnread(store, id, workflow?.journal.revision ?? fence);
+    const unread = await readUnread(store, id);
     // A later signal may have started the task again.
     const task = unread.length > 0 ? await readTask(store, id) : undefined;
     if (!task?.state || !isFinal(task.state.state)) return;

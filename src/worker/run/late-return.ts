@@ -3,7 +3,6 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { orphaned } from "../../broker/moves/cancel.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
-import { getSince } from "../../store/read-since.ts";
 import { isDirective } from "../../task/define/outcome.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
@@ -24,7 +23,7 @@ export async function lateReturn(
   if (!spec.parent || !attempt.state.undo) return undefined;
   const above = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), overKey(id)]);
   const [own, ...others] = await inLanes([taskKey(spec.id, "cancel"), ...above], (key) =>
-    journal.patiently(() => getSince(store, key, journal.revision)),
+    journal.patiently(() => store.get(key)),
   );
   if (!own && !others.some(Boolean)) return undefined;
   const cancelRequest = own && readOr(own, decodeCancel);

@@ -6,7 +6,6 @@ import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { lateExitPart } from "../../broker/moves/late-exit.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { type Part, put } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";
@@ -15,7 +14,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { attemptWithExit, exitIn, withExit } from "../../task/stopped-program.ts";
-import { keepLateResult } from "./at-most-once.ts";
+import { keepLateResult, requireAttemptOver } from "./at-most-once.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
@@ -56,10 +55,9 @@ export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promis
 
 async function keepLateExit(run: AttemptRun, exit: TaskFailure, deps: AttemptRunDeps) {
   const { store, runtime, giveUp } = deps;
-  const { id, state: own, fence, heldAt = fence } = run.attempt;
+  const { id, state: own } = run.attempt;
   const decide = (task: StoredTask) => {
-    // The attempt is over, so a read that still shows it is stale.
-    if (task.stateRevision === heldAt) requireSince(task.readRevision + 1, task.readRevision);
+    requireAttemptOver(run.attempt, task);
     const part = exitPart(task, own, exit, runtime.clock.now());
     if (!part) return { answer: undefined };
     return { part: { ...part, guards: [...taskAsRead(task), ...part.guards] }, answer: undefined };

@@ -18,7 +18,6 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Write } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempts/attempt.ts";
 import {
@@ -236,8 +235,8 @@ export class ProgressReporter {
 
   /** The progress of earlier attempts, which a wait must not hide. */
   async #readStored(): Promise<ProgressRecord> {
-    const { id, fence, state } = this.#held.attempt;
-    const entry = await getSince(this.#store, taskKey(id, "progress"), fence);
+    const { id, state } = this.#held.attempt;
+    const entry = await this.#store.get(taskKey(id, "progress"));
     const none = { percent: 0, silent: 1, bySteps: 1, at: this.#runtime.clock.now() } as const;
     const before: Omit<ProgressRecord, "attempt"> =
       (entry && readOr(entry, decodeProgress)) ?? none;

@@ -63,13 +63,12 @@ export async function endWithNextRun(
   way: Way,
 ): Promise<Ended | undefined> {
   const { id, state, heldAt, fence } = attempt;
-  const since = run.journal?.revision ?? fence;
   // The journal knows the direct children, also those whose start is still in flight. Deeper tasks
   // are found by the search for hooks, because the next run has forgotten every step.
   const hasOpenSteps = hasSteps(state) && !facts.stepsEnded;
   const last = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
   const sequence = placeAgain(attempt, facts.nextSequence());
-  const known = { at: facts.at, since, sequence, hasOpenSteps };
+  const known = { at: facts.at, sequence, hasOpenSteps };
   const next = run.journal?.mayLeaveWork
     ? await untilAnswered(() => nextRunAfterHooks(store, last, way, known), runtime, giveUp)
     : nextRun(last, way, known);

@@ -3,8 +3,6 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { undoesFirst } from "../../broker/moves/begin-undo.ts";
-import { getSince } from "../../store/read-since.ts";
-import type { Revision } from "../../store/store.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { isUndoing } from "../../task/records/current.ts";
@@ -35,8 +33,7 @@ export async function undoAttempt(
   const { store, attempt, spec, runtime } = host;
   const { at, cancel, error, reason = "error" } = spec.ending as EndingRecord;
   // The Beat deletes this key when all of the workflow's tasks have ended.
-  const hasOpenTasks = () =>
-    journal.patiently(() => getSince(store, overKey(attempt.id), attempt.fence));
+  const hasOpenTasks = () => journal.patiently(() => store.get(overKey(attempt.id)));
   if (!journal.areTasksOver && (await hasOpenTasks())) {
     const delayMs = checkAgainMs(runtime.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
@@ -50,7 +47,7 @@ export async function undoAttempt(
     const isGivenUp = await giveUpFailedSaves(flow);
     if (!isGivenUp) return { kind: "failed", error: failureOf(failed), reason: "error" };
   }
-  const below = await failedBelow(journal, attempt.fence);
+  const below = await failedBelow(journal);
   if (below) return { kind: "failed", error: below, reason: "error" };
   if (error) {
     const current = withoutUndoFailure(error, attempt.id, journal);
@@ -96,8 +93,8 @@ function isUndoFailureOf(task: string, { undoOf, message }: TaskFailure): boolea
 }
 
 /** The error of a child workflow that could not undo its own steps. */
-async function failedBelow(journal: Journal, since: Revision): Promise<TaskFailure | undefined> {
+async function failedBelow(journal: Journal): Promise<TaskFailure | undefined> {
   const keys = [...journal.tasks].filter(([, { state }]) => state?.undo).map(([key]) => key);
-  const reads = await inLanes(keys, (key) => journal.readTask(key, since));
+  const reads = await inLanes(keys, (key) => journal.readTask(key));
   return reads.find(({ state }) => state?.state === "failed" && isUndoing(state))?.state?.error;
 }

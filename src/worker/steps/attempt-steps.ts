@@ -232,8 +232,8 @@ export class AttemptSteps implements StepsHost {
     return this.run.forgetShown((step) => steps.has(step));
   }
 
-  isTerminated(since: Revision): Promise<boolean> {
-    return isTerminated(this.#deps, this.attempt, this.spec, since);
+  isTerminated(): Promise<boolean> {
+    return isTerminated(this.#deps, this.attempt, this.spec);
   }
 
   pauses(error: unknown): void {

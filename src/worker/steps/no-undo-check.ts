@@ -6,8 +6,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { terminateBelow } from "../../broker/moves/terminate.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { getSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -25,13 +24,10 @@ export function isTerminated(
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
   attempt: Attempt,
   spec: SpecRecord,
-  since: Revision,
 ): Promise<boolean> {
   const check = async () => {
-    const seen = await inLanes(possibleMarks(spec), (id) =>
-      terminateBelow(store, runtime.clock, id, since),
-    );
-    const entry = await getSince(store, taskKey(spec.id, "state"), Math.max(since, ...seen));
+    await inLanes(possibleMarks(spec), (id) => terminateBelow(store, runtime.clock, id));
+    const entry = await store.get(taskKey(spec.id, "state"));
     const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
     const own = attempt.state;
     return state !== "running" || worker !== own.worker || takenAt !== own.takenAt;

@@ -14,7 +14,6 @@
 
 import { CANVAS } from "../../base/values/canvas-names.ts";
 import { type CanvasInput, partsOf } from "../../canvas/plan.ts";
-import { getSince } from "../../store/read-since.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -84,8 +83,8 @@ export class StepProgress {
 
   /** Reads the progress from before this attempt, and whether the handler reported it. */
   async #recall(): Promise<void> {
-    const { id, fence } = this.#host.attempt;
-    const entry = await getSince(this.#deps.store, taskKey(id, "progress"), fence);
+    const { id } = this.#host.attempt;
+    const entry = await this.#deps.store.get(taskKey(id, "progress"));
     const before = entry && readOr(entry, decodeProgress);
     this.#hasPast = false;
     if (!before) return;

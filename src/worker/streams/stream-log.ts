@@ -17,7 +17,6 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { del, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { pagesOf } from "../../store/range.ts";
-import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { attemptHolds, type HeldAttempt } from "../../task/attempts/attempt.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
@@ -103,8 +102,6 @@ export class StreamLog {
   #created: Revision | undefined;
   #storedHead: StreamHead;
   #headRevision: Revision = 0;
-  /** Reads must be as of this revision or later. */
-  #revision: Revision;
   #lastWrite: { readonly key: string; readonly revision: Revision } | undefined;
   #queue: Change[] = [];
   #queuedBytes = 0;
@@ -122,7 +119,6 @@ export class StreamLog {
     this.#deps = deps;
     this.#run = run;
     this.#base = run.attempt.heldAt ?? run.attempt.fence;
-    this.#revision = this.#base;
     this.head = { floors: {}, firstRound: 1 };
     this.#storedHead = this.head;
   }
@@ -239,11 +235,6 @@ export class StreamLog {
     const last = this.#lastWrite;
     if (!last) return false;
     return ((await this.#deps.store.get(last.key))?.modRevision ?? 0) < last.revision;
-  }
-
-  /** The revision of its last commit. */
-  get revision(): Revision {
-    return this.#revision;
   }
 
   get #prefix(): string {
@@ -370,7 +361,6 @@ export class StreamLog {
       const part = { guards: [attemptHolds(attempt), ...guards], writes, witness };
       const revision = await commitHeld(store, part, runtime, giveUp);
       if (revision !== undefined) {
-        this.#revision = revision;
         this.#lastWrite = { key: witness, revision };
         this.#storedHead = head;
         if (witness === headKey) this.#headRevision = revision;
@@ -427,7 +417,7 @@ export class StreamLog {
 
   #read<T>(read: (store: Store) => Promise<T>): Promise<T> {
     const { store, runtime, giveUp } = this.#deps;
-    return untilAnswered(() => read(new StoreSince(store, this.#revision)), runtime, giveUp);
+    return untilAnswered(() => read(store), runtime, giveUp);
   }
 
   #advance(count: number): string {

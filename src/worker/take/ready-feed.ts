@@ -7,13 +7,12 @@
  * Reads and the watch overtake each other. A task that is put beyond the horizon during a read may
  * be missing from its pages, so the horizon moves no further than that task. If the watch reports a
  * deletion before the page with that entry arrives, the window gets a stale entry, which is
- * harmless. A read that is older than the start of the watch, or than an event beyond the horizon,
- * would hide a task, so it fails and is repeated.
+ * harmless.
  */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import type { KeyRange } from "../../store/range.ts";
-import type { Entry, Revision, Store, WatchEvent } from "../../store/store.ts";
+import type { Entry, Store, WatchEvent } from "../../store/store.ts";
 import { readReady } from "./read-ready.ts";
 import { ReadyScan } from "./ready-scan.ts";
 import { ReadyWindow } from "./ready-window.ts";
@@ -40,8 +39,6 @@ export class ReadyFeed {
   #round = 0;
   /** The smallest key put beyond the horizon since the current scan started. */
   #putBeyond: string | undefined;
-  /** Reads must show the store at this revision or later. */
-  #since: Revision = 0;
 
   constructor(deps: FeedDeps, range: KeyRange, capacity: number) {
     this.#deps = deps;
@@ -58,9 +55,8 @@ export class ReadyFeed {
     return !this.window.complete && this.window.size * 2 < this.window.capacity;
   }
 
-  /** Starts afresh, together with a watch of the changes after revision `after`. */
-  restart(after: Revision = 0): void {
-    this.#since = Math.max(this.#since, after);
+  /** Starts afresh, once the revision is known after which the watch begins. */
+  restart(): void {
     this.#round += 1;
     this.#scanning = undefined;
     this.window.restart();
@@ -103,7 +99,7 @@ export class ReadyFeed {
     this.#putBeyond = undefined;
     const wanted = Math.max(capacity - size, this.#reach);
     this.#scan ??= new ReadyScan(this.#deps.store, this.window.range);
-    const page = await this.#scan.next(horizon, wanted, this.#since, this.window.beyond);
+    const page = await this.#scan.next(horizon, wanted, this.window.beyond);
     // The page is useless if the window was restarted or had to drop its end meanwhile.
     if (this.#round === round && this.window.horizon === horizon) {
       const left = (this.window.beyond ?? 0) - page.entries.length;
@@ -116,9 +112,8 @@ export class ReadyFeed {
     this.#deps.changed();
   }
 
-  #noteBeyond({ key, modRevision }: Entry): void {
+  #noteBeyond({ key }: Entry): void {
     this.window.countBeyond();
-    this.#since = Math.max(this.#since, modRevision);
     if (this.#putBeyond === undefined || key < this.#putBeyond) this.#putBeyond = key;
   }
 }

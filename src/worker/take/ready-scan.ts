@@ -1,6 +1,5 @@
 import { afterKey, type KeyRange } from "../../store/range.ts";
-import { requireSince } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import { isLineKey } from "../../task/keys/limit-keys.ts";
 import {
   idlePrefix,
@@ -51,17 +50,14 @@ export class ReadyScan {
    * Reads from `cursor` on, but not before the shard's start, until it has `limit` entries or has
    * reached the shard's end. `rest` is the expected number of entries from `cursor` on. It affects
    * only the cost.
-   *
-   * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
    */
-  async next(cursor: string, limit: number, since: Revision = 0, rest?: number): Promise<ScanPage> {
+  async next(cursor: string, limit: number, rest?: number): Promise<ScanPage> {
     const isShort = rest !== undefined && rest <= SHORT_REST_MAX && isLineKey(this.#shard.start);
     const entries: Entry[] = [];
     let start = cursor < this.#shard.start ? this.#shard.start : cursor;
     while (entries.length < limit && start < this.#shard.end) {
       const end = isShort ? this.#shard.end : this.#stepEnd(start);
       const page = await this.#store.range({ start, end }, { limit: limit - entries.length });
-      requireSince(since, page.revision);
       entries.push(...page.entries);
       const last = page.entries.at(-1);
       this.#adapt(page.entries.length, page.more, limit);

@@ -129,7 +129,7 @@ export class ShardFollower {
     head ??= headIn(await store.range(range, { limit: capacity }), range);
     this.revision = head.revision;
     this.skipped = 0;
-    this.#feed.restart(head.revision);
+    this.#feed.restart();
     this.window.extend(head.horizon);
     for (const entry of head.entries) this.#feed.insert(entry);
     if (head !== given) changed();

@@ -306,7 +306,7 @@ test.concurrent(
     await fleet.start("once", "b");
     await fleet.begun(2);
     await fleet.startAgent("a");
-    await until(async () => (await readAcceptance(store, { agent: "a", id: "a" }, 0))?.record.end);
+    await until(async () => (await readAcceptance(store, { agent: "a", id: "a" }))?.record.end);
     await tasks.cancel("a", { grace: 0 });
     await fleet.reaches("a", "cancelled");
     await until(async () => (await tasks.get("a"))?.lateResult);

@@ -6,9 +6,8 @@ import { forgetNode } from "../../../src/broker/nodes/forget.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
-import type { KeyRange } from "../../../src/store/range.ts";
-import type { RangeOptions } from "../../../src/store/store.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
+import { createStaleStore } from "../../system/sim/stale-store.ts";
 import { openCluster, WAIT } from "./cluster.ts";
 
 type Input = { node: string; deaf?: boolean };
@@ -21,12 +20,9 @@ test("forget does not succeed on a stale list of tasks", async () => {
   await (await cluster.startAgent("n")).stop();
   const revision = await currentRevision(store);
   await work.delay(N, { id: "format" });
-  class StaleStore extends PassingStore {
-    override range(range: KeyRange, options?: RangeOptions) {
-      return super.range(range, { ...options, revision });
-    }
-  }
-  const forgetting = forgetNode(new StaleStore(store), systemClock, "n");
+  const reads = createStaleStore(store);
+  reads.stale("task/", revision);
+  const forgetting = forgetNode(reads.store, systemClock, "n");
   await expect(forgetting).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
   expect((await agents.forget("n")).ids).toEqual(["format"]);
 });

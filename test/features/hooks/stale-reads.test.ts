@@ -35,7 +35,7 @@ test("a new run is deferred when a stale read shows a forgotten step as running"
   }));
 
   const last = { ...task, state: task.state };
-  const facts = { at: task.state.at, sequence: "0", hasOpenSteps: false, since: revision };
+  const facts = { at: task.state.at, sequence: "0", hasOpenSteps: false };
   const run = await nextRunAfterHooks(stale, last, { is: "restart", signalsRead: 0 }, facts);
 
   expect(isDeferred(run.state)).toBe(true);

@@ -52,7 +52,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     await using world = createWorld();
     const { decorate, mark, back } = restorable(world);
     const reads = createStaleStore(world.store);
-    const app = await world.app([echo], { decorate: () => decorate(reads.store) });
+    const app = await world.app([echo], { decorate: () => decorate(reads.driver) });
     mark();
     const restored = back({ ...way, outageMs: 1_000 });
     const enqueued = echo.delay(1);

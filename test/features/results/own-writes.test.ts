@@ -12,6 +12,10 @@ class Lagging extends PassingStore {
   /** The next read is as of this revision. */
   staleAt: Revision | undefined;
 
+  override get hasLosslessWatches() {
+    return false;
+  }
+
   override async *watch(range: KeyRange, options: WatchOptions) {
     for await (const batch of this.below.watch(range, options)) {
       await this.delay();

@@ -120,6 +120,6 @@ test("no undo: a mark that a removal has missed is deleted", async () => {
   const writes = noUndoWrites("gone", { at: 0, graceMs: 0 });
   await world.store.commit([{ guards: [], writes: writes.slice(0, 1) }]);
   expect(await world.store.get(noUndoKey("gone"))).toBeDefined();
-  await terminateBelow(world.store, world.clock, "gone", 0);
+  await terminateBelow(world.store, world.clock, "gone");
   expect(await world.store.get(noUndoKey("gone"))).toBeUndefined();
 });

@@ -142,6 +142,6 @@ test("retention 0: the answer to the last signal reaches a caller that reads lat
   const asked = await app.services.editor.sendAsking("f", go, undefined);
   await world.clock.advance(100);
   expect(await app.tasks.get("f")).toBeUndefined();
-  const answer = answerUnder(app.services, asked, asked.at);
+  const answer = answerUnder(app.services, asked);
   expect(await world.drive(answer)).toEqual({ value: "bye" });
 });

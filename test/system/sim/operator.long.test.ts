@@ -22,7 +22,7 @@ test.each([
     name: "the caller leaves the tasks below to the Beat",
     caughtBy: "O1",
     file: "src/broker/moves/cancel.ts",
-    find: "await terminateBelow(store, clock, id, revision).catch(leaveToBeat)",
+    find: "await terminateBelow(store, clock, id).catch(leaveToBeat)",
     replace: "await undefined",
   },
   {

@@ -1,9 +1,14 @@
+import { DriverEpochs } from "../../../src/store/epochs.ts";
+import { withFreshReads } from "../../../src/store/fresh-reads.ts";
 import { type KeyRange, keyRange } from "../../../src/store/range.ts";
 import type { Entry, RangeOptions, RangePage, Revision, Store } from "../../../src/store/store.ts";
 
 /** A store some of whose reads are old, as those of etcd 3.4 may be. */
 export interface StaleStore {
+  /** Wrapped as `openStore` wraps etcd's driver. */
   readonly store: Store;
+  /** Without that wrapper. */
+  readonly driver: Store;
   /**
    * Reads that begin with `prefix` show the store as of `revision`, until `fresh` is called or
    * `count` of them have been answered.
@@ -28,8 +33,9 @@ export function createStaleStore(inner: Store): StaleStore {
   };
   const get = async (key: string): Promise<Entry | undefined> =>
     (await range(keyRange(key), { limit: 1 })).entries[0];
-  const store: Store = {
+  const driver: Store = {
     url: inner.url,
+    epochs: new DriverEpochs(async () => {}),
     get,
     range,
     commit: (parts) => inner.commit(parts),
@@ -41,7 +47,8 @@ export function createStaleStore(inner: Store): StaleStore {
     [Symbol.asyncDispose]: () => inner.close(),
   };
   return {
-    store,
+    store: withFreshReads(driver),
+    driver,
     stale: (start, at, count = Number.POSITIVE_INFINITY) => {
       prefix = start;
       revision = at;

@@ -163,10 +163,11 @@ test("regressions: a read from before a step existed does not count as its end",
   await using world = createWorld();
   const before = await currentRevision(world.store);
   const app = await world.app([], { beat: false });
-  const { revision } = await app.enqueue("echo", "hello", { id: "t/step" });
+  await app.enqueue("echo", "hello", { id: "t/step" });
   const reads = createStaleStore(world.storage.open());
+  await currentRevision(reads.store);
   reads.stale("task/", before);
-  await expect(cancelOrphan(reads.store, world, "t/step", revision)).rejects.toMatchObject({
+  await expect(cancelOrphan(reads.store, world, "t/step")).rejects.toMatchObject({
     code: "STORE_UNAVAILABLE",
   });
 });

@@ -1,6 +1,5 @@
 /** The recorded steps that a call of the handler has not requested; see `divergence.ts`. */
 
-import { requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import { isRaceKey, mailRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
@@ -115,7 +114,6 @@ export class MissingRecords {
     const { host, journal } = this.#flow;
     const [first] = await journal.patiently(async () => {
       const page = await host.store.range(mailRange(host.attempt.id, of), { limit: 1 });
-      requireSince(journal.revision, page.revision);
       journal.sawSignals(page.revision);
       return page.entries;
     });

@@ -195,8 +195,8 @@ export interface StepsHost extends StepsDeps {
   shows?(key: string, name: string, prefix: string): void;
   /** Awaited before the tasks of forgotten steps are removed. */
   forgets?(steps: ReadonlyMap<string, unknown>): Promise<void>;
-  /** Whether a cancel without undos has ended this task, or one above it, as of `since`. */
-  isTerminated?(since: Revision): Promise<boolean>;
+  /** Whether a cancel without undos has ended this task, or one above it. */
+  isTerminated?(): Promise<boolean>;
   /** Called when an error pauses the workflow. */
   pauses?(error: unknown): void;
   /** Ends the attempt, and abandons the handler where it waits. */

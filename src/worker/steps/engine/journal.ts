@@ -13,7 +13,6 @@ import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PART_OPS_MAX, partBytes } from "../../../store/limits.ts";
 import { keyUnchanged, put, type Write } from "../../../store/part.ts";
 import { keyRange } from "../../../store/range.ts";
-import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
@@ -106,8 +105,8 @@ export class Journal {
   readonly generation: number;
   /** The child tasks, by step key. */
   readonly tasks: Map<string, TaskRead> = new Map();
-  /** Reads must be as of this revision or later. */
-  revision: Revision;
+  /** The revision of the latest record that this attempt has stored, or else its fence. */
+  wroteAt: Revision;
   /** Which failures run again; set by {@link load} if the task was retried manually. */
   retry: ManualRetry | undefined;
   /** The history has been read, or the task has none. */
@@ -127,13 +126,11 @@ export class Journal {
   #hasForgottenTasks = false;
   /** The revision of the latest read of signals, until {@link confirmSignals} has checked it. */
   #signalsReadAt: Revision = 0;
-  /** The revision of the latest record that this attempt has stored under its fence. */
-  #wroteAt: Revision = 0;
 
   constructor(host: StepsHost) {
     this.#host = host;
     this.generation = generationOf(host.attempt.state);
-    this.revision = host.attempt.fence;
+    this.wroteAt = host.attempt.fence;
     this.isLoaded = !mayHaveHistory(host.attempt);
   }
 
@@ -141,18 +138,16 @@ export class Journal {
   async load(begun?: Promise<AllSteps | undefined>): Promise<void> {
     const { store, attempt, spec } = this.#host;
     if (this.isLoaded) return;
-    const read = () => readAllSteps(store, attempt.id, attempt.fence);
+    const read = () => readAllSteps(store, attempt.id);
     const { records, passed } = (await begun) ?? (await this.patiently(read));
     const { diverged: _ofLastPause, ...findings } = passed;
     this.#passed = findings;
     await this.#remove(new Map(takeForgotten(spec, records)));
     this.#loaded = this.#passed;
-    if (!this.#host.isDry) {
-      this.revision = await this.patiently(() => deleteDiscarded(store, spec, this.revision));
-    }
+    if (!this.#host.isDry) await this.patiently(() => deleteDiscarded(store, spec));
     for (const [key, stored] of records) this.#keep(key, stored);
     const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
-    await inLanes(tasks, ([key]) => this.readTask(key, attempt.fence));
+    await inLanes(tasks, ([key]) => this.readTask(key));
     this.isLoaded = true;
     // An undo replays the generation that it undoes, however often it is retried itself.
     const { generation } = spec.ending ?? this;
@@ -213,25 +208,23 @@ export class Journal {
     return revision ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Reads the task of a step, as of `since` or later. */
-  async readTask(key: string, since: Revision): Promise<TaskRead> {
+  /** Reads the task of a step. */
+  async readTask(key: string): Promise<TaskRead> {
     const { store, attempt, runtime } = this.#host;
     const id = `${attempt.id}/${key}`;
     const seenTime = runtime.clock.now();
     const read = await this.patiently(async (): Promise<TaskRead> => {
       const own = this.#ownSuccess(key);
-      if (own) return { ...own, seenAt: Math.max(since, own.revision), seenTime };
+      if (own) return { ...own, seenAt: own.revision, seenTime };
       const page = await store.range(keyRange(taskKey(id, "state")), { limit: 1 });
-      requireSince(since, page.revision);
       const [entry] = page.entries;
       const state = entry && readOr(entry, decodeState);
       const seen = { seenAt: page.revision, seenTime, revision: entry?.modRevision ?? 0, state };
       if (!state || state.state === "succeeded") return seen;
       const hasFailed = isFinal(state.state);
       if (!hasFailed && !(state.undo && generationOf(state) > 1)) return seen;
-      const { task, readRevision } = await readRecords(store, id);
-      requireSince(page.revision, readRevision);
-      if (seen.revision > attempt.fence) await this.#requireHeld(page.revision);
+      const { task } = await readRecords(store, id);
+      if (seen.revision > attempt.fence) await this.#requireHeld();
       return { ...seen, failed: hasFailed ? task : undefined, first: task && atFirstEnd(task) };
     });
     this.tasks.set(key, read);
@@ -257,20 +250,19 @@ export class Journal {
 
   /** Whether a later attempt may have consumed signals before this one read them. */
   get mayMissSignals(): boolean {
-    const { attempt, isDry } = this.#host;
-    return this.#signalsReadAt > Math.max(attempt.fence, this.#wroteAt) && !isDry;
+    return this.#signalsReadAt > this.wroteAt && !this.#host.isDry;
   }
 
   /** Rules out {@link mayMissSignals}. Rejects if the attempt has lost its task. */
   async confirmSignals(): Promise<void> {
-    await this.patiently(() => this.#requireHeld(this.#signalsReadAt));
+    await this.patiently(() => this.#requireHeld());
     this.#signalsReadAt = 0;
   }
 
   /** What was read may be due to a later attempt, and then this one must not act on it. */
-  async #requireHeld(since: Revision): Promise<void> {
+  async #requireHeld(): Promise<void> {
     const { store, attempt } = this.#host;
-    const entry = await getSince(store, taskKey(attempt.id, "state"), since);
+    const entry = await store.get(taskKey(attempt.id, "state"));
     const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
     const own = attempt.state;
     if (state === "running" && worker === own.worker && takenAt === own.takenAt) return;
@@ -332,8 +324,7 @@ export class Journal {
   /** Notes that a record was stored at a revision. */
   stored({ key, record }: Draft, revision: Revision): StoredStep {
     const stored = { record, revision, created: this.get(key)?.created ?? revision };
-    this.revision = Math.max(this.revision, revision);
-    this.#wroteAt = Math.max(this.#wroteAt, revision);
+    this.wroteAt = Math.max(this.wroteAt, revision);
     this.#keep(key, stored);
     return stored;
   }

@@ -9,7 +9,6 @@ import { inLanes } from "../../../base/async/lanes.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
-import type { Revision } from "../../../store/store.ts";
 import { following, latest, START } from "../../../task/steps/history-position.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
 import type { LateBranches } from "../heuristics/late-branches.ts";
@@ -237,7 +236,7 @@ export class Loop implements StepLoop {
           action.steps.map(({ work }) => work as TaskWork),
         );
       case "read":
-        return this.#read(action.steps, action.since);
+        return this.#read(action.steps);
       case "record":
         return this.#record(action.step, action.cause);
       case "postpone":
@@ -273,10 +272,9 @@ export class Loop implements StepLoop {
     }
   }
 
-  #read(steps: readonly Step[], since: Revision): Promise<unknown> {
+  #read(steps: readonly Step[]): Promise<unknown> {
     const shared = new Map<string, Promise<never>>();
     const reading: Reading = {
-      since: Math.max(since, this.#flow.journal.revision),
       time: this.#flow.host.runtime.clock.now(),
       once: (name, read) => {
         if (!shared.has(name)) shared.set(name, read() as Promise<never>);

@@ -56,7 +56,7 @@ export type Action<S> =
   | { readonly do: "check" | "start"; readonly steps: readonly S[] }
   /** A handler that `rests` gives up its slot first, so that one of these tasks may get it. */
   | { readonly do: "start tasks"; readonly steps: readonly S[]; readonly rests: boolean }
-  | { readonly do: "read"; readonly steps: readonly S[]; readonly since: Revision }
+  | { readonly do: "read"; readonly steps: readonly S[] }
   | { readonly do: "record"; readonly step: S; readonly cause: "timer" | "arrival" }
   | { readonly do: "deliver" | "postpone"; readonly step: S }
   /** Until something changes, at most for `ms`. */
@@ -318,7 +318,7 @@ function readBehind<S extends StepStatus>(
   const behind = inState(steps, "open").filter(
     (step) => isWanted(step) && (step.state.seenAt < since || step.state.seenTime < time),
   );
-  return behind.length > 0 ? { do: "read", steps: behind, since } : undefined;
+  return behind.length > 0 ? { do: "read", steps: behind } : undefined;
 }
 
 /** Rule 4: a wait that has lost a race takes no signal. */

@@ -92,7 +92,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   const staying = new Set<string>();
   let hooked: string | undefined;
   let isUnderWay = isUndoing(attempt.state);
-  for await (const below of tasksBelow(store, attempt.id, { since: attempt.fence })) {
+  for await (const below of tasksBelow(store, attempt.id)) {
     const { task } = below;
     const [child = task.id] = tasksBetween(attempt.id, task.id);
     const key = stepOfTask(child.slice(attempt.id.length + 1), forgotten);
@@ -119,7 +119,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   const removals: { readonly key: string; readonly part: Part }[] = [];
   for (const { key, task } of children) {
     const guards = [attemptHolds(attempt), ...taskAsRead(task)];
-    const ended = { id: task.id, since: task.readRevision, guards };
+    const ended = { id: task.id, guards };
     const isEmpty = async () => !hasSteps(task.state) || (await removeTree(store, ended)).isEmpty;
     if (!staying.has(task.id) && (await isEmpty())) removals.push({ key, part: removePart(task) });
     else left.add(key);

@@ -34,10 +34,7 @@ export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   if (waits.needsBell) {
     const key = bellKey(attempt.id);
     const notifiedAt = (await journal.patiently(() => store.get(key)))?.modRevision ?? 0;
-    if (notifiedAt > waits.seenAt) {
-      journal.revision = Math.max(journal.revision, notifiedAt);
-      return void readAgain(engine);
-    }
+    if (notifiedAt > waits.seenAt) return void readAgain(engine);
     guards.push(keyUnchanged(key, notifiedAt));
   }
   return { ...sleep, guards, ...(await host.slot.beforeSleep()) };

@@ -4,7 +4,6 @@ import { createDeferred } from "../../../base/async/deferred.ts";
 import { isStoryFollowed, tell } from "../../../base/events/story.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import type { Write } from "../../../store/part.ts";
-import type { Revision } from "../../../store/store.ts";
 import { StepFailedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { eventPosition, START } from "../../../task/steps/history-position.ts";
@@ -94,8 +93,6 @@ export interface StepSeed {
 
 /** Shared by the steps that are read in one pass. */
 export interface Reading {
-  /** Reads must be as of this revision or later. */
-  readonly since: Revision;
   /** When the pass began. */
   readonly time: number;
   /** Calls `read` once for each name in this pass. */

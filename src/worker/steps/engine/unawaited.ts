@@ -20,7 +20,7 @@ export async function requireSucceeded({ journal }: Engine, steps: readonly Step
   for (const { key, name, kind, state, hasResult } of steps) {
     if (hasResult) continue;
     const isUnread = kind === "task" && state.is === "open";
-    const task = isUnread ? await journal.readTask(key, journal.revision) : undefined;
+    const task = isUnread ? await journal.readTask(key) : undefined;
     const stored = journal.get(key);
     if (!stored || !hasSucceeded(stored, task)) throw notAwaited(name);
   }

@@ -65,7 +65,7 @@ export class LateBranches {
       const leftMs = ms - idleMs;
       longest = Math.max(longest, leftMs);
       if (leftMs > 0) continue;
-      const since = Math.min(position[0], journal.revision);
+      const since = Math.min(position[0], journal.wroteAt);
       journal.passed = { ...journal.passed, steps: { ...steps, [key]: { ...passed, since } } };
     }
     return longest;

@@ -3,7 +3,7 @@ import { within } from "../../../base/async/within.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { withoutUrlPasswords } from "../../../base/security/url-passwords.ts";
 import { del, put, type Write } from "../../../store/part.ts";
-import type { Entry, RangePage, Revision } from "../../../store/store.ts";
+import type { Entry, RangePage } from "../../../store/store.ts";
 import type { CallbackOptions } from "../../../task/define/callback.ts";
 import { parseWith } from "../../../task/define/input.ts";
 import { sentKey } from "../../../task/keys/step-keys.ts";
@@ -80,9 +80,8 @@ export class CallbackWork implements StepWork, Mailbox {
   }
 
   /** Refuses invalid values up to the first valid one, which it returns as the schema's output. */
-  async unread(host: StepsHost, signal: string, since: Revision): Promise<RangePage> {
-    const { journal } = this.step.engine;
-    const page = await unreadSignals(host, signal, Math.max(since, journal.revision));
+  async unread(host: StepsHost, signal: string): Promise<RangePage> {
+    const page = await unreadSignals(host, signal);
     for (const entry of inOrder(page.entries)) {
       const mail = readOr(entry, decodeMail);
       const { value, error } = await this.#check(mail?.value);
@@ -90,10 +89,9 @@ export class CallbackWork implements StepWork, Mailbox {
         return { ...page, entries: [{ ...entry, value: WITH_STEPS.encode({ ...mail, value }) }] };
       }
       const writes = this.consume(entry, { error });
-      const refusedAt = await host.commits.commit({ guards: [], writes });
-      journal.revision = Math.max(journal.revision, refusedAt);
+      await host.commits.commit({ guards: [], writes });
     }
-    return page.more ? this.unread(host, signal, since) : { ...page, entries: [] };
+    return page.more ? this.unread(host, signal) : { ...page, entries: [] };
   }
 
   consume(mail: Entry, answer: Answer = {}): Write[] {

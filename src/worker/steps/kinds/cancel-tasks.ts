@@ -48,21 +48,20 @@ export async function cancelUnstarted(
       cancelledPart(task, currentState(task.spec, task.state), { reason, at }, facts),
     );
     const results = await commitUntilKnown(store, parts, runtime, giveUp);
-    for (const [index, { applied, revision }] of results.entries()) {
-      journal.revision = Math.max(journal.revision, revision);
+    for (const [index, { applied }] of results.entries()) {
       if (!applied) started.push(tasks[index]?.id as string);
     }
   };
   const waiting: StoredTask[] = [];
   let mayHold = false;
-  for await (const task of readMany(host, key, journal.revision)) {
+  for await (const task of readMany(host, key)) {
     mayHold ||= task.spec.parent?.stops === 1;
     if (isUnstarted(task.state)) waiting.push(task);
     else if (!isFinal(currentState(task.spec, task.state).state)) started.push(task.id);
     if (waiting.length === TOGETHER_MAX) await cancel(waiting.splice(0));
   }
   await cancel(waiting);
-  const release = () => releaseHolds(store, `${host.attempt.id}/${key}.`, journal.revision);
+  const release = () => releaseHolds(store, `${host.attempt.id}/${key}.`);
   if (mayHold) await journal.patiently(release);
   return started;
 }

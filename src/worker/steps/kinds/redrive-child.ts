@@ -4,8 +4,6 @@ import { choiceBelow } from "../../../broker/retry/decision.ts";
 import { retryPart } from "../../../broker/retry/retry.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
-import { requireSince } from "../../../store/read-since.ts";
-import type { Revision } from "../../../store/store.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
@@ -20,7 +18,7 @@ import { parentRecord } from "./held-above.ts";
 /**
  * Runs a failed task once more, after the workflow of which it is a step was retried. It gets the
  * input that the handler gives now, because the old one may be why it failed, and keeps to the
- * handler's `expiresAt`. Returns a revision as of which the task has changed.
+ * handler's `expiresAt`.
  *
  * @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task.
  */
@@ -31,7 +29,7 @@ export function redriveChild(
   { input, limits, tagged, agent, absent }: TakenInput,
   { options: { expiresAt }, parent: drafted }: EnqueueRequest,
   askedAfter?: Position,
-): Promise<Revision> {
+): Promise<void> {
   const { store, runtime, giveUp } = host;
   // A canvas leaves the limits to the task that it starts.
   const own = kindOf(task.spec.name) === task.spec.name ? { limits, tagged, agent } : undefined;
@@ -51,7 +49,7 @@ export function redriveChild(
     ...(drafted?.large && { large: 1 }),
   };
   const asStep = { parent, ...(expiresAt && { expiresAt }), ...(askedAfter && { askedAfter }) };
-  const redrive = async (): Promise<Revision> => {
+  const redrive = async (): Promise<void> => {
     const { attempt } = host;
     const facts = { clock: runtime.clock, sequence: host.nextSequence(), asStep };
     const part = await retryPart(store, task, edit, facts);
@@ -63,11 +61,10 @@ export function redriveChild(
       runtime,
       giveUp,
     );
-    if (result?.applied) return result.revision;
+    if (result?.applied) return;
     if (!(await host.commits.lostBy(attempt))) return redrive();
     const now = await readRecords(store, task.id);
-    requireSince(result?.revision ?? 0, now.readRevision);
-    if (now.stateRevision !== task.stateRevision) return now.readRevision;
+    if (now.stateRevision !== task.stateRevision) return;
     // A call or a permit that the task inherits has changed.
     if (result?.reads[0]?.modRevision === (attempt.heldAt ?? attempt.fence)) return redrive();
     throw new AttemptStaleError(`This attempt no longer holds task ${host.attempt.id}.`);

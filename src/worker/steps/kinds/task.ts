@@ -27,7 +27,7 @@ import { isFinal } from "../../../task/records/state.ts";
 import { ownTags, tagsFollowInput } from "../../../task/tags.ts";
 import type { Started } from "../engine/host.ts";
 import type { Draft, TaskRead } from "../engine/journal.ts";
-import type { Engine, Reading, Step, StepWork } from "../engine/step.ts";
+import type { Engine, Step, StepWork } from "../engine/step.ts";
 import type { Waits } from "../engine/waits.ts";
 import { unobserved } from "../heuristics/awaited.ts";
 import {
@@ -131,8 +131,8 @@ export class TaskWork implements StepWork {
     this.step.state = { is: "ready" };
   }
 
-  async read({ since }: Reading): Promise<void> {
-    this.#saw(await this.step.engine.journal.readTask(this.step.key, since));
+  async read(): Promise<void> {
+    this.#saw(await this.step.engine.journal.readTask(this.step.key));
   }
 
   stop(): void {
@@ -251,10 +251,8 @@ export class TaskWork implements StepWork {
       if (!this.#isShown) await host.streams?.flush();
       const draft = this.#draft?.() as EnqueueRequest;
       const { askedAfter } = this.step.facts;
-      const revision =
-        input && (await redriveChild(host, this.step.key, this.#failed, input, draft, askedAfter));
-      if (revision === undefined) return;
-      journal.revision = Math.max(journal.revision, revision);
+      if (!input) return;
+      await redriveChild(host, this.step.key, this.#failed, input, draft, askedAfter);
       return this.#saw(NOT_READ);
     }
     const { input: schema, wrap, limit } = this.#task;

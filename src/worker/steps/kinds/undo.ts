@@ -7,7 +7,6 @@
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { publish } from "../../../base/events/events.ts";
 import { copyJson } from "../../../base/values/json.ts";
-import { getSince } from "../../../store/read-since.ts";
 import { isDirective, snooze } from "../../../task/define/outcome.ts";
 import {
   type StepContext,
@@ -285,13 +284,13 @@ export class Undos implements StepUndos {
     if (isFirst) await journal.write(attachedKey(key, "undo"), { ...facts, begun: 1 });
     // That write has shown that this attempt holds its task, and there is none above it.
     if (isFirst && possibleMarks(host.spec).length === 0) return true;
-    return !(await host.isTerminated?.(journal.revision));
+    return !(await host.isTerminated?.());
   }
 
   /** The idempotency key of a step's task; its id under `runHandler`, which creates no tasks. */
   async #keyOfTask(id: string): Promise<string> {
     const { host, journal } = this.#flow;
-    const read = () => getSince(host.store, taskKey(id, "spec"), journal.revision);
+    const read = () => host.store.get(taskKey(id, "spec"));
     const entry = await journal.patiently(read);
     const spec = entry && readOr(entry, decodeSpec);
     return spec ? idempotencyKeyOf(spec, { is: "task" }) : id;
@@ -316,7 +315,7 @@ export class Undos implements StepUndos {
     }
     // Its task was never created.
     if (!record || record.error) return "needless";
-    const { state } = await journal.readTask(key, journal.revision);
+    const { state } = await journal.readTask(key);
     if (!state || !isFinal(state.state)) return undefined;
     if (isUndoing(state) && state.error)
       throw new UndoFailedError(`${host.attempt.id}/${key}`, "its steps", state.error.cause);

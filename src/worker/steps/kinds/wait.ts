@@ -2,7 +2,6 @@
 import { isStoryFollowed, tell } from "../../../base/events/story.ts";
 import { PART_OPS_MAX } from "../../../store/limits.ts";
 import { del, keyUnchanged, type Write } from "../../../store/part.ts";
-import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Entry, RangePage, Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { mailRange } from "../../../task/keys/step-keys.ts";
@@ -21,7 +20,7 @@ const MAIL_MAX = 100;
 /** Where a wait gets its signals. */
 export interface Mailbox {
   /** The signals of which it takes the oldest. */
-  unread(host: StepsHost, signal: string, since: Revision): Promise<RangePage>;
+  unread(host: StepsHost, signal: string): Promise<RangePage>;
   /** The writes that consume a signal. */
   consume(mail: Entry): Write[];
 }
@@ -116,10 +115,10 @@ export class WaitWork implements StepWork {
     journal.note(this.step.key, { ...this.step.facts, since: this.#since, ...until, ...kept });
   }
 
-  async read({ since, time, once }: Reading): Promise<void> {
+  async read({ time, once }: Reading): Promise<void> {
     const { host, journal } = this.step.engine;
     const signal = this.#signal as string;
-    const read = () => journal.patiently(() => this.#mailbox.unread(host, signal, since));
+    const read = () => journal.patiently(() => this.#mailbox.unread(host, signal));
     const { entries, revision } = await once(signal, read);
     journal.sawSignals(revision);
     const [mail] = inOrder(entries);
@@ -165,18 +164,13 @@ export class WaitWork implements StepWork {
 }
 
 /** Reads the signals of one name. Deletes those that an earlier task with this id has left. */
-export async function unreadSignals(
-  host: StepsHost,
-  signal: string,
-  since: Revision,
-): Promise<RangePage> {
+export async function unreadSignals(host: StepsHost, signal: string): Promise<RangePage> {
   const { store } = host;
   const { id, fence } = host.attempt;
   for (;;) {
     const page = await store.range(mailRange(id, signal), { limit: MAIL_MAX });
-    requireSince(since, page.revision);
     if (page.entries.every(({ createRevision }) => createRevision > fence)) return page;
-    const spec = await getSince(store, taskKey(id, "spec"), fence);
+    const spec = await store.get(taskKey(id, "spec"));
     const strays = page.entries.filter(
       ({ createRevision }) => createRevision < (spec?.createRevision ?? 0),
     );

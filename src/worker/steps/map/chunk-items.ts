@@ -9,7 +9,6 @@ import { decodeJson } from "../../../base/values/json.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import { put, type Write } from "../../../store/part.ts";
-import { StoreSince } from "../../../store/read-since.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
 import { itemKey, itemsRange } from "../../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../../task/read/task-reader.ts";
@@ -53,11 +52,11 @@ export function itemWrite(id: string, index: number, item: ChunkItem): Write {
  */
 export async function* readItems(
   { store, runtime, giveUp }: StepsDeps,
-  { id, spec, stateRevision }: StoredTask,
+  { id, spec }: StoredTask,
   result: readonly ChunkItem[],
 ): AsyncGenerator<ChunkItem, void> {
   if (!result[0] || !("stored" in result[0])) return yield* result;
-  const reader = new PageReader(new StoreSince(store, stateRevision));
+  const reader = new PageReader(store);
   const { length } = spec.input as readonly unknown[];
   const { end } = itemsRange(id);
   for (let index = 0; index < length; ) {

@@ -15,7 +15,6 @@ import { decodeJson } from "../../../base/values/json.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import { del, put } from "../../../store/part.ts";
-import { StoreSince } from "../../../store/read-since.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
@@ -111,7 +110,7 @@ export class MapInputs {
   /** Deletes the pages of an attempt that ended before all inputs were stored. */
   async #clear(): Promise<void> {
     const { host, journal } = this.#engine;
-    const source = new PageReader(new StoreSince(host.store, journal.revision));
+    const source = new PageReader(host.store);
     const range = inputsRange(host.attempt.id, this.#step.key);
     await journal.patiently(() =>
       deleteRange(host.store, range, [attemptHolds(host.attempt)], source),
@@ -155,8 +154,9 @@ export class MapInputs {
   async #read(): Promise<void> {
     const { host, journal } = this.#engine;
     const range = inputsRange(host.attempt.id, this.#step.key);
-    const source = new StoreSince(host.store, journal.revision);
-    const { entries } = await journal.patiently(() => source.range(range, { limit: PAGES_MAX }));
+    const { entries } = await journal.patiently(() =>
+      host.store.range(range, { limit: PAGES_MAX }),
+    );
     this.#pages = entries.map((entry) => ({
       first: placeInKey(entry.key),
       inputs: [...(readOr(entry, decodeInputs) ?? [])],

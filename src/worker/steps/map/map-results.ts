@@ -2,8 +2,6 @@ import { copyJson } from "../../../base/values/json.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import type { KeyRange } from "../../../store/range.ts";
-import { StoreSince } from "../../../store/read-since.ts";
-import type { Revision } from "../../../store/store.ts";
 import { StepFailedError, type StepResults } from "../../../task/define/steps.ts";
 import { tasksRange } from "../../../task/keys/keyspace.ts";
 import { readTasks } from "../../../task/read/read-tasks.ts";
@@ -33,19 +31,18 @@ export function indexInStep({ id }: Pick<StoredTask, "id">): number {
 }
 
 /**
- * Reads a map's tasks with indexes in [`from`, `to`), in order, at revision `since` or later.
+ * Reads a map's tasks with indexes in [`from`, `to`), in order.
  * Retries while the store is unavailable.
  */
 export async function* readMany(
   { store, runtime, giveUp, attempt }: StepsHost,
   name: string,
-  since: Revision,
   from = 0,
   to?: number,
 ): AsyncGenerator<StoredTask, void> {
   const parent = attempt.id;
   const prefix = `${parent}/${name}.`;
-  const reader = new PageReader(new StoreSince(store, since));
+  const reader = new PageReader(store);
   const startOf = (index: number) => tasksRange(`${parent}/${nameOfOne(name, index)}`).start;
   const [start, end] = [startOf(from), to === undefined ? tasksRange(prefix).end : startOf(to)];
   for (let range: KeyRange | undefined = { start, end }; range; ) {
@@ -90,12 +87,12 @@ export class MapResults implements StepResults<unknown> {
   readonly #reads: Engine["reads"];
   readonly #read: () => AsyncGenerator<StoredTask, void>;
 
-  constructor({ host, reads }: Engine, key: string, { record, revision }: StoredStep) {
+  constructor({ host, reads }: Engine, key: string, { record }: StoredStep) {
     this.count = record.inputs ?? 0;
     this.failed = record.failed ?? 0;
     this.#deps = host;
     this.#reads = reads;
-    this.#read = () => readMany(host, key, revision);
+    this.#read = () => readMany(host, key);
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<unknown, void> {

@@ -91,12 +91,12 @@ export class MapTasks {
   }
 
   /** Reads those of the first `begun` tasks that had not ended. `given`: the inputs, if known. */
-  async read(begun: number, since: Revision, given: readonly TakenInput[]): Promise<MapRead> {
+  async read(begun: number, given: readonly TakenInput[]): Promise<MapRead> {
     for (; this.#known < begun; this.#known += 1) this.#open.add(this.#known);
     const open: OpenTask[] = [];
     let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
     for (const [from, to] of runsOf([...this.#open].sort((one, other) => one - other))) {
-      for await (const current of readMany(this.#engine.host, this.#key, since, from, to)) {
+      for await (const current of readMany(this.#engine.host, this.#key, from, to)) {
         const task = (!this.#runsAgain(current) && atFirstEnd(current)) || current;
         if (!this.#open.has(indexInStep(task))) continue;
         if (isFinal(currentState(task.spec, task.state).state)) {
@@ -163,10 +163,10 @@ export class MapTasks {
   }
 
   /** Whether a list has the inputs that succeeded before a chunk was cancelled or failed. */
-  async #keepsSuccesses({ id, spec, stateRevision }: StoredTask, list: unknown): Promise<boolean> {
+  async #keepsSuccesses({ id, spec }: StoredTask, list: unknown): Promise<boolean> {
     const { host, journal } = this.#engine;
     if (isDeepStrictEqual(list, spec.input)) return true;
-    const { records } = await journal.patiently(() => readAllSteps(host.store, id, stateRevision));
+    const { records } = await journal.patiently(() => readAllSteps(host.store, id));
     const { items = [] } = Object(records.get(chunkKey(spec))?.record.result);
     const isKept = (at: number) => isDeepStrictEqual(Object(list)[at], Object(spec.input)[at]);
     return (items as readonly unknown[]).every((item, at) => !isSuccessItem(item) || isKept(at));

@@ -171,9 +171,9 @@ export class MapWork implements StepWork {
       this.step.refuse(this.#lostError);
   }
 
-  async read({ since, time }: Reading): Promise<void> {
+  async read({ time }: Reading): Promise<void> {
     const tasks = this.#tasks;
-    const { open, seenAt, hasUnstarted } = await tasks.read(this.#begun, since, this.#list);
+    const { open, seenAt, hasUnstarted } = await tasks.read(this.#begun, this.#list);
     this.#open = open;
     if (!tasks.isSame) this.#list = [];
     // A stopping worker starts no task, but must still see the open ones fail in time (rule 3).
@@ -278,17 +278,10 @@ export class MapWork implements StepWork {
   }
 
   async #startAgain(tasks: readonly StoredTask[]): Promise<void> {
-    const { host, journal } = this.step.engine;
+    const { host } = this.step.engine;
     await inLanes(tasks, async (task) => {
       const input = this.#list[indexInStep(task)] ?? task.spec;
-      const revision = await redriveChild(
-        host,
-        this.step.key,
-        task,
-        input,
-        this.#draft?.() as EnqueueRequest,
-      );
-      journal.revision = Math.max(journal.revision, revision);
+      await redriveChild(host, this.step.key, task, input, this.#draft?.() as EnqueueRequest);
     });
   }
 
@@ -312,7 +305,7 @@ export class MapWork implements StepWork {
 
   /** Returns whether all of the tasks exist now. */
   async #startBlock(inputs: readonly TakenInput[]): Promise<boolean> {
-    const { host, journal } = this.step.engine;
+    const { host } = this.step.engine;
     const plain = this.#draft?.() as EnqueueRequest;
     const wakes = this.#usesBell && { wakes: 1 as const };
     const parent = { ...(plain.parent as NonNullable<typeof plain.parent>), ...wakes };
@@ -333,7 +326,6 @@ export class MapWork implements StepWork {
         newTask(host, this.#stopping(childRequest(request, idOf(at), input)), []),
       ),
     );
-    for (const { revision } of answers) journal.revision = Math.max(journal.revision, revision);
     const taken = answers.findIndex(({ is }) => is === "taken");
     if (taken >= 0) throw new StepMisusedError(idTaken(idOf(taken)).message);
     const isFull = answers.some(({ is }) => is === "no room");

@@ -7,7 +7,6 @@ import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { keyAbsent, put } from "../../../store/part.ts";
 import { hasSqlState, READ_ONLY } from "../../../store/postgres/failure.ts";
 import { PLACE_SQL } from "../../../store/postgres/sql/common.ts";
-import { getSince } from "../../../store/read-since.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
 import { ERASED_RESULT, IDENTITY_KEY } from "../../../task/keys/keyspace.ts";
@@ -354,8 +353,8 @@ async function readOrCreate({ store }: StepsHost): Promise<string> {
     const salt = saltOf(store);
     const id = salt ? digestOf(["identity", salt]).slice(0, 24) : secureBytes(12).toString("hex");
     const writes = [put(IDENTITY_KEY, encodeJson({ id }))];
-    const [result] = await store.commit([{ guards: [keyAbsent(IDENTITY_KEY)], writes }]);
-    entry = await getSince(store, IDENTITY_KEY, result?.revision ?? 0);
+    await store.commit([{ guards: [keyAbsent(IDENTITY_KEY)], writes }]);
+    entry = await store.get(IDENTITY_KEY);
   }
   return String(fieldsIn(entry.value).id);
 }
