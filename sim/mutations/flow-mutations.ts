@@ -217,8 +217,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/engine/sleep.ts",
-        find: "    if (notifiedAt > waits.seenAt) {",
-        replace: "    if (notifiedAt === -1) {",
+        find: "    if (notifiedAt > waits.seenAt)",
+        replace: "    if (notifiedAt === -1)",
       },
     ],
     caughtBy: ["W4"],

@@ -180,7 +180,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/session.ts",
-        find: "if (!page || page.revision < this.createRevision) return;",
+        find: "if (!page) return;",
         replace: "if (!page?.entries[0]) return;",
       },
     ],

@@ -80,7 +80,7 @@ export async function advanceLeftover(
   if (!state) {
     // A cancel without undos comes first. A retry may have rewritten the key that says so.
     if (record.marked || entry.version > 1)
-      await terminateBelow(store, beat.clock, id, entry.modRevision);
+      await terminateBelow(store, beat.clock, id);
     state = { is: "cancelling", revision, commits: cancelSteps(store, beat, ended) };
   }
   const steps =

@@ -39,7 +39,7 @@ async function promotedAfterStaleReads(world: World, app: App, revision: Revisio
   reads.stale("task/", revision);
   await beside(
     world,
-    (signal) => runPromoter({ ...world, store: reads.store }, signal),
+    (signal) => runPromoter({ ...world, store: reads.driver }, signal),
     async () => {
       await world.until(() => reads.staleReads > 0);
       await world.clock.advance(2_000);
