@@ -34,7 +34,7 @@ import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { roundOf } from "../task/records/current.ts";
 import { malformed } from "../task/records/record-members.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
-import { type PatientRead, ShownTask } from "../task/steps/shown-tasks.ts";
+import { ShownTask } from "../task/steps/shown-tasks.ts";
 import { readAllSteps } from "../task/steps/step-record.ts";
 import {
   decodeStreamEntry,
@@ -43,7 +43,7 @@ import {
   readStreams,
   streamFloor,
 } from "../task/steps/stream-records.ts";
-import { ShownReading } from "./shown-reading.ts";
+import { type ShownDeps, ShownReading } from "./shown-reading.ts";
 import { wasStored } from "./stored-offset.ts";
 import { StreamCursor } from "./stream-cursor.ts";
 import { StreamSubscription, StreamWatch } from "./stream-watch.ts";
@@ -273,11 +273,10 @@ class StreamReading {
   /** From now on it also reads the children, and first from the store. */
   #showChildren(): void {
     if (this.#shown) return;
-    const read: PatientRead = (read) => this.#read(read);
-    const deps = {
-      patiently: read,
+    const deps: ShownDeps = {
+      patiently: (read) => this.#read(read),
       cursor: this.#cursor,
-      valuesIn: (entry: Entry) => this.#valuesIn(entry),
+      valuesIn: (entry) => this.#valuesIn(entry),
     };
     this.#shown = new ShownReading(deps, this.#task, this.#name);
     const before = this.#subscribed;

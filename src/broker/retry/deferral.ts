@@ -132,9 +132,7 @@ async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[]
   if (changes.length > 0) await commitEach(store, changes);
 }
 
-/**
- * The keys by which to await a task and all tasks below it; `undefined` if they have ended.
- */
+/** The keys by which to await a task and all tasks below it; `undefined` if they have ended. */
 export async function keysOfOpenTree(
   store: Store,
   id: string | undefined,

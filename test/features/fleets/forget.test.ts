@@ -126,13 +126,13 @@ test.each(["stays off", "is replaced"])(
     await (await cluster.startAgent("n")).stop();
     const { store } = await cluster.startWorker();
     await using cli = await createApp({ store: cluster.app.store, logger: false });
-    const read = store.range.bind(store);
-    vi.spyOn(store, "range").mockImplementation(async (range, options) => {
-      const page = await read(range, options);
-      if (range.start !== "forgotten/n" || page.entries.length > 0) return page;
+    const read = store.get.bind(store);
+    vi.spyOn(store, "get").mockImplementation(async (key) => {
+      const entry = await read(key);
+      if (key !== "forgotten/n" || entry) return entry;
       expect((await cli.agents.forget("n")).ids).toEqual([]);
       if (node === "is replaced") await cluster.startAgent("n", { methods: { work: () => {} } });
-      return page;
+      return entry;
     });
     const handle = await cli.enqueue("work", N);
     expect((await handle.settle(WAIT)).state).toBe("cancelled");
