@@ -46,7 +46,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/limits/stub-reader.ts",
+        file: "src/worker/take/limits/line-loader.ts",
         find: "if (entry) line.feed.insert(entry);",
         replace: "if (entry?.version === 0) line.feed.insert(entry);",
       },

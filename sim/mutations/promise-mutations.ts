@@ -97,8 +97,8 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.7.0",
     edits: [
       {
-        file: "src/worker/take/limits/lines.ts",
-        find: "modRevision);\n      this.#drained.takenFrom(line);",
+        file: "src/worker/take/limits/line-updates.ts",
+        find: "modRevision);\n      table.waits.takenFrom(line);",
         replace: "modRevision);",
       },
     ],

@@ -29,10 +29,10 @@ test("aside: what waits for the same time is let go in several turns", async () 
   const aside: BlockedLines<number> = new BlockedLines(clock, () => freed.push(aside.freed));
   for (let pool = 0; pool < POOLS; pool += 1) {
     aside.put(`pool/${pool}`, String(pool).padStart(5, "0"), pool);
-    aside.wakeAt(`pool/${pool}`, 1_000, 1_000);
+    aside.wakeAt(`pool/${pool}`, clock.now() + 1_000);
   }
   // The pause of this pool was ended sooner.
-  aside.wakeAt("pool/7", 500, 500);
+  aside.wakeAt("pool/7", clock.now() + 500);
   await clock.advance(500);
   expect(aside.first).toEqual(["00007", 7]);
   await clock.advance(500);
@@ -45,13 +45,25 @@ test("aside: what waits for the same time is let go in several turns", async () 
 test("aside: it is short while something waits for a pool without a permit", () => {
   const aside = new BlockedLines<number>(createVirtualClock(), () => {});
   expect(aside.isShort).toBe(false);
-  const items = aside.put("pool/a", "2", 2);
+  aside.put("pool/a", "2", 2);
   expect(aside.isShort).toBe(true);
-  items.delete("2");
+  aside.delete("pool/a", "2");
   expect(aside.isShort).toBe(false);
   aside.put("pool/a", "3", 3);
   expect(aside.isShort).toBe(true);
   aside.room("pool/a");
   expect(aside.isShort).toBe(false);
   expect(aside.first).toEqual(["3", 3]);
+});
+
+test("aside: an item that moves to another pool does not hide those behind it", () => {
+  const blocked = new BlockedLines<number>(createVirtualClock(), () => {});
+  blocked.put("pool/a", "1", 1);
+  blocked.put("pool/a", "2", 2);
+  blocked.room("pool/a");
+  blocked.delete("pool/a", "1");
+  blocked.put("pool/b", "1", 1);
+  blocked.room("pool/b");
+  blocked.delete("pool/b", "1");
+  expect(blocked.first).toEqual(["2", 2]);
 });

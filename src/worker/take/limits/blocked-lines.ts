@@ -18,7 +18,7 @@ interface Alarm {
   readonly cancel: CancelTimer;
 }
 
-/** Items of a pool that may have a permit again, and the position of the first by then. */
+/** Items of a pool that may have a permit again, and the position of the first. */
 interface Freed<Waiting> {
   readonly items: OrderedMap<Waiting>;
   readonly at: string;
@@ -35,7 +35,7 @@ export class BlockedLines<Waiting> {
   readonly #lacking = new Map<string, OrderedMap<Waiting>>();
   /** Items by pool that may have a permit again. */
   readonly #opened = new Map<string, Freed<Waiting>>();
-  /** These pools by the position of their first item. It is outdated if that was removed since. */
+  /** These pools by the position of their first item. */
   readonly #freed = new OrderedMap<string>();
   /** By the time at which they open: a pause ends for many thousand pools at once. */
   readonly #alarms = new Map<number, Alarm>();
@@ -81,13 +81,17 @@ export class BlockedLines<Waiting> {
     return false;
   }
 
-  /** Puts an item aside until its pool has room. Returns the map that contains it. */
-  put(pool: string, order: string, waiting: Waiting): OrderedMap<Waiting> {
+  /** Adds an item. All items of its pool wait until that may have a permit again. */
+  put(pool: string, order: string, waiting: Waiting): void {
     const items = this.#itemsOf(pool) ?? new OrderedMap<Waiting>();
     this.#close(pool);
     this.#lacking.set(pool, items);
     items.set(order, waiting);
-    return items;
+  }
+
+  delete(pool: string, order: string): void {
+    this.#itemsOf(pool)?.delete(order);
+    if (this.#opened.get(pool)?.at === order) this.#open(pool);
   }
 
   /**
@@ -127,13 +131,8 @@ export class BlockedLines<Waiting> {
 
   /** The first item that may start again. */
   get first(): readonly [order: string, waiting: Waiting] | undefined {
-    for (;;) {
-      const [at, pool] = this.#freed.first ?? [];
-      if (pool === undefined) return undefined;
-      const first = this.#itemsOf(pool)?.first;
-      if (first?.[0] === at) return first;
-      this.#open(pool);
-    }
+    const [, pool] = this.#freed.first ?? [];
+    return pool === undefined ? undefined : this.#itemsOf(pool)?.first;
   }
 
   /** The items that may start again, pool by pool. Nothing must change during the iteration. */
@@ -165,11 +164,11 @@ export class BlockedLines<Waiting> {
     this.#opened.delete(pool);
   }
 
-  /** Opens a pool after `ms`, unless that is to happen at a time that is not later than `until`. */
-  wakeAt(pool: string, until: number, ms: number): void {
+  /** Opens a pool at the time `until`, unless that is infinite or the pool is opened sooner. */
+  wakeAt(pool: string, until: number): void {
     // An obstacle may end earlier than expected: a pause was ended, or a limit was raised.
     const known = this.#wakesAt.get(pool);
-    if (known !== undefined && known <= until) return;
+    if ((known ?? Number.POSITIVE_INFINITY) <= until) return;
     if (known !== undefined) this.#sleepOn(pool, known);
     this.#wakesAt.set(pool, until);
     const alarm = this.#alarms.get(until);
@@ -177,6 +176,7 @@ export class BlockedLines<Waiting> {
       alarm.pools.add(pool);
       return;
     }
+    const ms = Math.max(1, until - this.#clock.now());
     const cancel = this.#clock.after(Math.min(ms, WAKE_MS_MAX), () => this.#wake(until));
     this.#alarms.set(until, { pools: new Set([pool]), cancel });
   }

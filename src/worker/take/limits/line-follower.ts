@@ -11,13 +11,13 @@ import type { Runtime } from "../../../base/async/loop.ts";
 import { within } from "../../../base/async/within.ts";
 import { RangeFollower } from "../../../coordination/follower.ts";
 import type { KeyRange } from "../../../store/range.ts";
-import { StoreSince } from "../../../store/read-since.ts";
 import type { RangePage, Revision, Store } from "../../../store/store.ts";
 import { linesRange } from "../../../task/keys/limit-keys.ts";
 import { retrySoon } from "../retry-soon.ts";
 import type { TakingSource } from "../taking-source.ts";
 import { LINES_PAGE, readLineHeads } from "./line-heads.ts";
-import { Lines, type LinesDeps } from "./lines.ts";
+import type { LinesDeps } from "./line-table.ts";
+import { Lines } from "./lines.ts";
 
 /**
  * How long a piece of a page may block the event loop. What starts meanwhile needs about ten turns
@@ -67,7 +67,7 @@ export class LineFollower implements TakingSource {
     if (permits.known) this.#permitsKnown.resolve();
     const unlisten = permits.listen((pool) => {
       if (pool === undefined && permits.known) this.#permitsKnown.resolve();
-      if (pool === undefined && this.window.missesTasks) this.rescan();
+      if (pool === undefined && this.window.selector.missesTasks) this.rescan();
       if (this.window.room(pool) || pool === undefined) changed();
     });
     // After an error, nobody has listened for permits.
@@ -105,7 +105,8 @@ export class LineFollower implements TakingSource {
   async #readAndWatch(signal: AbortSignal): Promise<void> {
     const first = await this.#deps.store.range(this.#range, { limit: LINES_PAGE });
     if (signal.aborted) return;
-    this.window.restart(first.revision);
+    this.window.selector.overBudget.clear();
+    this.window.updates.beginListing(first.revision);
     // Events that arrive meanwhile do not wait for the end of this.
     const reading = this.#readAll(first, signal);
     reading.catch(() => this.rescan());
@@ -119,22 +120,20 @@ export class LineFollower implements TakingSource {
 
   async #readAll(first: RangePage, signal: AbortSignal): Promise<void> {
     const { store, runtime, changed } = this.#deps;
-    // With older data, a line could stay hidden.
-    const source = new StoreSince(store, first.revision);
-    const pages = first.entries.length > 0 ? readLineHeads(source, runtime, this.queue, first) : [];
+    const pages = first.entries.length > 0 ? readLineHeads(store, runtime, this.queue, first) : [];
     for await (const heads of pages) {
       const breather = new Breather(runtime.clock, HELD_MS);
       for (const head of heads) {
         if (breather.isDue) await breather.breathe();
         if (signal.aborted) return;
-        this.window.read(head);
+        this.window.updates.listed(head);
       }
       if (signal.aborted) return;
       if (heads.length === 0) continue;
       this.#firstHeads.resolve();
       changed();
     }
-    this.window.allRead();
+    this.window.updates.endListing();
     // Lines that got their first event meanwhile are unread. A full worker would read them only
     // when it has a slot again, and give that slot to a less urgent task.
     this.refillSoon();
@@ -148,7 +147,7 @@ export class LineFollower implements TakingSource {
       if (signal.aborted) return;
       this.revision = revision;
       turns.sightings.note(revision);
-      for (const event of events) this.window.apply(event);
+      for (const event of events) this.window.updates.apply(event);
       if (events.length > 0) changed();
       this.#nextBatch?.resolve(true);
       this.#nextBatch = undefined;

@@ -17,6 +17,7 @@ import type { LimitNumber, LimitRecord } from "../../../task/records/limit-recor
 
 /** The turns of lines with the same first key. `after` is the position of the last one. */
 interface Turn {
+  readonly group: string;
   after: string;
   /** The position of the first one, if it was drawn. */
   lot?: string;
@@ -34,7 +35,6 @@ export interface LineName {
   readonly key: string;
   /** Distinguishes it from every other line. */
   readonly mark: string;
-  readonly group: string;
   readonly turn: Turn;
   /** See {@link areKeyed}. */
   readonly isKeyed: boolean;
@@ -83,17 +83,17 @@ export class LineTurns {
     if (!first) return undefined;
     const isKeyed = areKeyed(limits);
     const group = isKeyed ? poolOf(first) : key;
-    const turn = this.#turns.get(group) ?? { after: "", served: 0, lines: 0 };
+    const turn = this.#turns.get(group) ?? { group, after: "", served: 0, lines: 0 };
     turn.lines += 1;
     this.#turns.set(group, turn);
     this.#named += 1;
-    return { key, mark: this.#named.toString(36), group, turn, isKeyed };
+    return { key, mark: this.#named.toString(36), turn, isKeyed };
   }
 
   /** Removes a line that is empty or forgotten. */
-  end({ turn, group }: LineName): void {
+  end({ turn }: LineName): void {
     turn.lines -= 1;
-    if (turn.lines === 0) this.#turns.delete(group);
+    if (turn.lines === 0) this.#turns.delete(turn.group);
   }
 
   /** Notes a line that was read with so many `tasks`, the first of which has this `sequence`. */
@@ -155,19 +155,12 @@ export class LineTurns {
 }
 
 /**
- * The position of a line: `order`, that of its first task, or that of its last turn if later. Of
- * lines that share their turns, the one with the oldest task is first.
+ * The position of a line: `order`, that of its first task, or that of its last turn if later, or
+ * its lot. Of lines that share their turns, the one with the oldest task is first.
  */
-function placeOf(order: string, { mark, turn }: LineName): string {
+export function placeAmongLines(order: string, { mark, turn: { after, lot } }: LineName): string {
   const level = readyLevel(order);
+  if (lot !== undefined && after === "") return `${level}${lot}${order}${mark}`;
   const since = order.slice(level.length);
-  const hadTurn = turn.after > since;
-  return `${level}${hadTurn ? turn.after : ""}${since}${mark}`;
-}
-
-/** The position of a line among the other lines: as {@link placeOf}, unless a lot decides. */
-export function placeAmongLines(order: string, line: LineName): string {
-  const { after, lot } = line.turn;
-  if (lot === undefined || after !== "") return placeOf(order, line);
-  return `${readyLevel(order)}${lot}${order}${line.mark}`;
+  return `${level}${after > since ? after : ""}${since}${mark}`;
 }

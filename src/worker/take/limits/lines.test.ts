@@ -1,9 +1,11 @@
+import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
 import { del, put } from "../../../store/part.ts";
 import type { Entry } from "../../../store/store.ts";
 import { lineKey, lineOf, poolOf } from "../../../task/keys/limit-keys.ts";
+import { SEQUENCE_LENGTH, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
@@ -16,10 +18,23 @@ import { type StubTemplate, stubsOf, templateOf } from "./stubs.ts";
 /** A task that waits for a permit of `key`. */
 function waiting(key: string, priority: number, modRevision: number): Entry {
   const limits: LimitRecord[] = [{ name: "order", key, kind: "running", count: 1 }];
-  const sequence = String(modRevision).padStart(26, "0");
-  const record = { id: key, name: "order", limits };
+  return entryOf(
+    key,
+    limits,
+    { priority, sequence: String(modRevision).padStart(26, "0") },
+    modRevision,
+  );
+}
+
+function entryOf(
+  id: string,
+  limits: LimitRecord[],
+  order: { priority: number; sequence: string },
+  modRevision: number,
+): Entry {
+  const record = { id, name: "order", limits };
   return {
-    key: lineKey(lineOf(limits), { queue: "default", priority, sequence }),
+    key: lineKey(lineOf(limits), { queue: "default", ...order }),
     value: formOf(record).encode(record),
     createRevision: modRevision,
     modRevision,
@@ -31,7 +46,7 @@ function waiting(key: string, priority: number, modRevision: number): Entry {
 function createLines() {
   const clock = createVirtualClock();
   const taken = new Set<string>();
-  const lack = ([limit]: readonly LimitRecord[]) => limit && taken.has(poolOf(limit));
+  const lack = (limits: readonly LimitRecord[]) => limits.map(poolOf).find((it) => taken.has(it));
   const permits = {
     known: true,
     deleted: () => {},
@@ -40,7 +55,7 @@ function createLines() {
     numberOf: (limit: LimitRecord) => limit,
     isOverBudget: () => false,
     obstacle: (limits: readonly LimitRecord[]) =>
-      lack(limits) ? { pool: "order/a", until: Number.POSITIVE_INFINITY } : undefined,
+      lack(limits) ? { pool: lack(limits), until: Number.POSITIVE_INFINITY } : undefined,
     reserve: (limits: readonly LimitRecord[]) =>
       lack(limits) ? undefined : { guards: [], wanted: [] },
   };
@@ -71,7 +86,7 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
   const { lines, taken } = createLines();
   for (const [at, key] of ["a", "b"].entries()) {
     const entry = waiting(key, 9 - at, at + 1);
-    lines.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
+    lines.updates.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
   }
   expect(lines.head?.record.id).toBe("a");
   taken.add("order/a");
@@ -83,7 +98,7 @@ test("lines: a refused take does not cost its line a turn", () => {
   const { lines } = createLines();
   for (const [at, key] of ["a", "a", "b", "b", "c"].entries()) {
     const entry = waiting(key, 5, at + 1);
-    lines.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
+    lines.updates.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
   }
   for (const refused of [lines.takeHead(), lines.takeHead()]) if (refused) lines.putBack(refused);
   const served = Array.from({ length: 5 }, () => lines.takeHead()?.record.id);
@@ -94,10 +109,10 @@ test.each([1, 2])("lines: a task deleted during its take stays out of a line of 
   const { lines } = createLines();
   const entries = Array.from({ length: count }, (_, at) => waiting("a", 5, at + 1));
   for (const entry of entries) {
-    lines.apply({ type: "put", key: entry.key, modRevision: entry.modRevision, entry });
+    lines.updates.apply({ type: "put", key: entry.key, modRevision: entry.modRevision, entry });
   }
   const refused = lines.takeHead() as ReadyEntry;
-  lines.apply({ type: "delete", key: refused.key, modRevision: 3 });
+  lines.updates.apply({ type: "delete", key: refused.key, modRevision: 3 });
   lines.putBack(refused);
   expect(lines.head?.key).toBe(entries[1]?.key);
 });
@@ -106,7 +121,7 @@ test("lines: other tasks wait a second for a line with stubs, counted from its r
   const { lines, store, clock } = createLines();
   const entries = [waiting("a", 9, 1)];
   const stubs = stubsOf(entries, templateOf(entries) as StubTemplate) as ReadyEntry[];
-  lines.read({ entries, rest: 0, stubs });
+  lines.updates.listed({ entries, rest: 0, stubs });
   expect(lines.head).toBeUndefined();
   // The worker has no free slot meanwhile, so it reads nothing.
   await clock.advance(5_000);
@@ -120,7 +135,94 @@ test("lines: other tasks wait a second for a line with stubs, counted from its r
   expect(lines.knownBefore).toBeUndefined();
 });
 
-test("lines: far lines have one turn in a round, whoever takes", { tags: "long" }, async () => {
+/** The limits of each line of the property test. Some share the pool `api`. */
+const API: LimitRecord = { name: "api", kind: "running", count: 1 };
+const LIMITS: LimitRecord[][] = [
+  [API],
+  [{ ...API, name: "mail" }],
+  [{ ...API, name: "sms" }, API],
+  ...["a", "b"].map((key) => [{ ...API, name: "order", key }]),
+  ...["c", "d"].map((key) => [{ ...API, name: "order", key }, API]),
+];
+
+interface Task {
+  readonly key: string;
+  readonly limits: LimitRecord[];
+  readonly priority: number;
+  readonly enqueuedAt: number;
+}
+
+/** The order of the manual: priority, then plain tasks by age, then keys round-robin. */
+function sortEverything(tasks: readonly Task[], servedAt: ReadonlyMap<unknown, number>): Task[] {
+  const isKeyed = ({ limits }: Task) => limits.some(({ key }) => key !== undefined);
+  const waitsSince = (task: Task) =>
+    Math.max(task.enqueuedAt, isKeyed(task) ? (servedAt.get(task.limits) ?? 0) : 0);
+  return tasks.toSorted(
+    (a, b) =>
+      b.priority - a.priority ||
+      Number(isKeyed(a)) - Number(isKeyed(b)) ||
+      waitsSince(a) - waitsSince(b) ||
+      a.enqueuedAt - b.enqueuedAt,
+  );
+}
+
+const STEPS = fc.array(
+  fc.record({
+    act: fc.constantFrom("enqueue", "enqueue", "take", "take", "take elsewhere", "fill or free"),
+    limits: fc.constantFrom(...LIMITS),
+    priority: fc.integer({ min: 4, max: 6 }),
+    // More than a line caches at first.
+    count: fc.constantFrom(1, 1, 2, 12),
+  }),
+  { maxLength: 80, size: "max" },
+);
+
+test("lines: the next task is the first with permits when all tasks are sorted", async () => {
+  const property = fc.asyncProperty(STEPS, async (steps) => {
+    const { lines, store, taken, clock } = createLines();
+    const servedAt = new Map<unknown, number>();
+    let tasks: Task[] = [];
+    const enqueue = async (limits: LimitRecord[], priority: number) => {
+      await clock.advance(1);
+      const order = { priority, sequence: sequenceFloor(clock.now()).padEnd(SEQUENCE_LENGTH, "0") };
+      const { key, value } = entryOf("id", limits, order, 0);
+      await store.commit([{ guards: [], writes: [put(key, value)] }]);
+      const entry = (await store.get(key)) as Entry;
+      lines.updates.apply({ type: "put", key, modRevision: entry.modRevision, entry });
+      tasks.push({ key, limits, priority, enqueuedAt: clock.now() });
+    };
+    const start = async ({ key, limits }: Task) => {
+      const [result] = await store.commit([{ guards: [], writes: [del(key)] }]);
+      lines.updates.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
+      tasks = tasks.filter((task) => task.key !== key);
+      servedAt.set(limits, clock.now());
+    };
+    for (const { act, limits, priority, count } of steps) {
+      for (let done = 0; done < count; done += 1) {
+        await clock.advance(1);
+        await Promise.all(lines.refill());
+        const sorted = sortEverything(tasks, servedAt);
+        if (act === "enqueue") await enqueue(limits, priority);
+        else if (act === "take") {
+          const first = sorted.find((task) => !task.limits.some((it) => taken.has(poolOf(it))));
+          // The first try fails if its pool was filled since the last search.
+          expect((lines.takeHead() ?? lines.takeHead())?.key).toBe(first?.key);
+          if (first) await start(first);
+        } else if (act === "take elsewhere") {
+          const first = sorted.find((task) => task.limits === limits);
+          if (first) await start(first);
+        } else {
+          const pool = poolOf(limits[0] as LimitRecord);
+          if (taken.delete(pool)) lines.room(pool);
+          else taken.add(pool);
+        }
+      }
+    }
+  });
+  await fc.assert(property, { numRuns: 40 });
+});
+
+test("lines: evicted lines have one turn in a round, whoever takes", { tags: "long" }, async () => {
   const { lines, store } = createLines();
   const keys = Array.from({ length: 20_300 }, (_, at) => `c${at}`);
   const heads: string[] = [];
@@ -129,13 +231,13 @@ test("lines: far lines have one turn in a round, whoever takes", { tags: "long" 
     for (const entry of entries) {
       const { key, value, modRevision } = entry;
       await store.commit([{ guards: [], writes: [put(key, value)] }]);
-      lines.apply({ type: "put", key, modRevision, entry });
+      lines.updates.apply({ type: "put", key, modRevision, entry });
     }
     heads.push(entries[0]?.key ?? "");
   }
   const remove = async (key: string) => {
     const [result] = await store.commit([{ guards: [], writes: [del(key)] }]);
-    lines.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
+    lines.updates.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
   };
   // Another worker serves all lines but the last hundred.
   for (const key of heads.slice(0, -100)) await remove(key);

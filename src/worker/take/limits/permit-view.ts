@@ -23,7 +23,6 @@ import { freeUnusedStart } from "../../../broker/moves/permits.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { follow } from "../../../coordination/follower.ts";
 import { heartbeatOf } from "../../../coordination/heartbeats.ts";
-import { getSince } from "../../../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts";
 import type { Attempt, LentPermit } from "../../../task/attempts/attempt.ts";
 import { nameOfKey } from "../../../task/keys/keyspace.ts";
@@ -99,7 +98,7 @@ export class PermitView {
       // A list does not tell when settings were removed, but each removal also wrote this key. The
       // watch of permits is sure to reach its revision, and may never reach that of the list.
       prepare: async (revision: Revision) => {
-        const mark = await getSince(store, heartbeatOf(PERMITS_RANGE), revision);
+        const mark = await store.get(heartbeatOf(PERMITS_RANGE));
         removedBy = Math.min(revision, mark?.modRevision ?? 0);
       },
       reset: (entries: readonly Entry[], revision: Revision) => {

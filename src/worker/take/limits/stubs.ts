@@ -2,15 +2,18 @@
  * A stub stands for a waiting task of which only the key was read. The key has the task's position,
  * and the names and keys of its limits. Their kinds are those of the tasks that were read under the
  * same names. That is enough to give a line its turn, or to let it wait for a permit. A stub is
- * never taken: `stub-reader.ts` replaces it first.
+ * never taken: `line-loader.ts` replaces it first.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
-import type { Entry } from "../../../store/store.ts";
+import { afterKey } from "../../../store/range.ts";
+import type { Entry, Store } from "../../../store/store.ts";
 import { limitKeysOfLine } from "../../../task/keys/limit-keys.ts";
 import { parseReadyKey } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { readReady } from "../read-ready.ts";
+import { limitsNeeded } from "./line.ts";
+import type { PermitView } from "./permit-view.ts";
 
 /** What stubs copy from a task whose limits have the same names. */
 export interface StubTemplate {
@@ -56,4 +59,26 @@ export function stubsOf(
     stubs.push({ key, modRevision, record, position, bytes: 0 });
   }
   return stubs;
+}
+
+/** Only a stored number holds back a stub: without one, each task brings its own. */
+export function mayHavePermits(stub: ReadyEntry, permits: PermitView): boolean {
+  const stored = limitsNeeded(stub).filter((limit) => permits.numberOf(limit) !== limit);
+  return !permits.obstacle(stored, stub);
+}
+
+/** Reads the entries of stubs that are in key order, and all between them. */
+export async function readValues(
+  store: Store,
+  stubs: readonly ReadyEntry[],
+): Promise<ReadonlyMap<string, Entry>> {
+  const stored = new Map<string, Entry>();
+  let keys = stubs.map(({ key }) => key);
+  for (let start = keys[0]; start !== undefined; start = keys[0]) {
+    const { entries, more } = await store.range({ start, end: afterKey(keys.at(-1) ?? start) });
+    for (const entry of entries) stored.set(entry.key, entry);
+    const last = entries.at(-1);
+    keys = more && last ? keys.filter((key) => key > last.key) : [];
+  }
+  return stored;
 }

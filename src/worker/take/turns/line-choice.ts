@@ -15,10 +15,9 @@ import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
 import { lineOf, linePrefix, poolOf } from "../../../task/keys/limit-keys.ts";
 import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
-import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
+import { type CachedLine, limitsNeeded } from "../limits/line.ts";
 import type { PermitView } from "../limits/permit-view.ts";
-import type { ReadyFeed } from "../ready-feed.ts";
 import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { RetryHandoff } from "./retry-handoff.ts";
@@ -37,25 +36,6 @@ export interface LineChoiceDeps {
   isStrict(): boolean;
 }
 
-/** A line from which several workers may take. */
-export interface SharedLine {
-  readonly key: string;
-  readonly feed: ReadyFeed;
-  readonly isKeyed: boolean;
-  /** Its head lacked a permit when it was last checked. */
-  wasBlocked?: boolean;
-  /** The pool of the permit that it has lacked last. */
-  lacked?: string;
-  /** Since when its head may start. */
-  since?: StartableSince;
-  /** It had fewer permits than tasks when it was last checked. */
-  isScarce?: boolean;
-  /** The task that this worker has passed for its own, and when it first did. */
-  passed?: { readonly key: string; readonly at: number };
-  /** The task that this worker takes out of turn. */
-  claimed?: ReadyEntry | undefined;
-}
-
 /** A task of a line, and this worker's turn at it. */
 export interface ChosenTask {
   readonly entry: ReadyEntry;
@@ -63,11 +43,11 @@ export interface ChosenTask {
 }
 
 /** The choices of one worker among the lines of one queue. */
-export class LineChoice<Line extends SharedLine> {
+export class LineChoice {
   /** The revision from which the lines were first watched. */
   watchedFrom: Revision = 0;
   readonly #deps: LineChoiceDeps;
-  readonly #left = new Map<Line, ChosenTask>();
+  readonly #left = new Map<CachedLine, ChosenTask>();
   /** The left lines need another look at this time, or with another version of the turns. */
   #leftUntil = Number.POSITIVE_INFINITY;
   #leftVersion = 0;
@@ -80,12 +60,12 @@ export class LineChoice<Line extends SharedLine> {
   }
 
   /** The lines that are left to other workers, each with the task that this one would take. */
-  get left(): ReadonlyMap<Line, ChosenTask> {
+  get left(): ReadonlyMap<CachedLine, ChosenTask> {
     return this.#left;
   }
 
   /** The task to take now from a line whose `head` may start; `undefined`: the line is left. */
-  choose(line: Line, head: ReadyEntry): ChosenTask | undefined {
+  choose(line: CachedLine, head: ReadyEntry): ChosenTask | undefined {
     const { turns, runtime, permits, isStrict } = this.#deps;
     const now = runtime.clock.monotonic();
     if (line.wasBlocked) {
@@ -118,7 +98,7 @@ export class LineChoice<Line extends SharedLine> {
   }
 
   /** The pool whose last permits this line and others wait for, if there is one. */
-  contestedPool(line: Line, head: ReadyEntry): string | undefined {
+  contestedPool(line: CachedLine, head: ReadyEntry): string | undefined {
     const limit = this.#contestedLimit(line, head);
     return limit && limit.kind !== "starts" ? line.lacked : undefined;
   }
@@ -137,26 +117,26 @@ export class LineChoice<Line extends SharedLine> {
   }
 
   /** The one of several limits that the line has lacked last, if it has few permits left. */
-  #contestedLimit({ lacked }: Line, { record }: ReadyEntry): LimitRecord | undefined {
-    const limits = lacked === undefined ? [] : openLimits(record, record);
+  #contestedLimit({ lacked }: CachedLine, head: ReadyEntry): LimitRecord | undefined {
+    const limits = lacked === undefined ? [] : limitsNeeded(head);
     if (limits.length < 2) return undefined;
     const limit = limits.find((each) => poolOf(each) === lacked);
     return limit && this.#deps.permits.room([limit]) <= LAST_PERMITS ? limit : undefined;
   }
 
   /** Notes that another worker has taken a task of the line at `revision`. */
-  takenByOther(line: Line, revision: Revision): void {
+  takenByOther(line: CachedLine, revision: Revision): void {
     this.#takenByOtherAt = this.#deps.runtime.clock.monotonic();
     if (line.isScarce) line.since = { at: this.#takenByOtherAt, revision };
   }
 
   /** Notes that a line is no longer left, if it was. */
-  forget(line: Line): void {
+  forget(line: CachedLine): void {
     this.#left.delete(line);
   }
 
   /** Returns the left lines if they need another look, and forgets them. */
-  due(): readonly Line[] {
+  due(): readonly CachedLine[] {
     const { turns, runtime } = this.#deps;
     if (this.#left.size === 0) return this.#clear();
     const isDue = runtime.clock.monotonic() >= this.#leftUntil;
@@ -166,7 +146,7 @@ export class LineChoice<Line extends SharedLine> {
   }
 
   /** Forgets all left lines, and returns them. */
-  #clear(): readonly Line[] {
+  #clear(): readonly CachedLine[] {
     const lines = [...this.#left.keys()];
     this.#left.clear();
     this.#leftUntil = Number.POSITIVE_INFINITY;
@@ -175,11 +155,11 @@ export class LineChoice<Line extends SharedLine> {
   }
 
   /** Chooses a left line that is not left after all; see `TakingWindow.claimAbove`. */
-  claimAbove(level: string | undefined): Line | undefined {
+  claimAbove(level: string | undefined): CachedLine | undefined {
     const { turns, runtime } = this.#deps;
     if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
     const now = runtime.clock.monotonic();
-    const mayClaim = ({ entry, turn }: ChosenTask, { feed, claimed }: Line) => {
+    const mayClaim = ({ entry, turn }: ChosenTask, { feed, claimed }: CachedLine) => {
       // It was left again although it is claimed, so another claim would change nothing.
       if (entry === claimed) return false;
       if (level === undefined) return turn.at <= now;
@@ -200,10 +180,10 @@ export class LineChoice<Line extends SharedLine> {
   }
 
   /** The best task of the line for this worker: one whose turn has come, or comes first. */
-  #next(line: Line, head: ReadyEntry, now: number): ChosenTask {
+  #next(line: CachedLine, head: ReadyEntry, now: number): ChosenTask {
     const { turns, permits } = this.#deps;
     const { entries } = line.feed.window;
-    const limits = openLimits(head.record, head.record);
+    const limits = limitsNeeded(head);
     const { since, claimed } = line;
     const pool = this.contestedPool(line, head);
     line.isScarce = pool !== undefined || permits.room(limits) < entries.length;
@@ -261,7 +241,7 @@ export class LineChoice<Line extends SharedLine> {
       return false;
     }
     const hasCost = record.limits?.some(({ cost }) => cost !== undefined);
-    return !hasCost || !this.#deps.permits.obstacle(openLimits(record, record), entry);
+    return !hasCost || !this.#deps.permits.obstacle(limitsNeeded(entry), entry);
   }
 
   #isLeftRetry(entry: ReadyEntry): boolean {
