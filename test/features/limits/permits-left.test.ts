@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { freePermits } from "../../../src/broker/moves/permits.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
-import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { readOr } from "../../../src/task/read/task-reader.ts";
 import { decodePermit } from "../../../src/task/records/decode-limit.ts";
@@ -133,10 +132,10 @@ test("limits: a rescuer leaves a kept permit whose task is taken between its rea
 
   let reads = 0;
   class SlowStore extends PassingStore {
-    override async range(...args: Parameters<Store["range"]>) {
+    override async get(key: string) {
       reads += 1;
       if (reads === 2) await world.until(async () => (await handle.state()).state === "running");
-      return this.below.range(...args);
+      return this.below.get(key);
     }
   }
   const its = { id: handle.id, worker, since: entry?.modRevision ?? 0 };

@@ -218,16 +218,16 @@ test("replace: a further call does not hide the earlier holder from the task tha
   await using t = await setUp();
   await t.begin("deaf", { id: "first" });
   const second = await t.call({ text: "B" });
-  const range = t.app.store.range.bind(t.app.store);
+  const get = t.app.store.get.bind(t.app.store);
   let last: Promise<{ id: string }> | undefined;
   let marks = 0;
-  using _held = vi.spyOn(t.app.store, "range").mockImplementation(async (keys, options) => {
-    if (!last && /^replaced\/.*#first$/.test(keys.start)) {
+  using _held = vi.spyOn(t.app.store, "get").mockImplementation(async (key) => {
+    if (!last && /^replaced\/.*#first$/.test(key)) {
       last = t.publish.delay({ text: "C" });
       await last;
-      marks = (await range(keys, options)).entries.length;
+      marks = (await get(key)) ? 1 : 0;
     }
-    return range(keys, options);
+    return get(key);
   });
   await t.end(second);
   expect((await t.end(await (last as NonNullable<typeof last>)))?.error?.code).toBe(

@@ -125,9 +125,9 @@ test("regressions: a step that is asked for while its task falls asleep wakes it
     },
   });
   class SlowProgress extends PassingStore {
-    override async range(range: KeyRange, options?: RangeOptions) {
-      if (range.start === "task/t#progress") await world.clock.sleep(100);
-      return this.below.range(range, options);
+    override async get(key: string) {
+      if (key === "task/t#progress") await world.clock.sleep(100);
+      return this.below.get(key);
     }
   }
   const app = await world.app([flow], { decorate: (store) => new SlowProgress(store) });
