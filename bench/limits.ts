@@ -8,7 +8,7 @@
  */
 import { compare } from "./peers/compare.ts";
 import { CONTENDERS } from "./peers/contenders.ts";
-import { bitingLimits, idleLimits, longLine, WIDE } from "./peers/scenarios/limits.ts";
+import { bitingLimits, idleLimits, longSubqueue, WIDE } from "./peers/scenarios/limits.ts";
 import { FULL, QUICK } from "./peers/sizes.ts";
 
 const NAMES = ["etask-etcd", "etask-embedded", "bullmq-aof"];
@@ -16,7 +16,7 @@ const NAMES = ["etask-etcd", "etask-embedded", "bullmq-aof"];
 await compare({
   url: import.meta.url,
   contenders: CONTENDERS.filter(({ name }) => NAMES.includes(name)),
-  scenarios: [idleLimits, bitingLimits, longLine],
+  scenarios: [idleLimits, bitingLimits, longSubqueue],
   full: {
     ...{ ...FULL, rounds: 3, minutesMax: 18, fillMsMax: 60_000 },
     warmUp: { enqueueMs: 1_000, workMs: 3_000, limit: WIDE },

@@ -1,17 +1,17 @@
 /** M5: no line keeps a permit that another line waits for. */
-import { isLineKey, lineRange, poolOf } from "../../src/task/keys/limit-keys.ts";
+import { isSubqueueKey, semaphoreOf, subqueueRange } from "../../src/task/keys/limit-keys.ts";
 import type { Journal, Waiting } from "./journal.ts";
 import { PROMPT_MS } from "./slot-check.ts";
 
 /** The judge of promises does not see a task whose limit never has room. */
 export function checkHandovers(journal: Journal): void {
   const firstPassedAt = new WeakMap<Waiting, number>();
-  journal.events.on("handover", (taken, taker, pool) => {
+  journal.events.on("handover", (taken, taker, semaphore) => {
     // A worker that was frozen may act on what it knew before.
     if (journal.now - taker.resumedAt < PROMPT_MS) return;
     for (const left of journal.ready()) {
-      const needsIt = left.spec.limits?.every((limit) => poolOf(limit) === pool);
-      if (!needsIt || lineOf(left) === lineOf(taken)) continue;
+      const needsIt = left.spec.limits?.every((limit) => semaphoreOf(limit) === semaphore);
+      if (!needsIt || subqueueOf(left) === subqueueOf(taken)) continue;
       if (!journal.members.some((member) => member.id && member.serves(left.spec))) continue;
       const since = firstPassedAt.get(left) ?? journal.now;
       firstPassedAt.set(left, since);
@@ -23,6 +23,6 @@ export function checkHandovers(journal: Journal): void {
   });
 }
 
-function lineOf({ key }: Waiting): string | undefined {
-  return isLineKey(key) ? lineRange(key).start : undefined;
+function subqueueOf({ key }: Waiting): string | undefined {
+  return isSubqueueKey(key) ? subqueueRange(key).start : undefined;
 }

@@ -33,7 +33,7 @@ interface Events {
   /** Something has changed that may let a task start, or keep it from starting. */
   change: [];
   /** A take has got a permit of this pool that was never free. */
-  handover: [task: Waiting, taker: Member, pool: string];
+  handover: [task: Waiting, taker: Member, semaphore: string];
 }
 
 /** The facts and the findings of one world. */
@@ -132,8 +132,8 @@ export class Journal {
       if (event.key.startsWith("worker/")) this.#applyWorker(event);
       else if (event.key.startsWith("ready/")) this.#applyReady(event);
     }
-    for (const pool of this.#permits.step(events, steps)) {
-      this.fail("W8", pool, "more tasks are in progress than its limit allows");
+    for (const semaphore of this.#permits.step(events, steps)) {
+      this.fail("W8", semaphore, "more tasks are in progress than its limit allows");
     }
     const taken = steps.flatMap((step) => this.#applyState(step) ?? []);
     this.#changed();
@@ -143,8 +143,8 @@ export class Journal {
   #noteHandover(task: Waiting, steps: readonly TaskStep[]): void {
     const got = steps.find(({ id }) => id === task.spec.id)?.next?.permits;
     const key = got?.find((each) => steps.some(({ before }) => before?.permits?.includes(each)));
-    const pool = key && parsePermitKey(key)?.pool;
-    if (pool && task.holder) this.events.emit("handover", task, task.holder, pool);
+    const semaphore = key && parsePermitKey(key)?.semaphore;
+    if (semaphore && task.holder) this.events.emit("handover", task, task.holder, semaphore);
   }
 
   #applyWorker({ type, key }: WatchEvent): void {

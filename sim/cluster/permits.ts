@@ -4,12 +4,12 @@
  */
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchEvent } from "../../src/store/store.ts";
-import { parsePermitKey, poolOf } from "../../src/task/keys/limit-keys.ts";
+import { parsePermitKey, semaphoreOf } from "../../src/task/keys/limit-keys.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
 
-interface Pool {
+interface Semaphore {
   /** The tasks that count, each with the worker that lends it a permit, if one does. */
   readonly tasks: Map<string, string | undefined>;
   /** The permits that name no task, each with its worker. */
@@ -18,7 +18,7 @@ interface Pool {
 
 /** The use of all `running` and `unfinished` limits. */
 export class Permits {
-  readonly #pools = new Map<string, Pool>();
+  readonly #semaphores = new Map<string, Semaphore>();
   readonly #isResponsive: (worker: string) => boolean;
 
   constructor(isResponsive: (worker: string) => boolean) {
@@ -28,7 +28,7 @@ export class Permits {
   /** Whether the task's limits have room for it. */
   allow({ id, limits = [] }: SpecRecord): boolean {
     return limits.every((limit) => {
-      const { tasks, lent } = this.#pool(poolOf(limit));
+      const { tasks, lent } = this.#semaphore(semaphoreOf(limit));
       if (tasks.has(id)) return true;
       const unusable = Math.max(0, this.#unresponsiveIn(lent) - this.#unresponsiveIn(tasks));
       return tasks.size + unusable < limit.count;
@@ -41,14 +41,14 @@ export class Permits {
     for (const step of steps) this.#applyState(step);
     return steps
       .flatMap(({ task }) => task.spec?.limits ?? [])
-      .filter((limit) => this.#pool(poolOf(limit)).tasks.size > limit.count)
-      .map(poolOf);
+      .filter((limit) => this.#semaphore(semaphoreOf(limit)).tasks.size > limit.count)
+      .map(semaphoreOf);
   }
 
   #applyPermit(event: WatchEvent): void {
     const permit = parsePermitKey(event.key);
     if (!permit) return;
-    const { lent } = this.#pool(permit.pool);
+    const { lent } = this.#semaphore(permit.semaphore);
     const record = event.type === "put" ? fieldsIn(event.entry.value) : undefined;
     if (record && !record.id) lent.set(event.key, String(record.worker));
     else lent.delete(event.key);
@@ -56,7 +56,7 @@ export class Permits {
 
   #applyState({ id, next, task }: TaskStep): void {
     for (const limit of task.spec?.limits ?? []) {
-      const { tasks } = this.#pool(poolOf(limit));
+      const { tasks } = this.#semaphore(semaphoreOf(limit));
       if (next?.kept && !isFinal(next.state)) tasks.set(id, undefined);
       else if (next?.state === "running")
         tasks.set(id, next.permits?.length ? undefined : next.worker);
@@ -68,9 +68,9 @@ export class Permits {
     return [...workers.values()].filter((id) => id && !this.#isResponsive(id)).length;
   }
 
-  #pool(name: string): Pool {
-    const pool = this.#pools.get(name) ?? { tasks: new Map(), lent: new Map() };
-    this.#pools.set(name, pool);
-    return pool;
+  #semaphore(name: string): Semaphore {
+    const semaphore = this.#semaphores.get(name) ?? { tasks: new Map(), lent: new Map() };
+    this.#semaphores.set(name, semaphore);
+    return semaphore;
   }
 }

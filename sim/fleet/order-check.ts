@@ -8,16 +8,17 @@ const ADMISSION_MS = 50;
 /** Starts the check. Tasks are enqueued one after another, with ids that sort. */
 export function checkOrder(journal: Journal): void {
   /** By task, since when it waits for an agent. */
-  const inLine = new Map<string, number>();
+  const inWaitlist = new Map<string, number>();
   journal.events.on("change", ({ id, next }) => {
-    if (next?.state === "scheduled" && next.calls) inLine.set(id, inLine.get(id) ?? journal.now);
-    else inLine.delete(id);
+    if (next?.state === "scheduled" && next.calls)
+      inWaitlist.set(id, inWaitlist.get(id) ?? journal.now);
+    else inWaitlist.delete(id);
   });
   journal.events.on("begin", ({ id, node }: MethodRun) => {
     for (const task of journal.openTasks()) {
       if (task.id >= id || journal.runs.some((run) => run.id === task.id)) continue;
       // A task with labels that is on its way may be going to another node.
-      const waits = (inLine.get(task.id) ?? Infinity) < journal.now - ADMISSION_MS;
+      const waits = (inWaitlist.get(task.id) ?? Infinity) < journal.now - ADMISSION_MS;
       if (namesNode(task, node) || (waits && mayRunOn(task, node))) {
         journal.fail("A8", id, `it begins on ${node} before ${task.id}`);
       }

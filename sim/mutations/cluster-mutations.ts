@@ -110,7 +110,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/turns/line-choice.ts",
+        file: "src/worker/take/turns/subqueue-choice.ts",
         find: "permits.room(limits) < entries.length",
         replace: "permits.room(limits) < 1",
       },

@@ -46,9 +46,9 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/limits/line-loader.ts",
-        find: "if (entry) line.feed.insert(entry);",
-        replace: "if (entry?.version === 0) line.feed.insert(entry);",
+        file: "src/worker/take/limits/subqueue-loader.ts",
+        find: "if (entry) subqueue.feed.insert(entry);",
+        replace: "if (entry?.version === 0) subqueue.feed.insert(entry);",
       },
     ],
     caughtBy: ["W9", "I15"],
@@ -59,7 +59,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
         at: 500,
         act: order(n, { limit: { ...ONE, key: `k${n}` } }),
       })),
-      linesPage: 1,
+      subqueuesPage: 1,
     }),
   },
   {
@@ -344,7 +344,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "considered when limits were designed",
     edits: [
       {
-        file: "src/broker/limits/permit-pool.ts",
+        file: "src/broker/limits/semaphore.ts",
         find: "for (let step = 0; step < end; step += 1) {",
         replace: "for (let step = 0; step < 1; step += 1) {",
       },
@@ -366,9 +366,9 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
       "Solid Queue #689 (a job that is blocked just when a permit becomes free stays blocked)",
     edits: [
       {
-        file: "src/worker/take/limits/blocked-lines.ts",
-        find: "if (waits) this.#open(pool);",
-        replace: "if (waits) this.#close(pool);",
+        file: "src/worker/take/limits/blocked-subqueues.ts",
+        find: "if (waits) this.#open(semaphore);",
+        replace: "if (waits) this.#close(semaphore);",
       },
     ],
     caughtBy: ["W9"],

@@ -97,8 +97,8 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.7.0",
     edits: [
       {
-        file: "src/worker/take/limits/line-updates.ts",
-        find: "modRevision);\n      table.waits.takenFrom(line);",
+        file: "src/worker/take/limits/subqueue-updates.ts",
+        find: "modRevision);\n      table.waits.takenFrom(subqueue);",
         replace: "modRevision);",
       },
     ],

@@ -9,7 +9,7 @@ const SUCCESSOR = "src/worker/take/limits/successor.ts";
 const PERMIT_BOOK = "src/broker/limits/permit-book.ts";
 const source = "considered during development";
 
-const TWO_LINES: readonly Arrival[] = [
+const TWO_SUBQUEUES: readonly Arrival[] = [
   ...Array<Arrival>(30).fill({ at: 500, ms: 50, type: "sharedOne" }),
   { at: 800, ms: 50, type: "sharedOne", queue: "other" },
 ];
@@ -42,14 +42,14 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     source,
     edits: [
       { file: SUCCESSOR, find: "rival ? undefined : ", replace: "" },
-      { file: SUCCESSOR, find: "window.hasRivalOf?.(head, pool)", replace: "!window" },
+      { file: SUCCESSOR, find: "window.hasRivalOf?.(head, semaphore)", replace: "!window" },
     ],
     caughtBy: ["M5"],
     when: "No fault: two queues of a worker share a limit, and one has a backlog.",
     plan: {
       seed: 1,
       workers: [{ concurrency: 2, queues: ["default", "other"] }],
-      arrivals: TWO_LINES,
+      arrivals: TWO_SUBQUEUES,
       endsAt: 4_000,
     },
   },
@@ -63,7 +63,7 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     plan: {
       seed: 1,
       workers: [{ concurrency: 2 }, { concurrency: 2, queues: ["other"] }],
-      arrivals: TWO_LINES,
+      arrivals: TWO_SUBQUEUES,
       endsAt: 4_000,
     },
   },

@@ -114,7 +114,7 @@ export class Network {
   /** Whether users may compact the store. */
   mayCompact = true;
   /** Most entries in a page of all lines of a queue, as if each were very large. */
-  linesPage: number | undefined;
+  subqueuesPage: number | undefined;
   /** Told of each commit that a process sends. */
   onCommit: (parts: readonly Part[]) => void = () => {};
   /** Told of each commit that the store has judged. */

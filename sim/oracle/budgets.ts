@@ -1,5 +1,5 @@
 import type { WatchEvent } from "../../src/store/store.ts";
-import { budgetKey, poolOf } from "../../src/task/keys/limit-keys.ts";
+import { budgetKey, semaphoreOf } from "../../src/task/keys/limit-keys.ts";
 import { type BudgetRecord, decodeBudget } from "../../src/task/records/budget-record.ts";
 import type { LimitRecord } from "../../src/task/records/limit-record.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
@@ -19,7 +19,7 @@ export class Budgets {
   started(limits: readonly LimitRecord[], at: number, realCost = Number.POSITIVE_INFINITY): void {
     for (const limit of limits) {
       if (limit.cost === undefined) continue;
-      const key = budgetKey(poolOf(limit));
+      const key = budgetKey(semaphoreOf(limit));
       const debt = { cost: Math.min(limit.cost, realCost), until: at + (limit.perMs ?? 0) };
       this.#debts.set(key, [...(this.#debts.get(key) ?? []), debt]);
     }
@@ -46,7 +46,7 @@ export class Budgets {
 
   /** How much of a budget is used or reserved at a wall time. */
   held(limit: LimitRecord, now: number): number {
-    const key = budgetKey(poolOf(limit));
+    const key = budgetKey(semaphoreOf(limit));
     const { next } = this.#stored.get(key) ?? {};
     return this.#used(key, now) + (next && next.until > now ? next.cost : 0);
   }

@@ -6,7 +6,7 @@
  * reserved permits may run that many tasks without permits of their own, but no more.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { parsePermitKey, poolOf } from "../../src/task/keys/limit-keys.ts";
+import { parsePermitKey, semaphoreOf } from "../../src/task/keys/limit-keys.ts";
 import { decodePermit } from "../../src/task/records/decode-limit.ts";
 import { formOf } from "../../src/task/records/form.ts";
 import type { LimitRecord, PermitRecord } from "../../src/task/records/limit-record.ts";
@@ -28,7 +28,7 @@ export interface LimitMoment {
 }
 
 interface Permit extends PermitRecord {
-  readonly pool: string;
+  readonly semaphore: string;
   readonly revision: number;
   readonly version: number;
 }
@@ -104,7 +104,7 @@ export class LimitCheck {
     for (const [key, permit] of given) {
       const its = ({ next, task }: TaskStep) =>
         next?.worker === permit.worker &&
-        task.spec?.limits?.some((limit) => poolOf(limit) === permit.pool);
+        task.spec?.limits?.some((limit) => semaphoreOf(limit) === permit.semaphore);
       this.#checkGiven(revision, key, permit, permit.id ?? steps.find(its)?.id ?? "nobody");
     }
     for (const event of events) {
@@ -193,10 +193,10 @@ export class LimitCheck {
       given.delete(key);
       return;
     }
-    const { pool = "" } = parsePermitKey(key) ?? {};
+    const { semaphore = "" } = parsePermitKey(key) ?? {};
     const { value } = event.entry;
     const [revision, version] = [event.modRevision, versionOf(value)];
-    const permit = { ...decodePermit(value), pool, revision, version };
+    const permit = { ...decodePermit(value), semaphore, revision, version };
     this.#permits.set(key, permit);
     given.set(key, permit);
   }
@@ -244,10 +244,10 @@ export class LimitCheck {
     });
   }
 
-  #checkGiven(revision: number, key: string, { pool }: Permit, id: string): void {
+  #checkGiven(revision: number, key: string, { semaphore }: Permit, id: string): void {
     const parsed = parsePermitKey(key);
     const { spec } = this.#history.tasks.get(id) ?? {};
-    const limit = spec?.limits?.find((each) => poolOf(each) === pool);
+    const limit = spec?.limits?.find((each) => semaphoreOf(each) === semaphore);
     if (!limit || !parsed) {
       this.#find("W8", revision, key, `it was given to ${id}, which does not need it`);
       return;
@@ -256,7 +256,7 @@ export class LimitCheck {
       this.#find("W8", revision, key, "it was given while its limit was paused");
     }
     const { count, perMs } = this.#numbers.of(limit);
-    const out = this.#out(pool, perMs, this.#now.skewMs);
+    const out = this.#out(semaphore, perMs, this.#now.skewMs);
     if (out > count)
       this.#find("W8", revision, key, `${out} permits are in use, but only ${count} are allowed`);
   }
@@ -265,10 +265,10 @@ export class LimitCheck {
    * Number of permits in use; for limits of starts, those that count by a clock that is this far
    * ahead.
    */
-  #out(pool: string, perMs: number | undefined, aheadMs: number): number {
+  #out(semaphore: string, perMs: number | undefined, aheadMs: number): number {
     const now = this.#wall + aheadMs + (perMs === undefined ? 0 : ROUNDING_MS);
     const counts = (permit: Permit) =>
-      permit.pool === pool && (perMs === undefined || (permit.at ?? 0) + perMs > now);
+      permit.semaphore === semaphore && (perMs === undefined || (permit.at ?? 0) + perMs > now);
     return [...this.#permits.values()].filter(counts).length;
   }
 
@@ -280,15 +280,15 @@ export class LimitCheck {
     const { count, perMs } = this.#numbers.of(limit);
     if (limit.cost !== undefined)
       return this.#budgets.held(limit, EPOCH_MS + at - skewMs) + limit.cost <= count;
-    const givenBack = isIdle ? 0 : this.#givenBack(poolOf(limit));
-    return this.#out(poolOf(limit), perMs, -skewMs) - givenBack < count;
+    const givenBack = isIdle ? 0 : this.#givenBack(semaphoreOf(limit));
+    return this.#out(semaphoreOf(limit), perMs, -skewMs) - givenBack < count;
   }
 
   /** Permits of idle tasks that are being told to stop. */
-  #givenBack(pool: string): number {
+  #givenBack(semaphore: string): number {
     const isRunning = ({ id = "", worker }: Permit) =>
       this.#history.tasks.get(id)?.state?.state === "running" && this.#history.takes(worker);
-    const its = [...this.#permits.values()].filter((permit) => permit.pool === pool);
+    const its = [...this.#permits.values()].filter((permit) => permit.semaphore === semaphore);
     return its.filter((permit) => permit.preempt && isRunning(permit)).length;
   }
 
@@ -300,18 +300,21 @@ export class LimitCheck {
     for (const limit of limits) {
       // A budget has no permits.
       if (limit.kind === "ready" || limit.cost !== undefined) continue;
-      const pool = poolOf(limit);
-      if (limit.kind === "running" && !permits.some((key) => parsePermitKey(key)?.pool === pool)) {
-        lent.push(pool);
+      const semaphore = semaphoreOf(limit);
+      if (
+        limit.kind === "running" &&
+        !permits.some((key) => parsePermitKey(key)?.semaphore === semaphore)
+      ) {
+        lent.push(semaphore);
         continue;
       }
       const its = [...this.#permits].some(
         ([, permit]) =>
-          permit.pool === pool &&
+          permit.semaphore === semaphore &&
           permit.id === id &&
           (permit.revision === revision || limit.kind === "unfinished"),
       );
-      if (!its) this.#find("W8", revision, id, `it was taken without a permit of ${pool}`);
+      if (!its) this.#find("W8", revision, id, `it was taken without a permit of ${semaphore}`);
     }
     const { worker = "", kept = [] } = state;
     const stands =
@@ -328,15 +331,15 @@ export class LimitCheck {
     for (const take of this.#lentTakes) {
       if (!this.#runs(take)) this.#lentTakes.delete(take);
       else {
-        for (const pool of take.lent) {
-          const of = `${take.worker} ${pool}`;
+        for (const semaphore of take.lent) {
+          const of = `${take.worker} ${semaphore}`;
           runs.set(of, (runs.get(of) ?? 0) + 1);
         }
       }
     }
     for (const [of, count] of runs) {
       const has = [...this.#permits.values()].filter(
-        ({ id, worker, pool }) => id === undefined && `${worker} ${pool}` === of,
+        ({ id, worker, semaphore }) => id === undefined && `${worker} ${semaphore}` === of,
       ).length;
       if (count <= has) continue;
       this.#find(
@@ -373,9 +376,9 @@ export class LimitCheck {
     }
   }
 
-  #isLeft(key: string, { id, worker, pool, perMs }: Permit): boolean {
+  #isLeft(key: string, { id, worker, semaphore, perMs }: Permit): boolean {
     if (id === undefined) {
-      const isNeeded = (take: Take) => take.worker === worker && take.lent.includes(pool);
+      const isNeeded = (take: Take) => take.worker === worker && take.lent.includes(semaphore);
       return !this.#history.isAlive(worker) || ![...this.#lentTakes].some(isNeeded);
     }
     const { state } = this.#history.tasks.get(id) ?? {};

@@ -7,9 +7,9 @@ import {
   type LimitNumber,
   limitNumbers,
   limitPauses,
-  poolOf,
   queuePauses,
   queueSlots,
+  semaphoreOf,
 } from "./settings.ts";
 import { byStart, covers, NEVER, timeText } from "./spans.ts";
 import { busySpans, groupBy, hasStarted, isEnd, isWorkflow, startOf } from "./tasks.ts";
@@ -37,7 +37,7 @@ export function checkLimits(journal: Journal, verdicts: Verdicts): void {
   const runs = journal.tasks.flatMap((task) => task.runs).sort(byStart);
   const firsts = runs.filter((run) => run === run.phase.runs[0]);
   const all = firsts.flatMap((run) => run.phase.limits.map((limit) => ({ run, limit })));
-  for (const uses of groupBy(all, ({ limit }) => poolOf(limit)).values()) {
+  for (const uses of groupBy(all, ({ limit }) => semaphoreOf(limit)).values()) {
     const { limit: first } = uses[0] as Use;
     const possible = limitNumbers(journal, first);
     const pauses = limitPauses(journal, first).is;
@@ -52,7 +52,7 @@ export function checkLimits(journal: Journal, verdicts: Verdicts): void {
       if (pauses.length === 0 || (limit.kind === "unfinished" && hasStarted(run.phase))) continue;
       const pause = pauses.find((each) => covers(each, phase.from + ROUNDING_MS));
       verdicts.expect("limits: pause", phase.task.id, !pause || pause.from > phase.from, () => [
-        `it was taken at ${timeText(phase.from)}, while ${poolOf(limit)} was paused`,
+        `it was taken at ${timeText(phase.from)}, while ${semaphoreOf(limit)} was paused`,
         pause && clockExcuse(journal, pause, pause.until - phase.from),
       ]);
     }
@@ -80,7 +80,7 @@ function checkRunning(journal: Journal, start: Start, verdicts: Verdicts): void 
     const live = [run, ...others].filter((each) => hasLease(each, run.from));
     const ids = others.map(({ phase }) => phase.task.id);
     return [
-      `at ${timeText(run.from)} it starts under ${poolOf(limit)} beside ${ids}`,
+      `at ${timeText(run.from)} it starts under ${semaphoreOf(limit)} beside ${ids}`,
       ((!live.includes(run) || live.length <= mostOf(numbers)) && "lost worker") ||
         (hadFault(journal, "restore", startOf(run)) && "restore"),
     ];
@@ -95,14 +95,14 @@ function checkUnfinished({ run, limit, earlier, numbers }: Start, verdicts: Verd
     const keeps = since.every(
       (each) =>
         !isEnd(each) &&
-        each.limits.some((its) => poolOf(its) === poolOf(limit)) &&
+        each.limits.some((its) => semaphoreOf(its) === semaphoreOf(limit)) &&
         each.runs.every(({ end }) => end?.is !== "again"),
     );
     return phase.task !== task && phase.task.until > from && since.length > 0 && keeps;
   };
   const others = new Set(earlier.filter(isUnfinished).map((use) => use.run.phase.task.id));
   verdicts.expect("limits: unfinished", task.id, others.size < mostOf(numbers), () => [
-    `at ${timeText(from)} it starts under ${poolOf(limit)} beside ${[...others]}`,
+    `at ${timeText(from)} it starts under ${semaphoreOf(limit)} beside ${[...others]}`,
   ]);
 }
 
@@ -124,7 +124,7 @@ function checkRate(journal: Journal, start: Start, verdicts: Verdicts): void {
     ...numbers.map(({ count, perMs = 0 }) => (units.at(-count - 1) ?? -perMs) + perMs - run.from),
   );
   verdicts.expect("limits: starts", run.phase.task.id, earlyMs <= ROUNDING_MS, () => [
-    `at ${timeText(run.from)} it starts ${timeText(earlyMs)} ms too soon for ${poolOf(limit)}`,
+    `at ${timeText(run.from)} it starts ${timeText(earlyMs)} ms too soon for ${semaphoreOf(limit)}`,
     clockExcuse(journal, { from: run.from - 2 * (limit.perMs ?? 0), until: run.from }, earlyMs),
   ]);
 }

@@ -11,7 +11,7 @@ import {
   servingSpan,
   UNRESPONSIVE_MS,
 } from "./room.ts";
-import { limitNumbers, poolOf } from "./settings.ts";
+import { limitNumbers, semaphoreOf } from "./settings.ts";
 import { extended, longest, overlaps, type Span, timeText, within } from "./spans.ts";
 import { groupBy, hasStarted, isWorkflow } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
@@ -88,19 +88,22 @@ function mayHaveKeptPermits(phase: Phase): boolean {
   return phase.limits.some(({ kind }) => kind === "unfinished") && isRestarted(phase);
 }
 
-function poolsOf(phase: Phase): string {
-  return neededLimits(phase).map(poolOf).join();
+function semaphoresOf(phase: Phase): string {
+  return neededLimits(phase).map(semaphoreOf).join();
 }
 
 function needsSamePermits(taken: Phase, left: Phase): boolean {
-  return taken.limits.every(({ cost }) => cost === undefined) && poolsOf(taken) === poolsOf(left);
+  return (
+    taken.limits.every(({ cost }) => cost === undefined) &&
+    semaphoresOf(taken) === semaphoresOf(left)
+  );
 }
 
 /** All keys that may give a task its turn. The order of its limits plays no part. */
 function keysOf(phase: Phase): string[] {
   return neededLimits(phase)
     .filter(({ kind, key }) => kind === "ready" || key !== undefined)
-    .map(poolOf)
+    .map(semaphoreOf)
     .sort();
 }
 
@@ -119,7 +122,8 @@ function checkPriority(room: Room, pass: Pass, verdicts: Verdicts): void {
 
 function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
   const { taken, left } = pass;
-  if (isPlain(left) ? kindsAlternate(room, pass) : poolsOf(taken) !== poolsOf(left)) return;
+  if (isPlain(left) ? kindsAlternate(room, pass) : semaphoresOf(taken) !== semaphoresOf(left))
+    return;
   const youngerMs = enqueuedAt(room, taken.task) - left.from;
   const isOlder = youngerMs <= ROUNDING_MS && !wasSentLater(room, pass);
   verdicts.expect("order: age", left.task.id, isOlder, () => {
@@ -146,14 +150,16 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
 function isLeftToPeer(room: Room, { taken, left, worker }: Pass): boolean {
   const isJustBefore = ({ from }: Phase) => taken.from - PROMPT_MS <= from && from <= taken.from;
   const isOfPeer = (take: Phase) =>
-    take.holder?.process !== worker && isJustBefore(take) && poolsOf(take) === poolsOf(left);
-  return poolsOf(left) !== "" && room.takes.some(isOfPeer);
+    take.holder?.process !== worker &&
+    isJustBefore(take) &&
+    semaphoresOf(take) === semaphoresOf(left);
+  return semaphoresOf(left) !== "" && room.takes.some(isOfPeer);
 }
 
 /** A freed permit is left to the first worker of its line for a moment, even if that is dead. */
 function hasJustGotPermit({ taken, left, waited }: Pass): boolean {
   const isRecent = waited.from > left.from && waited.until - waited.from < UNRESPONSIVE_MS;
-  return isRecent && poolsOf(left) !== "" && poolsOf(left) !== poolsOf(taken);
+  return isRecent && semaphoresOf(left) !== "" && semaphoresOf(left) !== semaphoresOf(taken);
 }
 
 /** A task's age is by the clock of its caller. */
@@ -179,7 +185,7 @@ function wasSentLater({ journal: { orders } }: Room, { taken, left }: Pass): boo
   if (!one || !other || one.call.process !== other.call.process) return false;
   const isDirect = left === left.task.phases[0] && !other.call.options.tx && !other.asked.claim;
   // Only calls for the same limits have an order while they overlap.
-  const isOrdered = other.call.until <= one.call.from || poolsOf(taken) === poolsOf(left);
+  const isOrdered = other.call.until <= one.call.from || semaphoresOf(taken) === semaphoresOf(left);
   return isDirect && isOrdered && orders.indexOf(one) > orders.indexOf(other);
 }
 

@@ -5,7 +5,7 @@
 import { callsOf, effectOf, type Possible } from "./calls.ts";
 import { disturbances, isLost, RESCUE_MS, rescueSpan, unlistedSpans, warySpans } from "./faults.ts";
 import type { Journal, Limit, Order, Phase, Process, Task } from "./journal.ts";
-import { limitNumbers, limitPauses, poolOf, queuePauses, queueSlots } from "./settings.ts";
+import { limitNumbers, limitPauses, queuePauses, queueSlots, semaphoreOf } from "./settings.ts";
 import {
   atLeast,
   byStart,
@@ -69,7 +69,10 @@ export class Room {
       queuePauses(this.journal, queue).filter(({ value }) => value),
     );
     const ofLimits = limits.flatMap((limit) =>
-      this.#once(`pauses of pool ${poolOf(limit)}`, () => limitPauses(this.journal, limit).may),
+      this.#once(
+        `pauses of pool ${semaphoreOf(limit)}`,
+        () => limitPauses(this.journal, limit).may,
+      ),
     );
     const until = Math.min(
       wait.until,
@@ -119,7 +122,7 @@ export class Room {
   margins({ limits }: Phase): Span[] {
     const rates = limits.filter(({ kind }) => kind === "starts");
     return rates.flatMap((limit) =>
-      this.#once(`margins of ${poolOf(limit)}`, () =>
+      this.#once(`margins of ${semaphoreOf(limit)}`, () =>
         this.#usedUp(limit, (take) => this.#marginMs(take)),
       ),
     );
@@ -242,13 +245,15 @@ export class Room {
 
   /** When a limit may have no permit for one more task. */
   #full(limit: Limit): readonly Span[] {
-    return this.#once(`pool ${poolOf(limit)}`, () => this.#usedUp(limit, () => 0));
+    return this.#once(`pool ${semaphoreOf(limit)}`, () => this.#usedUp(limit, () => 0));
   }
 
   #usedUp(limit: Limit, marginMs: (take: Phase) => number): Span[] {
     if (limit.kind === "ready") return [];
-    const pool = poolOf(limit);
-    const takes = this.takes.filter(({ limits }) => limits.some((its) => poolOf(its) === pool));
+    const semaphore = semaphoreOf(limit);
+    const takes = this.takes.filter(({ limits }) =>
+      limits.some((its) => semaphoreOf(its) === semaphore),
+    );
     // A node that is down counts under the limits of its task and that task's workflows.
     const atNode = takes.find(({ task }) => this.#callsAgent(task));
     if (atNode) return [{ from: takes[0]?.from ?? 0, until: NEVER }];

@@ -8,7 +8,7 @@ import { NEVER, overlaps, type Span, within } from "./spans.ts";
 export type LimitNumber = Pick<Limit, "count" | "perMs">;
 
 /** The name of the permits that the tasks of one limit and key share. */
-export function poolOf({ name, key }: Limit): string {
+export function semaphoreOf({ name, key }: Limit): string {
   return key === undefined ? name : `${name}/${key}`;
 }
 

@@ -34,7 +34,7 @@ function withLateWorkers(plan: Plan): Plan {
   const cast = plan.cast.map((each) =>
     each.role.kind === "worker" ? { ...each, from: start() } : each,
   );
-  return { ...plan, cast, linesPage: chance.pick([1, 2, 4]) };
+  return { ...plan, cast, subqueuesPage: chance.pick([1, 2, 4]) };
 }
 
 function withScenes(plan: Plan, hasFaults: boolean): Plan {

@@ -78,7 +78,7 @@ export interface Plan {
   /** Whether the store and the apps allow larger values than etcd. */
   readonly large?: boolean;
   /** Most entries in a page of all lines of a queue. Beyond it, a starting worker makes stubs. */
-  readonly linesPage?: number;
+  readonly subqueuesPage?: number;
   /** The layout that an earlier release has given the store. Default: the store is empty. */
   readonly layout?: number;
   /** When the store returns to an earlier state. */

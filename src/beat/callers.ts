@@ -38,8 +38,8 @@ import { UNREACHABLE_RANGE } from "../task/keys/node-keys.ts";
 import {
   CONTESTED_SLOTS,
   decodeSelector,
-  type LabelLine,
-  readLabelLines,
+  type LabelWaitlist,
+  readLabelWaitlists,
   selects,
 } from "../task/nodes/node-selector.ts";
 import { mustKeepEntries, readOr, readRecords } from "../task/read/task-reader.ts";
@@ -47,7 +47,7 @@ import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.t
 import { formOf } from "../task/records/form.ts";
 import type { AgentRecord } from "../task/records/member-records.ts";
 import { positionOf } from "../task/records/position.ts";
-import { DrainedLine } from "./drained-line.ts";
+import { DrainedWaitlist } from "./drained-waitlist.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import { handoverOf } from "./handover.ts";
 import type { LeaderWaits } from "./leader-waits.ts";
@@ -80,7 +80,7 @@ interface Seen {
   readonly name: string;
   readonly record: AgentRecord;
   /** Set if the agent is drained. */
-  readonly drained: DrainedLine | undefined;
+  readonly drained: DrainedWaitlist | undefined;
   /** How often in a row it has got as many tasks as it has room for, with this key. */
   rounds: number;
 }
@@ -138,13 +138,14 @@ class Callers implements ActingSink {
   /** Checks the agents that have a report or a line by labels, and deletes old reports. */
   async #probe(): Promise<void> {
     const { store, clock } = this.#beat;
-    const [{ entries }, { lines }] = await Promise.all([
+    const [{ entries }, { waitlists }] = await Promise.all([
       listAll(store, UNREACHABLE_RANGE),
-      readLabelLines(store),
+      readLabelWaitlists(store),
     ]);
     const now = clock.monotonic();
     for (const [name, agent] of this.#agents) {
-      if (!this.#due.has(name) && linesOf(agent, lines).length > 0) this.#due.set(name, now);
+      if (!this.#due.has(name) && waitlistsOf(agent, waitlists).length > 0)
+        this.#due.set(name, now);
     }
     const reports = new Map<string, Report>();
     for (const entry of entries) {
@@ -170,7 +171,7 @@ class Callers implements ActingSink {
       return;
     }
     const drained =
-      record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedLine()) : undefined;
+      record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedWaitlist()) : undefined;
     this.#agents.set(name, { name, record, drained, rounds: 0 });
     this.#due.set(name, this.#beat.clock.monotonic());
     this.#wakeup.wake();
@@ -183,7 +184,7 @@ class Callers implements ActingSink {
 
   /** Releases tasks that wait for these agents, by name or by labels. */
   async #answer(names: readonly string[]): Promise<void> {
-    const { lines } = await readLabelLines(this.#beat.store);
+    const { waitlists } = await readLabelWaitlists(this.#beat.store);
     for (const name of names) {
       const agent = this.#agents.get(name);
       if (!agent) continue;
@@ -192,7 +193,7 @@ class Callers implements ActingSink {
       const reported = drained ? record.freeWhileDrained : record.free;
       const free = agent.rounds >= STUCK_ROUNDS ? ROOM : (reported ?? ROOM);
       const most = isUnreachable ? 1 : Math.min(free, ROOM);
-      const callees = [name, ...linesOf(agent, lines).map(({ callee }) => callee)];
+      const callees = [name, ...waitlistsOf(agent, waitlists).map(({ callee }) => callee)];
       const ranges = callees.map((callee) => callRange(callee, record.room?.idle !== false));
       const reserved = free < CONTESTED_SLOTS && !isUnreachable ? name : undefined;
       const hasMore = (await this.#release(agent, ranges, most, reserved)) >= most;
@@ -210,16 +211,16 @@ class Callers implements ActingSink {
    */
   async #release(
     agent: Seen,
-    lines: readonly KeyRange[],
+    waitlists: readonly KeyRange[],
     most: number,
     reserved: string | undefined,
   ): Promise<number> {
     const { drained } = agent;
     const { store, clock } = this.#beat;
-    const heads = await inLanes([...lines.entries()], async ([index, line]) =>
+    const heads = await inLanes([...waitlists.entries()], async ([index, waitlist]) =>
       drained && index === 0
-        ? drained.firstExempt(store, line, most)
-        : (await store.range(line, { limit: most })).entries,
+        ? drained.firstExempt(store, waitlist, most)
+        : (await store.range(waitlist, { limit: most })).entries,
     );
     const entries = heads.flat().sort(byOrder).slice(0, most);
     let changed = false;
@@ -234,7 +235,7 @@ class Callers implements ActingSink {
     const released = entries.length - skipped;
     if (skipped === 0 || entries.length < most || drained) return released;
     // Entries that stay must not block the tasks behind them.
-    const rest = lines.map(({ start, end }) => {
+    const rest = waitlists.map(({ start, end }) => {
       const last = entries.findLast(({ key }) => key >= start && key < end);
       return { start: last ? afterKey(last.key) : start, end };
     });
@@ -243,8 +244,11 @@ class Callers implements ActingSink {
 }
 
 /** The lines by labels from which an agent can get tasks now. */
-function linesOf({ name, record, drained }: Seen, lines: readonly LabelLine[]): LabelLine[] {
-  return lines.filter(
+function waitlistsOf(
+  { name, record, drained }: Seen,
+  waitlists: readonly LabelWaitlist[],
+): LabelWaitlist[] {
+  return waitlists.filter(
     ({ selector }) => selects(selector, name, record) && (!drained || selector.whileDrained),
   );
 }

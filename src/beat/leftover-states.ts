@@ -79,8 +79,7 @@ export async function advanceLeftover(
   let state = "revision" in before && before.revision === revision ? before : undefined;
   if (!state) {
     // A cancel without undos comes first. A retry may have rewritten the key that says so.
-    if (record.marked || entry.version > 1)
-      await terminateBelow(store, beat.clock, id);
+    if (record.marked || entry.version > 1) await terminateBelow(store, beat.clock, id);
     state = { is: "cancelling", revision, commits: cancelSteps(store, beat, ended) };
   }
   const steps =

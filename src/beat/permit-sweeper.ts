@@ -20,7 +20,7 @@ import { del, keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Entry, WatchBatch, WatchEvent } from "../store/store.ts";
 import { ZOMBIE_MARKS } from "../task/keys/claim-keys.ts";
 import { isHeartbeatKey } from "../task/keys/keyspace.ts";
-import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
+import { budgetSemaphore, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeBudget } from "../task/records/budget-record.ts";
 import { decodePermit } from "../task/records/decode-limit.ts";
@@ -94,11 +94,11 @@ async function sweepPermits(
 ): Promise<void> {
   const limits = new Map<string, StoredLimit>();
   /** The current period of a pool, which may have been changed. */
-  const periodOf = async (pool: string) => {
-    const name = pool.slice(0, pool.indexOf("/"));
+  const periodOf = async (semaphore: string) => {
+    const name = semaphore.slice(0, semaphore.indexOf("/"));
     const limit = limits.get(name) ?? (await readLimit(store, name));
     limits.set(name, limit);
-    return periodMs(limit, pool.slice(name.length + 1));
+    return periodMs(limit, semaphore.slice(name.length + 1));
   };
   const ahead = new Set<string>();
   const ageMs = (start: string, at: number) => {
@@ -109,14 +109,14 @@ async function sweepPermits(
   for (const left = [...known.values()]; left.length > 0; ) {
     const parts: Part[] = [];
     for (const entry of left.splice(0, PERMITS_AT_ONCE)) {
-      const budget = budgetPool(entry.key);
+      const budget = budgetSemaphore(entry.key);
       if (budget) parts.push(...sweepBudget(entry, await periodOf(budget), ageMs));
       const isStale = entry.key.startsWith(ZOMBIE_MARKS) && !(await zombieOf(store, entry));
       if (isStale) parts.push({ guards: [], writes: [del(entry.key)] });
-      const { pool } = parsePermitKey(entry.key) ?? {};
-      const { at, perMs = 0 } = (pool && readOr(entry, decodePermit)) || {};
-      if (pool === undefined || at === undefined) continue;
-      const countsMs = Math.max(perMs, await periodOf(pool));
+      const { semaphore } = parsePermitKey(entry.key) ?? {};
+      const { at, perMs = 0 } = (semaphore && readOr(entry, decodePermit)) || {};
+      if (semaphore === undefined || at === undefined) continue;
+      const countsMs = Math.max(perMs, await periodOf(semaphore));
       if (ageMs(String(entry.modRevision), at) < countsMs + LATE_MS) continue;
       const guards = [keyUnchanged(entry.key, entry.modRevision)];
       parts.push({ guards, writes: [del(entry.key)] });

@@ -1,7 +1,7 @@
 import type { Part, Write } from "../store/part.ts";
 import type { PartResult, Revision } from "../store/store.ts";
 import { PREFIX } from "../task/keys/families.ts";
-import { isLineKey } from "../task/keys/limit-keys.ts";
+import { isSubqueueKey } from "../task/keys/limit-keys.ts";
 
 /** The revision at which a commit last put a task into a queue; 0 if it put none there. */
 export function readiedAt(parts: readonly Part[], results: readonly PartResult[]): Revision {
@@ -10,5 +10,5 @@ export function readiedAt(parts: readonly Part[], results: readonly PartResult[]
 }
 
 function isReady({ op, key }: Write): boolean {
-  return op === "put" && (key.startsWith(PREFIX.ready) || isLineKey(key));
+  return op === "put" && (key.startsWith(PREFIX.ready) || isSubqueueKey(key));
 }

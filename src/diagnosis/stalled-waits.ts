@@ -22,7 +22,7 @@ const DEFERRED_MAX = 20;
 export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
 
 /** Tasks behind a full limit get the reason of one whose line is stalled, if there is one. */
-export async function withStalledLine(
+export async function withStalledSubqueue(
   { store, now, see }: Scene,
   work: HeldWork,
   queue: string,

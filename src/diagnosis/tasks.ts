@@ -51,7 +51,7 @@ import {
   readRetrying,
   sizeOfGroup,
 } from "./retries.ts";
-import { stalledDeferrals, withStalledLine } from "./stalled-waits.ts";
+import { stalledDeferrals, withStalledSubqueue } from "./stalled-waits.ts";
 import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
 /** The statistics of this period tell occasional errors from an outage. */
@@ -183,7 +183,7 @@ async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
   const { now } = scene;
   const ofQueues = work.queues.flatMap((view) => view.held.map((held) => ({ view, held })));
   const all = await inLanes(ofQueues, async ({ view, held }) => ({
-    ...(await withStalledLine(scene, work, view.queue, held)),
+    ...(await withStalledSubqueue(scene, work, view.queue, held)),
     queue: view.queue,
     subject: `${held.idle}`,
     isQueueLimited: view.settings.concurrency !== undefined,

@@ -91,7 +91,7 @@ export const bitingLimits: Scenario = {
 };
 
 /** Whether a customer with few tasks waits for one with many. */
-export const longLine: Scenario = {
+export const longSubqueue: Scenario = {
   name: "long-line",
   about:
     "While a worker processes all tasks of one customer, another one enqueues ten, with a limit " +
@@ -106,7 +106,7 @@ export const longLine: Scenario = {
       run: async (stage) => {
         const filling = { count: line, fillMs: fillMsMax, limit: TURNS, customers: ["large"] };
         const { queue, fill } = await makeWholeBacklog(stage, "line", filling);
-        const { took, ended, costs } = await passLine(stage, queue);
+        const { took, ended, costs } = await passSubqueue(stage, queue);
         if (ended >= line) throw new Error("The line was gone before the others had ended.");
         return { took, fill, ...costs };
       },
@@ -214,7 +214,7 @@ function mostWithin(times: readonly number[], ms: number): number {
 }
 
 /** Lets the small customer enqueue while a worker works on the tasks of the large one. */
-async function passLine(
+async function passSubqueue(
   stage: Stage,
   queue: string,
 ): Promise<{ readonly took: number; readonly ended: number; readonly costs: Figures }> {

@@ -1,6 +1,6 @@
 import type { Rate } from "../../base/time/rate.ts";
 import type { Entry, Revision } from "../../store/store.ts";
-import { poolOf } from "../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { type BudgetRecord, decodeBudget } from "../../task/records/budget-record.ts";
 import type { LimitNumber, LimitRecord } from "../../task/records/limit-record.ts";
@@ -30,40 +30,44 @@ export class BudgetBook {
   }
 
   /** Records a budget as of `revision`, unless a newer one is known. A damaged one is empty. */
-  note(pool: string, entry: Pick<Entry, "key" | "value"> | undefined, revision: Revision): void {
-    if (revision <= this.revisionOf(pool)) return;
-    if (entry) this.#known.set(pool, { record: readOr(entry, decodeBudget), revision });
-    else this.#known.delete(pool);
+  note(
+    semaphore: string,
+    entry: Pick<Entry, "key" | "value"> | undefined,
+    revision: Revision,
+  ): void {
+    if (revision <= this.revisionOf(semaphore)) return;
+    if (entry) this.#known.set(semaphore, { record: readOr(entry, decodeBudget), revision });
+    else this.#known.delete(semaphore);
   }
 
   /** Forgets the record of one pool, or all records; reservations stay. */
-  clear(pool?: string): void {
-    if (pool === undefined) this.#known.clear();
-    else this.#known.delete(pool);
+  clear(semaphore?: string): void {
+    if (semaphore === undefined) this.#known.clear();
+    else this.#known.delete(semaphore);
   }
 
   /** The revision that last wrote a budget; 0 if it has no record. */
-  revisionOf(pool: string): Revision {
-    return this.#known.get(pool)?.revision ?? 0;
+  revisionOf(semaphore: string): Revision {
+    return this.#known.get(semaphore)?.revision ?? 0;
   }
 
   /** A budget as it is stored. */
   stored(limit: LimitRecord, now: number): Budget {
-    const { record } = this.#known.get(poolOf(limit)) ?? {};
+    const { record } = this.#known.get(semaphoreOf(limit)) ?? {};
     return new Budget(record, this.#numberOf(limit) as Rate, now);
   }
 
   /** A budget as it will be once the reserved costs are charged. */
   expected(limit: LimitRecord, now: number): Budget {
     const budget = this.stored(limit, now);
-    budget.spend(this.#reserved.get(poolOf(limit)) ?? 0, now);
+    budget.spend(this.#reserved.get(semaphoreOf(limit)) ?? 0, now);
     return budget;
   }
 
   /** Adds to the reserved cost of a pool; a negative cost ends a reservation. */
-  reserve(pool: string, cost: number): void {
-    const sum = (this.#reserved.get(pool) ?? 0) + cost;
-    if (sum > 0) this.#reserved.set(pool, sum);
-    else this.#reserved.delete(pool);
+  reserve(semaphore: string, cost: number): void {
+    const sum = (this.#reserved.get(semaphore) ?? 0) + cost;
+    if (sum > 0) this.#reserved.set(semaphore, sum);
+    else this.#reserved.delete(semaphore);
   }
 }

@@ -12,7 +12,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import type { PartResult, Store } from "../../store/store.ts";
-import { budgetKey, poolOf } from "../../task/keys/limit-keys.ts";
+import { budgetKey, semaphoreOf } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { Budget } from "./budget.ts";
@@ -54,11 +54,11 @@ export class BudgetWriter {
   /** Stores a change, and returns the answer of its last try. Throws like `commitUntilKnown`. */
   change<Answer>(limit: LimitRecord, change: BudgetChange<Answer>): Promise<Answer> {
     const { promise, resolve, reject } = createDeferred<Answer>();
-    const pool = poolOf(limit);
-    const queue = this.#queues.get(pool) ?? [];
+    const semaphore = semaphoreOf(limit);
+    const queue = this.#queues.get(semaphore) ?? [];
     queue.push({ change, resolve, reject });
-    if (!this.#queues.has(pool)) void Promise.resolve().then(() => this.#drain(limit, queue));
-    this.#queues.set(pool, queue);
+    if (!this.#queues.has(semaphore)) void Promise.resolve().then(() => this.#drain(limit, queue));
+    this.#queues.set(semaphore, queue);
     return promise;
   }
 
@@ -72,15 +72,15 @@ export class BudgetWriter {
         for (const { reject } of changes) reject(error);
       }
     }
-    this.#queues.delete(poolOf(limit));
+    this.#queues.delete(semaphoreOf(limit));
   }
 
   async #write(limit: LimitRecord, changes: readonly Queued[]): Promise<readonly unknown[]> {
     const { store, runtime, giveUp } = this.#deps;
-    const pool = poolOf(limit);
-    const key = budgetKey(pool);
+    const semaphore = semaphoreOf(limit);
+    const key = budgetKey(semaphore);
     for (let mayBeDone = false; ; giveUp.throwIfAborted()) {
-      const known = this.book.revisionOf(pool);
+      const known = this.book.revisionOf(semaphore);
       const budget = this.book.stored(limit, runtime.clock.now());
       const before = budget.record;
       const answers = changes.map(({ change }) => change(budget, mayBeDone));
@@ -90,7 +90,11 @@ export class BudgetWriter {
       const part = { guards, writes: [put(key, value)], otherwise: [key], witness: key };
       const [result] = await commitUntilKnown(store, [part], runtime, giveUp);
       const { applied, revision, reads, resent } = result as PartResult;
-      this.book.note(pool, applied ? { key, value } : reads[0], reads[0]?.modRevision ?? revision);
+      this.book.note(
+        semaphore,
+        applied ? { key, value } : reads[0],
+        reads[0]?.modRevision ?? revision,
+      );
       if (applied) return answers;
       mayBeDone ||= resent === true;
     }

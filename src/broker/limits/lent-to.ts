@@ -1,6 +1,6 @@
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
-import { parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
+import { parsePermitKey, semaphoreOf } from "../../task/keys/limit-keys.ts";
 import { listRunning } from "../../task/read/running-view.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import type { LimitRecord, PermitRecord } from "../../task/records/limit-record.ts";
@@ -35,5 +35,5 @@ export async function lentTo(
 }
 
 function hasOwn(limit: LimitRecord, permits: readonly string[] = []): boolean {
-  return permits.some((key) => parsePermitKey(key)?.pool === poolOf(limit));
+  return permits.some((key) => parsePermitKey(key)?.semaphore === semaphoreOf(limit));
 }

@@ -7,12 +7,12 @@ import { storedLimitKey } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { beforeHeartbeat, nameOfKey } from "../../task/keys/keyspace.ts";
 import {
-  keyInLineOf,
   LIMITS_RANGE,
   limitKey,
-  linesOf,
+  limitKeyIn,
   parsePermitKey,
   permitRange,
+  subqueuesOf,
 } from "../../task/keys/limit-keys.ts";
 import { listNodePermits, type NodePermit } from "../../task/nodes/node-permits.ts";
 import type { Page } from "../../task/read/page.ts";
@@ -28,7 +28,7 @@ import {
 import { readBudgets, roomTimes } from "./budget-view.ts";
 import { lentTo } from "./lent-to.ts";
 import { readLimit, type StoredLimit } from "./limit-settings.ts";
-import { type LineKind, lineKinds, sampleKinds } from "./line-sample.ts";
+import { type SubqueueKind, sampleKinds, subqueueKinds } from "./subqueue-sample.ts";
 
 export { numberText } from "../../task/define/limit-options.ts";
 export { nodePermitText } from "../../task/nodes/node-permits.ts";
@@ -159,9 +159,11 @@ async function viewDetail(
   const { settings } = stored;
   const { keys = {} } = settings;
   const { permits, complete } = await permitsOf(store, name, settings, now);
-  const kinds = (await lineKinds(store)).filter(({ names }) => names.split("+").includes(name));
-  const counts = await inLanes(kinds, ({ queue, names }) => countIn(store, linesOf(queue, names)));
-  const lines = await waitingByKey(store, name, kinds);
+  const kinds = (await subqueueKinds(store)).filter(({ names }) => names.split("+").includes(name));
+  const counts = await inLanes(kinds, ({ queue, names }) =>
+    countIn(store, subqueuesOf(queue, names)),
+  );
+  const subqueues = await waitingByKey(store, name, kinds);
   const holders = await holdersOf(store, name, permits);
   const budgets = settings.budget && (await readBudgets(store, name, settings, now));
   for (const [key, { used }] of budgets?.byKey ?? []) {
@@ -179,7 +181,7 @@ async function viewDetail(
       pause.key ? [[storedLimitKey("key", pause.key), pause] as const] : [],
     ),
   );
-  const known = [holders, lines.waiting, paused].flatMap((each) => [...each.keys()]);
+  const known = [holders, subqueues.waiting, paused].flatMap((each) => [...each.keys()]);
   const perKey = [...new Set([...known, ...Object.keys(keys)])].map((key): LimitKeyView => {
     const { count, perMs } = numberFor(settings, key);
     const { used, tasks } = holders.get(key) ?? { used: 0, tasks: [] };
@@ -190,7 +192,7 @@ async function viewDetail(
       paused: paused.get(key),
       used,
       tasks: tasks.toSorted().slice(0, TASKS_MAX),
-      waiting: lines.waiting.get(key) ?? 0,
+      waiting: subqueues.waiting.get(key) ?? 0,
     };
   });
   const first = perKey.sort((a, b) => b.waiting - a.waiting || b.used - a.used);
@@ -200,7 +202,7 @@ async function viewDetail(
     ...view,
     ...(nodes.length > 0 && { nodes: nodes.slice(0, KEYS_MAX) }),
     perKey: first.slice(0, KEYS_MAX),
-    moreKeys: first.length > KEYS_MAX || !complete || !count.usedExact || !lines.complete,
+    moreKeys: first.length > KEYS_MAX || !complete || !count.usedExact || !subqueues.complete,
   };
 }
 
@@ -208,12 +210,12 @@ async function viewDetail(
 async function waitingByKey(
   store: Store,
   name: string,
-  kinds: readonly LineKind[],
+  kinds: readonly SubqueueKind[],
 ): Promise<{ readonly waiting: ReadonlyMap<string, number>; readonly complete: boolean }> {
-  const { lines, complete } = await sampleKinds(store, kinds, true);
+  const { subqueues, complete } = await sampleKinds(store, kinds, true);
   const waiting = new Map<string, number>();
-  await inLanes(lines, async ({ range, heads, long }) => {
-    const key = keyInLineOf(range.start, name);
+  await inLanes(subqueues, async ({ range, heads, long }) => {
+    const key = limitKeyIn(range.start, name);
     if (key === undefined) return;
     const count = long ? await countIn(store, range) : heads.length;
     waiting.set(key, (waiting.get(key) ?? 0) + count);
@@ -310,8 +312,8 @@ async function permitsOf(
 /** Number of waiting tasks that have each limit, by its name. */
 async function countWaiting(store: Store): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  await inLanes(await lineKinds(store), async ({ queue, names }) => {
-    const count = await countIn(store, linesOf(queue, names));
+  await inLanes(await subqueueKinds(store), async ({ queue, names }) => {
+    const count = await countIn(store, subqueuesOf(queue, names));
     for (const name of names.split("+")) counts.set(name, (counts.get(name) ?? 0) + count);
   });
   return counts;

@@ -18,7 +18,10 @@ test("permit book: a number counts only once all permits are known that were giv
   const book = new PermitBook();
   book.seen(10);
   book.set("order", settings(1, 12));
-  expect(book.obstacle([LIMIT], 0)).toEqual({ pool: "order/a", until: Number.POSITIVE_INFINITY });
+  expect(book.obstacle([LIMIT], 0)).toEqual({
+    semaphore: "order/a",
+    until: Number.POSITIVE_INFINITY,
+  });
   // It was given while the number was higher, and one may be out.
   book.taken(entry("permit/order/a#4", { id: "t", worker: "w" }, 11));
   expect(book.seen(12)).toBe(true);
@@ -33,7 +36,10 @@ test("permit book: after its settings are removed, a limit waits until earlier p
   book.set("order", settings(9, 8));
   book.seen(10);
   book.set("order", undefined, 12);
-  expect(book.obstacle([LIMIT], 0)).toEqual({ pool: "order/a", until: Number.POSITIVE_INFINITY });
+  expect(book.obstacle([LIMIT], 0)).toEqual({
+    semaphore: "order/a",
+    until: Number.POSITIVE_INFINITY,
+  });
   expect(book.seen(12)).toBe(true);
   expect(book.obstacle([LIMIT], 0)).toBeUndefined();
 });

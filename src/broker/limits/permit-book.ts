@@ -22,14 +22,19 @@
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import type { LentPermit } from "../../task/attempts/attempt.ts";
-import { budgetPool, parsePermitKey, permitKey, poolOf } from "../../task/keys/limit-keys.ts";
+import {
+  budgetSemaphore,
+  parsePermitKey,
+  permitKey,
+  semaphoreOf,
+} from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodePermit, isForStart, isGivenBack } from "../../task/records/decode-limit.ts";
 import { type LimitNumber, type LimitRecord, numberFor } from "../../task/records/limit-record.ts";
 import { BudgetBook, type BudgetLimit, isBudget } from "./budget-book.ts";
 import { KnownSettings } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";
-import { type HeldPermit, PermitPool } from "./permit-pool.ts";
+import { type HeldPermit, Semaphore } from "./semaphore.ts";
 import type { StartCosts } from "./start-costs.ts";
 
 /** No permit is issued while more than this many are held above a lowered limit. */
@@ -58,7 +63,7 @@ export interface PermitWanted {
   readonly key: string;
   /** Revision that last wrote it; 0 if it is absent. */
   readonly revision: Revision;
-  readonly pool: string;
+  readonly semaphore: string;
   readonly number: number;
   readonly kind: LimitRecord["kind"];
   /** Set if the permit goes to the worker, which lends it to tasks with this limit. */
@@ -70,9 +75,9 @@ export interface PermitWanted {
 /** The spare permits of a worker; see `worker/take/limits/lent-permits.ts`. */
 export interface Lender {
   /** Whether there is a spare permit of a pool with a number below `end`. */
-  has(pool: string, end: number): boolean;
+  has(semaphore: string, end: number): boolean;
   /** Takes such a permit out. */
-  take(pool: string, end: number): LentPermit | undefined;
+  take(semaphore: string, end: number): LentPermit | undefined;
 }
 
 /** A permit that an idle task gives back, as written at `revision`. */
@@ -91,7 +96,7 @@ export interface Supply {
 
 /** The pool that blocks a task, and until when (`Infinity` if no end is known). */
 export interface PermitLack {
-  readonly pool: string;
+  readonly semaphore: string;
   readonly until: number;
   /** Set if it is a budget without room. */
   readonly budget?: BudgetLimit;
@@ -103,18 +108,18 @@ const NO_GUARDS: Guard[] = [];
 export class PermitBook {
   readonly budgets: BudgetBook = new BudgetBook((limit) => this.numberOf(limit));
   readonly #settings = new KnownSettings();
-  readonly #pools = new Map<string, PermitPool>();
+  readonly #semaphores = new Map<string, Semaphore>();
   readonly #preemptible = new Set<string>();
   /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
   readonly #from: number;
   /** The book has all permits up to this revision. */
   #permitsSeen: Revision = 0;
   /** Stands for every pool without held permits. */
-  readonly #untouched: PermitPool;
+  readonly #untouched: Semaphore;
 
   constructor(from = 0) {
     this.#from = from;
-    this.#untouched = new PermitPool(from);
+    this.#untouched = new Semaphore(from);
   }
 
   /**
@@ -146,15 +151,15 @@ export class PermitBook {
 
   /** Records that a permit is held, and returns its pool; or records a budget. */
   taken({ key, value, modRevision }: Entry): string | undefined {
-    const budget = budgetPool(key);
+    const budget = budgetSemaphore(key);
     if (budget !== undefined) this.budgets.note(budget, { key, value }, modRevision);
-    const { pool, number = 0 } = parsePermitKey(key) ?? {};
-    if (pool === undefined) return undefined;
-    const before = this.#pools.get(pool)?.held.get(number);
+    const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
+    if (semaphore === undefined) return undefined;
+    const before = this.#semaphores.get(semaphore)?.held.get(number);
     const preempt = isGivenBack(value);
     // After its own take, a worker may know only the revision of the permit.
     const isNews = before?.revision === modRevision && preempt && !before.preempt;
-    if (before && !before.reserved && before.revision >= modRevision && !isNews) return pool;
+    if (before && !before.reserved && before.revision >= modRevision && !isNews) return semaphore;
     // Permits without a start count until they are given back.
     const { at } = (isForStart(value) && readOr({ key, value }, decodePermit)) || {};
     const contested = before?.reserved ?? before?.contested;
@@ -163,8 +168,8 @@ export class PermitBook {
       ...(at !== undefined && { at }),
       ...(contested && { contested }),
     };
-    this.#hold(pool, number, preempt ? { ...held, preempt } : held);
-    return pool;
+    this.#hold(semaphore, number, preempt ? { ...held, preempt } : held);
+    return semaphore;
   }
 
   /** Pools with permits that idle tasks will give back. */
@@ -198,9 +203,9 @@ export class PermitBook {
     if (isShut) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
     if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, givenBack: [] };
     if (isBudget(limit)) return { free: this.#fitting(limit, now), givenBack: [] };
-    const pool = poolOf(limit);
+    const semaphore = semaphoreOf(limit);
     const { count, perMs } = this.numberOf(limit);
-    const permits = this.#pools.get(pool) ?? this.#untouched;
+    const permits = this.#semaphores.get(semaphore) ?? this.#untouched;
     const givenBack = permits.preemptible === 0 ? [] : [...permits.held].filter(isPreemptible);
     const free = count - permits.count(0, perMs, now);
     const usable = count - permits.count(count, perMs, now);
@@ -210,17 +215,17 @@ export class PermitBook {
       givenBack: givenBack
         .filter(([number]) => !isBlocked || number >= usable)
         .sort(([, a], [, b]) => b.revision - a.revision)
-        .map(([number, { revision }]) => ({ key: permitKey(pool, number), revision })),
+        .map(([number, { revision }]) => ({ key: permitKey(semaphore, number), revision })),
     };
   }
 
   /** Records that a permit was given back at `revision`. Returns its pool. */
   freed(key: string, revision: Revision): string | undefined {
-    const { pool, number = 0 } = parsePermitKey(key) ?? {};
-    if (pool === undefined) return undefined;
-    const held = this.#pools.get(pool)?.held.get(number);
-    if (held && held.revision < revision) this.#noteAbsent(pool, number, held);
-    return pool;
+    const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
+    if (semaphore === undefined) return undefined;
+    const held = this.#semaphores.get(semaphore)?.held.get(number);
+    if (held && held.revision < revision) this.#noteAbsent(semaphore, number, held);
+    return semaphore;
   }
 
   /** Replaces the settings of all limits. Any others count as removed at `removedBy`. */
@@ -230,8 +235,8 @@ export class PermitBook {
 
   /** Replaces all held permits; reservations stay. */
   resetPermits(entries: readonly Entry[]): void {
-    for (const [pool, { held }] of [...this.#pools]) {
-      for (const [number, permit] of [...held]) this.#noteAbsent(pool, number, permit);
+    for (const [semaphore, { held }] of [...this.#semaphores]) {
+      for (const [number, permit] of [...held]) this.#noteAbsent(semaphore, number, permit);
     }
     this.budgets.clear();
     for (const entry of entries) this.taken(entry);
@@ -290,7 +295,7 @@ export class PermitBook {
       if (limit.kind === "ready") return Number.POSITIVE_INFINITY;
       if (isBudget(limit)) return this.#fitting(limit, now);
       const { count, perMs } = this.numberOf(limit);
-      return count - (this.#pools.get(poolOf(limit))?.count(0, perMs, now) ?? 0);
+      return count - (this.#semaphores.get(semaphoreOf(limit))?.count(0, perMs, now) ?? 0);
     });
     return Math.max(0, Math.min(...rooms));
   }
@@ -317,21 +322,21 @@ export class PermitBook {
     let startBy: number | undefined;
     for (const { limit, number, revision, perMs, above } of choices) {
       guards.push(this.#settings.of(limit.name).guard, ...above);
-      const pool = poolOf(limit);
-      if (isBudget(limit)) this.budgets.reserve(pool, limit.cost);
-      const spare = number === "spare" && lender?.take(pool, this.numberOf(limit).count);
+      const semaphore = semaphoreOf(limit);
+      if (isBudget(limit)) this.budgets.reserve(semaphore, limit.cost);
+      const spare = number === "spare" && lender?.take(semaphore, this.numberOf(limit).count);
       if (spare) lent.push(spare);
       if (typeof number !== "number") continue;
       if (perMs !== undefined) startBy = now + leadMs;
       const startRecord = perMs === undefined ? undefined : { at: now + leadMs, perMs };
-      const key = permitKey(pool, number);
+      const key = permitKey(semaphore, number);
       const lentFor = lender && this.#isQuiet(limit) ? limit : undefined;
-      wanted.push({ key, revision, pool, number, kind: limit.kind, lentFor, startRecord });
+      wanted.push({ key, revision, semaphore, number, kind: limit.kind, lentFor, startRecord });
     }
-    for (const { pool, number, revision, startRecord } of wanted) {
-      const { at: past = 0 } = this.#pools.get(pool)?.held.get(number) ?? {};
+    for (const { semaphore, number, revision, startRecord } of wanted) {
+      const { at: past = 0 } = this.#semaphores.get(semaphore)?.held.get(number) ?? {};
       const held = { revision, reserved: true, past } as const;
-      this.#hold(pool, number, startRecord ? { ...held, at: startRecord.at } : held);
+      this.#hold(semaphore, number, startRecord ? { ...held, at: startRecord.at } : held);
     }
     return startBy === undefined ? { guards, wanted, lent } : { guards, wanted, lent, startBy };
   }
@@ -342,18 +347,18 @@ export class PermitBook {
    */
   passed(given: LimitRecord, key: string, revision: Revision, now: number): Permits | undefined {
     const limit = this.inForce(given);
-    const pool = poolOf(limit);
+    const semaphore = semaphoreOf(limit);
     const isSingle = limit.kind === "running" && this.numberOf(limit).count === 1;
     // Less than none is free during a pause, and while permits above a lowered limit are held.
-    if (!isSingle || key !== permitKey(pool, 0) || this.supply(limit, now).free !== 0) return;
-    const permit = { key, revision, pool, number: 0, kind: limit.kind };
+    if (!isSingle || key !== permitKey(semaphore, 0) || this.supply(limit, now).free !== 0) return;
+    const permit = { key, revision, semaphore, number: 0, kind: limit.kind };
     const wanted = [{ ...permit, lentFor: undefined, startRecord: undefined }];
     return { guards: [this.#settings.of(limit.name).guard], wanted, lent: [] };
   }
 
   /** Whether a limit of running tasks is so full that workers must not keep spare permits. */
   isCrowded(limit: LimitRecord): boolean {
-    const permits = this.#pools.get(poolOf(limit)) ?? this.#untouched;
+    const permits = this.#semaphores.get(semaphoreOf(limit)) ?? this.#untouched;
     return permits.running > this.numberOf(limit).count * CROWDED_SHARE;
   }
 
@@ -361,7 +366,7 @@ export class PermitBook {
   #isQuiet(limit: LimitRecord): boolean {
     const { count } = this.numberOf(limit);
     if (limit.kind !== "running" || count < LENT_COUNT_MIN) return false;
-    const { reserved, running } = this.#pools.get(poolOf(limit)) ?? this.#untouched;
+    const { reserved, running } = this.#semaphores.get(semaphoreOf(limit)) ?? this.#untouched;
     return reserved > 0 && running < count * QUIET_SHARE;
   }
 
@@ -371,81 +376,85 @@ export class PermitBook {
    */
   settle({ wanted }: Permits, revision?: Revision): boolean {
     let hasFreed = false;
-    for (const { pool, number, startRecord } of wanted) {
-      const held = this.#pools.get(pool)?.held.get(number);
+    for (const { semaphore, number, startRecord } of wanted) {
+      const held = this.#semaphores.get(semaphore)?.held.get(number);
       if (held?.contested) {
         const { contested: _ended, ...issued } = held;
-        this.#hold(pool, number, issued);
+        this.#hold(semaphore, number, issued);
       }
       if (!held?.reserved) continue;
       hasFreed ||= revision === undefined;
       if (revision !== undefined) {
-        this.#hold(pool, number, startRecord ? { revision, at: startRecord.at } : { revision });
-      } else if (held.revision === 0) this.#drop(pool, number);
+        this.#hold(
+          semaphore,
+          number,
+          startRecord ? { revision, at: startRecord.at } : { revision },
+        );
+      } else if (held.revision === 0) this.#drop(semaphore, number);
       // Restore the previous start time, in case the rate limit's period has grown.
-      else this.#hold(pool, number, { revision: held.revision, at: held.past ?? 0 });
+      else this.#hold(semaphore, number, { revision: held.revision, at: held.past ?? 0 });
     }
     return hasFreed;
   }
 
   #choose(given: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
     const limit = this.inForce(given);
-    const pool = poolOf(limit);
+    const semaphore = semaphoreOf(limit);
     const { record, revision } = this.#settings.of(limit.name);
     const paused = pauseOf(record, limit.key, now);
-    if (paused) return { pool, until: paused.until ?? Number.POSITIVE_INFINITY };
+    if (paused) return { semaphore, until: paused.until ?? Number.POSITIVE_INFINITY };
     if (limit.kind === "ready") return { limit, revision: 0, above: [] };
     if (isBudget(limit)) {
       const until = this.budgets.expected(limit, now).fitsAt(limit.cost);
-      return until > now ? { pool, until, budget: limit } : { limit, revision: 0, above: [] };
+      return until > now ? { semaphore, until, budget: limit } : { limit, revision: 0, above: [] };
     }
     if (revision > this.#permitsSeen) {
-      return { pool, until: Number.POSITIVE_INFINITY };
+      return { semaphore, until: Number.POSITIVE_INFINITY };
     }
     const { count, perMs } = this.numberOf(limit);
-    const permits = this.#pools.get(pool) ?? this.#untouched;
+    const permits = this.#semaphores.get(semaphore) ?? this.#untouched;
     const above = permits.count(count, perMs, now);
-    if (above === 0 && limit.kind === "running" && lender?.has(pool, count)) {
+    if (above === 0 && limit.kind === "running" && lender?.has(semaphore, count)) {
       return { limit, number: "spare", revision: 0, above: NO_GUARDS };
     }
     if (above > ABOVE_MAX || permits.count(0, perMs, now) >= count)
-      return lackOf(pool, permits, perMs);
-    if (permits.holdsBlocked(count, perMs, now)) return lackOf(pool, permits, perMs);
+      return lackOf(semaphore, permits, perMs);
+    if (permits.holdsBlocked(count, perMs, now)) return lackOf(semaphore, permits, perMs);
     const usable = count - above;
     const keys: Guard[] = above === 0 ? NO_GUARDS : [];
     for (let number = usable; number < count; number += 1) {
-      keys.push(keyUnchanged(permitKey(pool, number), permits.revisionOf(number)));
+      keys.push(keyUnchanged(permitKey(semaphore, number), permits.revisionOf(number)));
     }
     const number = permits.choose(usable, perMs, now);
-    if (number === undefined) return lackOf(pool, permits, perMs);
+    if (number === undefined) return lackOf(semaphore, permits, perMs);
     return { limit, number, revision: permits.revisionOf(number), perMs, above: keys };
   }
 
-  #hold(pool: string, number: number, held: HeldPermit): void {
-    const permits = this.#pools.get(pool) ?? new PermitPool(this.#from);
-    this.#pools.set(pool, permits);
+  #hold(semaphore: string, number: number, held: HeldPermit): void {
+    const permits = this.#semaphores.get(semaphore) ?? new Semaphore(this.#from);
+    this.#semaphores.set(semaphore, permits);
     permits.hold(number, held);
-    this.#notePreemptible(pool, permits);
+    this.#notePreemptible(semaphore, permits);
   }
 
-  #notePreemptible(pool: string, permits: PermitPool): void {
-    if (permits.preemptible > 0) this.#preemptible.add(pool);
-    else if (this.#preemptible.size > 0) this.#preemptible.delete(pool);
+  #notePreemptible(semaphore: string, permits: Semaphore): void {
+    if (permits.preemptible > 0) this.#preemptible.add(semaphore);
+    else if (this.#preemptible.size > 0) this.#preemptible.delete(semaphore);
   }
 
   /** A reservation of an absent permit stays, but no longer replaces a past start. */
-  #noteAbsent(pool: string, number: number, held: HeldPermit): void {
-    if (held.reserved) this.#hold(pool, number, { ...held, revision: 0 });
-    else if (held.contested) this.#hold(pool, number, { revision: 0, reserved: true });
-    else this.#drop(pool, number);
+  #noteAbsent(semaphore: string, number: number, held: HeldPermit): void {
+    if (held.reserved) this.#hold(semaphore, number, { ...held, revision: 0 });
+    else if (held.contested) this.#hold(semaphore, number, { revision: 0, reserved: true });
+    else this.#drop(semaphore, number);
   }
 
-  #drop(pool: string, number: number): void {
-    const permits = this.#pools.get(pool);
+  #drop(semaphore: string, number: number): void {
+    const permits = this.#semaphores.get(semaphore);
     if (!permits) return;
     permits.free(number);
-    this.#notePreemptible(pool, permits);
-    if (permits.isEmpty) this.#pools.delete(pool);
+    this.#notePreemptible(semaphore, permits);
+    if (permits.isEmpty) this.#semaphores.delete(semaphore);
   }
 }
 
@@ -463,6 +472,9 @@ interface Choice {
   readonly above: readonly Guard[];
 }
 
-function lackOf(pool: string, permits: PermitPool, perMs: number | undefined): PermitLack {
-  return { pool, until: perMs === undefined ? Number.POSITIVE_INFINITY : permits.nextAt(perMs) };
+function lackOf(semaphore: string, permits: Semaphore, perMs: number | undefined): PermitLack {
+  return {
+    semaphore,
+    until: perMs === undefined ? Number.POSITIVE_INFINITY : permits.nextAt(perMs),
+  };
 }

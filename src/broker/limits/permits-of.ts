@@ -2,7 +2,13 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
-import { budgetKey, limitKey, lineOf, permitRange, poolOf } from "../../task/keys/limit-keys.ts";
+import {
+  budgetKey,
+  limitKey,
+  permitRange,
+  semaphoreOf,
+  subqueueOf,
+} from "../../task/keys/limit-keys.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
@@ -30,8 +36,8 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
       for (const entry of entries) book.taken(entry);
     });
   });
-  await inLanes([...new Set(book.budgetsOf(limits).map(poolOf))], async (pool) => {
-    const entry = await store.get(budgetKey(pool));
+  await inLanes([...new Set(book.budgetsOf(limits).map(semaphoreOf))], async (semaphore) => {
+    const entry = await store.get(budgetKey(semaphore));
     if (entry) book.taken(entry);
   });
   return book;
@@ -69,15 +75,18 @@ export type MayStart = (tasks: readonly (readonly LimitRecord[])[]) => Promise<r
 export function mayStartAt(store: Store, now: number): MayStart {
   const known = new Map<string, boolean>();
   return async (tasks) => {
-    const lines = tasks.map((limits) => `${lineOf(limits)} ${limits.map(({ cost }) => cost)}`);
+    const subqueues = tasks.map(
+      (limits) => `${subqueueOf(limits)} ${limits.map(({ cost }) => cost)}`,
+    );
     const news = new Map(
       tasks.flatMap((limits, index) => {
-        const line = lines[index] as string;
-        return known.has(line) ? [] : [[line, limits] as const];
+        const subqueue = subqueues[index] as string;
+        return known.has(subqueue) ? [] : [[subqueue, limits] as const];
       }),
     );
     const book = await bookOf(store, [...news.values()].flat());
-    for (const [line, limits] of news) known.set(line, book.obstacle(limits, now) === undefined);
-    return lines.map((line) => known.get(line) === true);
+    for (const [subqueue, limits] of news)
+      known.set(subqueue, book.obstacle(limits, now) === undefined);
+    return subqueues.map((subqueue) => known.get(subqueue) === true);
   };
 }

@@ -7,7 +7,7 @@
  */
 import { publish } from "../../base/events/events.ts";
 import type { AttemptCosts } from "../../task/attempts/attempt.ts";
-import { poolOf } from "../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../task/keys/limit-keys.ts";
 import type { CostShare, Paid, Payment } from "../../task/records/budget-record.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
@@ -59,15 +59,15 @@ export class StartCosts implements AttemptCosts {
       const limit = charges.find(({ name }) => name === own.name);
       const earlier = (task.steps && task.paid?.[earlierKey(own)]?.cost) || 0;
       if (limit) return [{ limit, isNew: true, cost: 0, wanted: limit.cost, shares: [], earlier }];
-      const { cost, shares = [], real } = task.paid?.[poolOf(own)] ?? {};
+      const { cost, shares = [], real } = task.paid?.[semaphoreOf(own)] ?? {};
       if (cost === undefined) return [];
       return [{ limit: own, isNew: false, cost, wanted: cost, shares, real, earlier }];
     });
   }
 
   /** The pools of its budgets. */
-  get pools(): readonly string[] {
-    return this.#accounts.map(({ limit }) => poolOf(limit));
+  get semaphores(): readonly string[] {
+    return this.#accounts.map(({ limit }) => semaphoreOf(limit));
   }
 
   /**
@@ -76,7 +76,7 @@ export class StartCosts implements AttemptCosts {
    */
   get paid(): Paid {
     const paid = this.#accounts.filter(({ isNew }) => !isNew || !this.#hadSteps);
-    return Object.fromEntries(paid.map(({ limit, cost }) => [poolOf(limit), { cost }]));
+    return Object.fromEntries(paid.map(({ limit, cost }) => [semaphoreOf(limit), { cost }]));
   }
 
   /**
@@ -95,7 +95,7 @@ export class StartCosts implements AttemptCosts {
         return budget.spend(wanted, Math.ceil(budget.now + Math.max(leadMs, leastMs)));
       });
       if (!share) {
-        this.lacking.push(poolOf(limit));
+        this.lacking.push(semaphoreOf(limit));
         return false;
       }
       Object.assign(account, { cost: wanted, shares: [share] });
@@ -124,8 +124,8 @@ export class StartCosts implements AttemptCosts {
     for (const account of this.#accounts) if (!account.real) this.#want(account, 0);
   }
 
-  waitFor(pools: readonly string[]): void {
-    for (const pool of pools) this.#awaited.add(pool);
+  waitFor(semaphores: readonly string[]): void {
+    for (const semaphore of semaphores) this.#awaited.add(semaphore);
   }
 
   async close(isUnbegun = false, isReleased = false): Promise<Paid> {
@@ -136,17 +136,17 @@ export class StartCosts implements AttemptCosts {
     const paid: Record<string, Payment> = {};
     for (const account of this.#accounts) {
       const { limit, cost, shares, real } = account;
-      const paysAgain = isReleased && this.#awaited.has(poolOf(limit));
+      const paysAgain = isReleased && this.#awaited.has(semaphoreOf(limit));
       const earlier = account.earlier + (paysAgain && real ? cost : 0);
       if (earlier > 0) paid[earlierKey(limit)] = { cost: earlier };
       if (paysAgain || !stays(account)) continue;
-      paid[poolOf(limit)] = { cost, shares, ...(real && { real }) };
+      paid[semaphoreOf(limit)] = { cost, shares, ...(real && { real }) };
     }
     return paid;
   }
 
   #unreserve(): void {
-    for (const limit of this.#reserved) this.#writer.book.reserve(poolOf(limit), -limit.cost);
+    for (const limit of this.#reserved) this.#writer.book.reserve(semaphoreOf(limit), -limit.cost);
     this.#reserved = [];
   }
 
@@ -178,7 +178,7 @@ export class StartCosts implements AttemptCosts {
 
 /** The key of `Account.earlier` among the payments. No pool begins with a space. */
 function earlierKey(limit: LimitRecord): string {
-  return ` ${poolOf(limit)}`;
+  return ` ${semaphoreOf(limit)}`;
 }
 
 function withMore(

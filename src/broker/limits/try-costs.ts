@@ -6,7 +6,7 @@
  */
 import type { Clock } from "../../base/time/clock.ts";
 import type { Attempt, AttemptCosts } from "../../task/attempts/attempt.ts";
-import { poolOf } from "../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../task/keys/limit-keys.ts";
 import type { BudgetLimit } from "./budget-book.ts";
 import type { BudgetWriter } from "./budget-writer.ts";
 import { StartCosts } from "./start-costs.ts";
@@ -21,7 +21,7 @@ export function reserveTry(
   cost: number,
 ): StartCosts {
   const limits = budgets.map((limit) => ({ ...limit, cost }));
-  for (const limit of limits) writer.book.reserve(poolOf(limit), cost);
+  for (const limit of limits) writer.book.reserve(semaphoreOf(limit), cost);
   return new StartCosts(writer, { limits }, limits);
 }
 

@@ -18,7 +18,7 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { budgetPool, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
+import { budgetSemaphore, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
@@ -167,7 +167,7 @@ export async function freePermitsOf(
   const lent: Part[] = [];
   let isAll = true;
   for (const entry of entries) {
-    if (budgetPool(entry.key) !== undefined) continue;
+    if (budgetSemaphore(entry.key) !== undefined) continue;
     const permit = readOr(entry, decodePermit);
     if (permit?.worker !== worker || permit.at !== undefined) continue;
     const { id } = permit;

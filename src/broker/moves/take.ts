@@ -10,7 +10,7 @@ import {
 import type { Entry, PartResult, Revision } from "../../store/store.ts";
 import type { Attempt, LentPermit } from "../../task/attempts/attempt.ts";
 import { handKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
-import { lineRange } from "../../task/keys/limit-keys.ts";
+import { subqueueRange } from "../../task/keys/limit-keys.ts";
 import {
   levelOf,
   type ReadyPosition,
@@ -83,7 +83,11 @@ export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "r
 /** A task as a budget ranks it from `now` on; `count` orders those of one millisecond. */
 export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
   const since = `${sequenceFloor(now)}${String(count).padStart(16, "0")}`;
-  return { id: record.id, line: lineRange(key).start, rank: readyLevel(readyOrder(key)) + since };
+  return {
+    id: record.id,
+    line: subqueueRange(key).start,
+    rank: readyLevel(readyOrder(key)) + since,
+  };
 }
 
 /** The worker that takes tasks, and its guards. */

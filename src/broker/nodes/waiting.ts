@@ -9,9 +9,9 @@ import type { Store } from "../../store/store.ts";
 import { CALLS_RANGE, callOrder, parseCallKey } from "../../task/keys/call-keys.ts";
 import { dueRange } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
-import { readLabelLines, selects } from "../../task/nodes/node-selector.ts";
+import { readLabelWaitlists, selects } from "../../task/nodes/node-selector.ts";
 import { readKnownNodes } from "../../task/nodes/nodes.ts";
-import { listLiveAgents, readExpected, readLine } from "../../task/read/live-agents.ts";
+import { listLiveAgents, readExpected, readWaitlist } from "../../task/read/live-agents.ts";
 import { agentOfTask } from "../../task/read/task-agent.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
@@ -25,7 +25,7 @@ const SHOWN_MAX = 100;
 const ENTRIES_MAX = 10_000;
 const READS_MAX = 500;
 /** Most lines of waiting tasks that are searched. */
-const LINES_MAX = 200;
+const RANGES_MAX = 200;
 
 /** A task that names a node or waits for its labels, and is not running. */
 export interface NodeWaiter {
@@ -49,14 +49,18 @@ export interface NodeWaiters {
 
 /** Reads the first waiting tasks of a node, at a bounded cost. */
 export async function readNodeWaiters(store: Store, agent: string): Promise<NodeWaiters> {
-  const [labelled, line, expected, ready, due] = await Promise.all([
+  const [labelled, waitlist, expected, ready, due] = await Promise.all([
     readLabelled(store, agent),
-    readLine(store, agent, SHOWN_MAX + 1),
+    readWaitlist(store, agent, SHOWN_MAX + 1),
     readExpected(store, agent, SHOWN_MAX + 1),
     candidatesIn(store, readyRange(), decodeReady, agent),
     candidatesIn(store, dueRange(INSTANT_MS_MAX), decodeDue, agent),
   ]);
-  const ids = new Set([...[...line, ...expected].map(({ id }) => id), ...ready.ids, ...due.ids]);
+  const ids = new Set([
+    ...[...waitlist, ...expected].map(({ id }) => id),
+    ...ready.ids,
+    ...due.ids,
+  ]);
   const read = (id: string, store: Store) =>
     readWaiter(store, labelled.includes(id) ? undefined : agent, id);
   const found = (await readBounded(store, [...new Set([...ids, ...labelled])], read))
@@ -74,25 +78,28 @@ export async function firstAwaited(
   nodes: readonly NodeView[],
 ): Promise<string | undefined> {
   if (nodes.length === 0) return undefined;
-  const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, LINES_MAX);
+  const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, RANGES_MAX);
   const callees = new Set(firsts.map(({ key }) => parseCallKey(key)?.callee));
   const named = nodes.find(({ name }) => callees.has(name));
   if (named || callees.size === 0) return named?.name;
-  const [{ lines }, known] = await Promise.all([readLabelLines(store), readKnownNodes(store)]);
+  const [{ waitlists }, known] = await Promise.all([
+    readLabelWaitlists(store),
+    readKnownNodes(store),
+  ]);
   const isSelected = (node: NodeView) =>
-    lines.some(({ selector }) => selects(selector, node.name, known.get(node.name) ?? node));
+    waitlists.some(({ selector }) => selects(selector, node.name, known.get(node.name) ?? node));
   return nodes.find(isSelected)?.name;
 }
 
 /** The first tasks that wait by labels which select the node. */
 async function readLabelled(store: Store, agent: string): Promise<string[]> {
-  const { lines } = await readLabelLines(store);
-  if (lines.length === 0) return [];
+  const { waitlists } = await readLabelWaitlists(store);
+  if (waitlists.length === 0) return [];
   const node = (await listLiveAgents(store)).get(agent) ?? (await readKnownNodes(store)).get(agent);
-  const own = lines.filter(
+  const own = waitlists.filter(
     ({ selector }) => selector.after === agent || (node && selects(selector, agent, node)),
   );
-  const heads = await inLanes(own, ({ callee }) => readLine(store, callee, SHOWN_MAX + 1));
+  const heads = await inLanes(own, ({ callee }) => readWaitlist(store, callee, SHOWN_MAX + 1));
   const first = heads.flat().sort((a, b) => (a.order < b.order ? -1 : 1));
   return first.slice(0, SHOWN_MAX + 1).map(({ id }) => id);
 }

@@ -15,8 +15,8 @@ import { sampleScheduled } from "../../task/read/scheduled-sample.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
-import { type LimitedLine, sampleLines } from "../limits/line-limits.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";
+import { type LimitedSubqueue, sampleSubqueues } from "../limits/subqueue-limits.ts";
 import type { QueueCounts } from "./queue-counts.ts";
 import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
 import { earliest, keysFirst, timeOf, type WaitingEntry, waitingIn } from "./waiting-entry.ts";
@@ -272,14 +272,14 @@ async function sampleDepth(
   mayStart: MayStart,
   prefersKeys: boolean,
 ): Promise<Omit<Depth, "waiting">> {
-  const { lines, complete, keysOnly } = await sampleLines(store, queue, prefersKeys);
+  const { subqueues, complete, keysOnly } = await sampleSubqueues(store, queue, prefersKeys);
   const places: Place[] = [
     ...shardsOf(queue).map(({ prefix }) => ({ prefix, keysOnly: false, limits: undefined })),
-    ...lines
+    ...subqueues
       .filter(({ long }) => long)
       .map(({ range, limits }) => ({ prefix: range.start, keysOnly, limits })),
   ];
-  const lined = lines.flatMap(({ heads, long, limits }) =>
+  const lined = subqueues.flatMap(({ heads, long, limits }) =>
     long ? [] : waitingIn(heads, keysOnly, limits),
   );
   const oldest = await inLanes(places, (place) => oldestOfLevels(store, place));
@@ -296,7 +296,7 @@ async function sampleDepth(
 }
 
 /** A shard or a line, and whether its keys suffice. */
-interface Place extends Pick<LimitedLine, "limits"> {
+interface Place extends Pick<LimitedSubqueue, "limits"> {
   readonly prefix: string;
   readonly keysOnly: boolean;
 }

@@ -4,15 +4,15 @@ import { PageReader } from "../../store/page-reader.ts";
 import { countIn, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { dueRange } from "../../task/keys/keyspace.ts";
-import { linesRange } from "../../task/keys/limit-keys.ts";
+import { subqueuesRange } from "../../task/keys/limit-keys.ts";
 import { idlePrefix, parseReadyKey, shardsOf } from "../../task/keys/ready-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { decodeDue } from "../../task/records/decode.ts";
-import { sampleLines } from "../limits/line-limits.ts";
-import type { LineSeen } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
+import { sampleSubqueues } from "../limits/subqueue-limits.ts";
+import type { SubqueueSeen } from "../limits/subqueue-sample.ts";
 import type { QueueLoad } from "./queue-view.ts";
 
 /** Maximum number of scheduled tasks to read, across all queues. */
@@ -37,7 +37,7 @@ export async function startableNow(
   now: number,
 ): Promise<Startable> {
   const { queue, waiting, waitingIdle } = view;
-  if ((await countIn(store, linesRange(queue))) === 0) {
+  if ((await countIn(store, subqueuesRange(queue))) === 0) {
     return { count: waiting - waitingIdle, exact: true };
   }
   const counts = await inLanes(shardsOf(queue), ({ prefix }) =>
@@ -72,10 +72,10 @@ export async function startableSoon(
 
 /** Counts the tasks with limits that could get their permits now, excluding idle tasks. */
 async function startableIn(store: Store, queue: string, now: number): Promise<Startable> {
-  const { lines, complete } = await sampleLines(store, queue);
-  const waiting = await inLanes(lines, async (line) => {
-    const { limits } = line;
-    return limits ? [{ limits, count: await lengthOf(store, line) }] : [];
+  const { subqueues, complete } = await sampleSubqueues(store, queue);
+  const waiting = await inLanes(subqueues, async (subqueue) => {
+    const { limits } = subqueue;
+    return limits ? [{ limits, count: await lengthOf(store, subqueue) }] : [];
   });
   const book = await bookOf(
     store,
@@ -91,7 +91,7 @@ async function startableIn(store: Store, queue: string, now: number): Promise<St
   return { count: startable, exact: complete };
 }
 
-function lengthOf(store: Store, { range, heads, long }: LineSeen): Promise<number> | number {
+function lengthOf(store: Store, { range, heads, long }: SubqueueSeen): Promise<number> | number {
   if (long) return countIn(store, { start: range.start, end: idlePrefix(range.start) });
   return heads.filter(({ key }) => !parseReadyKey(key)?.idle).length;
 }

@@ -43,7 +43,7 @@ export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<v
 
 async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const { stored } = deps;
-  const inLine = { ...deps, noteProgress: progressNotes(stored, deps.clock) };
+  const noting = { ...deps, noteProgress: progressNotes(stored, deps.clock) };
   let busyUntil = deps.clock.monotonic() + BUSY_MS;
   /** How many loops are carrying out requests, or taking them in. */
   let working = 0;
@@ -57,7 +57,7 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   };
   const carryOut = async () => {
     while (!signal.aborted) {
-      const revision = await work(() => carryOutRequests(inLine, signal));
+      const revision = await work(() => carryOutRequests(noting, signal));
       const limit = { clock: deps.clock, ms: REREAD_MS };
       if (await untilRequest(deps, { after: revision as Revision, signal, limit })) {
         busyUntil = deps.clock.monotonic() + BUSY_MS;

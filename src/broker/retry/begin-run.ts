@@ -12,7 +12,7 @@ import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { heldKey, parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
+import { heldKey, parsePermitKey, semaphoreOf } from "../../task/keys/limit-keys.ts";
 import { noUndoKey, removingKey } from "../../task/keys/step-keys.ts";
 import { listHolds, type PermitHold } from "../../task/nodes/node-permits.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
@@ -195,7 +195,7 @@ async function inheritPermits(
   const covers = ({ record, revision }: PermitHold, limit: LimitRecord) =>
     isSameInput &&
     (record.since || revision) >= inputSince &&
-    parsePermitKey(record.permit)?.pool === poolOf(limit);
+    parsePermitKey(record.permit)?.semaphore === semaphoreOf(limit);
   const isUsed = (hold: PermitHold) => limits.some((limit) => covers(hold, limit));
   const open = limits.filter((limit) => !holds.some((hold) => covers(hold, limit)));
   const changed = holds.filter((hold) => isUsed(hold) || hold.record.inherited);

@@ -4,7 +4,7 @@ import { keyText } from "../../task/keys/key-text.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { listRunning } from "../../task/read/running-view.ts";
 import { readTask } from "../../task/read/task-reader.ts";
-import { lineKinds, sampleKinds } from "../limits/line-sample.ts";
+import { sampleKinds, subqueueKinds } from "../limits/subqueue-sample.ts";
 import { earliest, keysFirst, waitingIn } from "../queues/waiting-entry.ts";
 import type { LimitWaiter, WhyReason } from "./reason.ts";
 import { createJudge } from "./why-queue.ts";
@@ -17,10 +17,12 @@ export async function whyLimit(
   now: number,
   limit: string,
 ): Promise<{ readonly first: readonly LimitWaiter[]; readonly reason: WhyReason | undefined }> {
-  const kinds = (await lineKinds(store)).filter(({ names }) => names.split("+").includes(limit));
+  const kinds = (await subqueueKinds(store)).filter(({ names }) =>
+    names.split("+").includes(limit),
+  );
   const longest = await keysFirst(async (keysOnly) => {
-    const { lines } = await sampleKinds(store, kinds, keysOnly);
-    const waiting = lines.flatMap(({ heads }) => waitingIn(heads, keysOnly));
+    const { subqueues } = await sampleKinds(store, kinds, keysOnly);
+    const waiting = subqueues.flatMap(({ heads }) => waitingIn(heads, keysOnly));
     return earliest(store, waiting, "readyAt", SHOWN_MAX);
   });
   const first = longest.flatMap(({ id, name, queue, readyAt, limits }) => {

@@ -18,10 +18,10 @@ import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { hasHolders } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
-import { furtherLines, linesBehindHolders } from "../limits/further-lines.ts";
-import { type LimitedLine, sampleLines } from "../limits/line-limits.ts";
-import type { LineSeen } from "../limits/line-sample.ts";
+import { furtherSubqueues, readBehindHolders } from "../limits/further-subqueues.ts";
 import { bookOf } from "../limits/permits-of.ts";
+import { type LimitedSubqueue, sampleSubqueues } from "../limits/subqueue-limits.ts";
+import type { SubqueueSeen } from "../limits/subqueue-sample.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import type { QueueLoad } from "../queues/queue-view.ts";
 import {
@@ -189,15 +189,15 @@ interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
   readonly sort: "free" | "limit" | "paused" | "over";
 }
 
-/** The waiting tasks that were read. Unless `hasAllLines`, some lines have none among them. */
+/** The waiting tasks that were read. Unless `isComplete`, some lines have none among them. */
 interface Sample {
   readonly seen: readonly Seen[];
-  readonly hasAllLines: boolean;
+  readonly isComplete: boolean;
 }
 
 /** Groups waiting tasks by the limit that keeps them; the others by their name. */
 async function groupsIn(store: Store, now: number, sample: Sample): Promise<Group[]> {
-  const { seen, hasAllLines } = sample;
+  const { seen, isComplete } = sample;
   const book = await bookOf(
     store,
     seen.flatMap(({ limits }) => limits),
@@ -227,7 +227,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
     const count = own.reduce((sum, task) => sum + task.count, 0);
     const names = await namesOf(store, own, first);
     const isHeld = first.limits.some((each) => hasHolders(each) && book.obstacle([each], now));
-    const unseen = hasAllLines || first.sort !== "limit" ? [] : await firstOfUnseen(store, first);
+    const unseen = isComplete || first.sort !== "limit" ? [] : await firstOfUnseen(store, first);
     const suspects = [...(isHeld ? await firstOfOtherKeys(store, own, first) : []), ...unseen];
     const others = (isHeld || unseen.length > 0) && { [SUSPECTS]: [...new Set(suspects)] };
     return [{ limit: first.limit, sort: first.sort, first, count, names, ...others }];
@@ -239,9 +239,9 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
 async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: Seen) {
   const keysOf = ({ limits }: Seen) => JSON.stringify(limits.map(({ key }) => key));
   const byAge = tasks.toSorted((a, b) => a.readyAt - b.readyAt);
-  const lines = groupBy(byAge, keysOf);
-  lines.delete(keysOf(first));
-  const heads = [...lines.values()].flatMap((line) => line.slice(0, 1));
+  const subqueues = groupBy(byAge, keysOf);
+  subqueues.delete(keysOf(first));
+  const heads = [...subqueues.values()].flatMap((subqueue) => subqueue.slice(0, 1));
   const younger = heads.slice(OLDEST_KEYS);
   const some = [
     ...heads.slice(0, OLDEST_KEYS),
@@ -253,8 +253,8 @@ async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: See
 /** The same for keys whose lines may not have been read, but whose permits are held. */
 async function firstOfUnseen(store: Store, { queue, limits }: Seen): Promise<string[]> {
   const keyed = limits.filter((limit) => hasHolders(limit) && limit.key !== undefined);
-  const lines = await inLanes(keyed, (limit) => linesBehindHolders(store, queue, limits, limit));
-  const heads = lines.flat().flatMap((line) => waitingIn(line.heads, false));
+  const subqueues = await inLanes(keyed, (limit) => readBehindHolders(store, queue, limits, limit));
+  const heads = subqueues.flat().flatMap((subqueue) => waitingIn(subqueue.heads, false));
   return heads.flatMap(({ id }) => id || []);
 }
 
@@ -275,29 +275,29 @@ async function seenIn(
 ): Promise<Sample> {
   if (waiting <= WHOLE) {
     const whole = await new PageReader(store).range(readyRange(queue), { limit: WHOLE });
-    if (!whole.more) return { seen: seenOf(waitingIn(whole.entries, false)), hasAllLines: true };
+    if (!whole.more) return { seen: seenOf(waitingIn(whole.entries, false)), isComplete: true };
   }
   const rare = await store.range(rareRange(queue), { limit: 1, keysOnly: true });
   const used = shardsOf(queue).filter(({ shard }) => rare.entries[0] || !isRareShard(shard));
   const shards = await inLanes(used, ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: HEADS }),
   );
-  const { lines, keysOnly, complete } = await sampleLines(store, queue, prefersKeys);
-  const further = complete ? [] : await furtherLines(store, now, queue, lines);
+  const { subqueues, keysOnly, complete } = await sampleSubqueues(store, queue, prefersKeys);
+  const further = complete ? [] : await furtherSubqueues(store, now, queue, subqueues);
   const seen = [
     ...shards.flatMap(({ entries }) => seenOf(waitingIn(entries, false))),
-    ...(await seenInLines(store, lines, keysOnly)),
-    ...(await seenInLines(store, further, false)),
+    ...(await seenInSubqueues(store, subqueues, keysOnly)),
+    ...(await seenInSubqueues(store, further, false)),
   ];
-  return { seen, hasAllLines: complete };
+  return { seen, isComplete: complete };
 }
 
-async function seenInLines(
+async function seenInSubqueues(
   store: Store,
-  lines: readonly (LineSeen & Partial<LimitedLine>)[],
+  subqueues: readonly (SubqueueSeen & Partial<LimitedSubqueue>)[],
   keysOnly: boolean,
 ): Promise<Seen[]> {
-  const seen = await inLanes(lines, async ({ range, heads, long, limits }) =>
+  const seen = await inLanes(subqueues, async ({ range, heads, long, limits }) =>
     seenOf(waitingIn(heads, keysOnly, limits), long ? await countIn(store, range) : heads.length),
   );
   return seen.flat();

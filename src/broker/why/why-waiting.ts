@@ -7,7 +7,7 @@ import { inRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
-import { lineRange, linesRange } from "../../task/keys/limit-keys.ts";
+import { subqueueRange, subqueuesRange } from "../../task/keys/limit-keys.ts";
 import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import { REVIEW_AUTHOR } from "../../task/processes/loss-record.ts";
@@ -20,8 +20,8 @@ import { openLimits, waitingKey } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
-import { sampleLines } from "../limits/line-limits.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
+import { sampleSubqueues } from "../limits/subqueue-limits.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { CHANGES, type CheckedRemedy, type Look, template } from "./changes.ts";
 import { holdersOf } from "./limit-holders.ts";
@@ -32,7 +32,7 @@ import { whyLimited } from "./why-limited.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
 /** Most lines in which the tasks before a task are counted. */
-const LINES_MAX = 128;
+const SUBQUEUES_MAX = 128;
 
 /** What decides about all tasks of a queue. */
 export interface QueueFacts {
@@ -46,7 +46,7 @@ export interface QueueFacts {
 /** The reason of a task that nothing keeps from starting. */
 export const NEXT: WhyReason = because("next", "It is waiting for a worker");
 
-const FIRST: Ahead = { count: 0, complete: true, inLine: 0, first: undefined };
+const FIRST: Ahead = { count: 0, complete: true, inSubqueue: 0, first: undefined };
 
 /** Why a waiting task is not taken: all obstacles, the most serious first. */
 export async function whyWaiting(
@@ -84,7 +84,7 @@ export async function obstaclesTo(
   const limits = openLimits(spec, state);
   const like = limitOnceMore({ name: spec.name, limits });
   const others = limits.filter((limit) => limit !== like);
-  const waits = { id: spec.id, limits: others, before: before.inLine, running, readsLeases };
+  const waits = { id: spec.id, limits: others, before: before.inSubqueue, running, readsLeases };
   const limited = [
     ...(like ? await whyOnceMore(store, now, spec, like) : []),
     ...(await whyLimited(store, now, waits)),
@@ -195,7 +195,7 @@ interface Ahead {
   /** False if there are more, in lines that were not read. */
   readonly complete: boolean;
   /** Number of tasks before it in its own line. */
-  readonly inLine: number;
+  readonly inSubqueue: number;
   readonly first: string | undefined;
 }
 
@@ -205,20 +205,20 @@ interface Ahead {
  */
 async function tasksBefore(store: Store, now: number, key: string, queue: string): Promise<Ahead> {
   const order = readyOrder(key);
-  const own = inRange(linesRange(queue), key) ? lineRange(key).start : undefined;
-  const { lines, complete } = await sampleLines(store, queue);
-  const before = lines.flatMap(({ range: { start }, heads: [head], limits }) => {
+  const own = inRange(subqueuesRange(queue), key) ? subqueueRange(key).start : undefined;
+  const { subqueues, complete } = await sampleSubqueues(store, queue);
+  const before = subqueues.flatMap(({ range: { start }, heads: [head], limits }) => {
     const isBefore = head && start !== own && readyOrder(head.key) < order;
     return isBefore && limits ? [{ start, limits }] : [];
   });
   const free = await mayStartAt(store, now)(before.map(({ limits }) => limits));
   const open = before.filter((_, index) => free[index]).map(({ start }) => start);
-  const looked = open.slice(0, LINES_MAX);
+  const looked = open.slice(0, SUBQUEUES_MAX);
   const starts = [...shardsOf(queue).map(({ prefix }) => prefix), ...looked];
   const countBefore = (start: string) =>
     store.range({ start, end: `${start}${order}` }, { limit: 1, count: true, keysOnly: true });
-  const inLine = own === undefined ? undefined : await countBefore(own);
-  const pages = [...(await inLanes(starts, countBefore)), ...(inLine ? [inLine] : [])];
+  const inSubqueue = own === undefined ? undefined : await countBefore(own);
+  const pages = [...(await inLanes(starts, countBefore)), ...(inSubqueue ? [inSubqueue] : [])];
   const [first] = pages
     .flatMap(({ entries }) => entries)
     .sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1));
@@ -226,7 +226,7 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
   return {
     count: pages.reduce((sum, { count = 0 }) => sum + count, 0),
     complete: complete && looked.length === open.length,
-    inLine: inLine?.count ?? 0,
+    inSubqueue: inSubqueue?.count ?? 0,
     first: entry && readOr(entry, decodeReady)?.id,
   };
 }

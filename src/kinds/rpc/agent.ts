@@ -61,7 +61,6 @@ import {
 import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from "./agent-server.ts";
 import { CallBook } from "./call-book.ts";
 import { CallDispatcher } from "./call-dispatcher.ts";
-import { CallLine } from "./call-line.ts";
 import { CallRecovery } from "./call-recovery.ts";
 import { CapacityReporter } from "./capacity-reporter.ts";
 import { type AgentPresence, certificateOf, newIncarnation, register } from "./presence.ts";
@@ -70,6 +69,7 @@ import { Restarts } from "./restarts.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
 import { StrayCalls } from "./stray-calls.ts";
 import { isCallWanted } from "./task-wanted.ts";
+import { Waitlist } from "./waitlist.ts";
 
 /** How long to wait for handlers that were told to stop. */
 const OBEY_MS = 5_000;
@@ -85,7 +85,7 @@ export class Agent implements AsyncDisposable {
   readonly #layout: LayoutMonitor;
   readonly #dial: Dial;
   readonly #dispatcher: CallDispatcher;
-  readonly #line: CallLine;
+  readonly #waitlist: Waitlist;
   readonly #book: CallBook;
   readonly #recovery: CallRecovery;
   readonly #strays: StrayCalls;
@@ -120,7 +120,7 @@ export class Agent implements AsyncDisposable {
     this.#layout = new LayoutMonitor(store, options);
     this.#dial = dial;
     this.#standstill = new Standstill(clock);
-    this.#line = new CallLine(store, name, factsOf(options), clock);
+    this.#waitlist = new Waitlist(store, name, factsOf(options), clock);
     const [address, giveUp] = [() => this.address, this.#giveUp.signal];
     this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
     this.#drain = new AgentDrain(store, options);
@@ -135,7 +135,7 @@ export class Agent implements AsyncDisposable {
       random,
       graceMs,
       stopping: this.#stop.signal,
-      line: this.#line,
+      waitlist: this.#waitlist,
       book: this.#book,
       drain: this.#drain,
       idleRoom: this.#idleRoom,
@@ -185,13 +185,13 @@ export class Agent implements AsyncDisposable {
       await this.#presence?.report(what);
     };
     const waits = async () => {
-      const first = await this.#line.read();
+      const first = await this.#waitlist.read();
       return first === undefined ? first : isIdleOrder(first) ? "idle" : "ordinary";
     };
     this.#lives = Promise.all([
       this.#live(),
       runLoop("drain", options, stop, () => this.#followDrain()),
-      runLoop("drain", options, stop, () => this.#tidyLine(stop)),
+      runLoop("drain", options, stop, () => this.#tidyWaitlist(stop)),
       this.#capacityReporter.run({ places: dispatcher, report, waits }, options, stop),
       this.#drain.run(() => this.#reportDrained(), stop),
       this.#idleRoom.run(stop),
@@ -330,7 +330,7 @@ export class Agent implements AsyncDisposable {
     const enrolment = await enrolNode(this.#store, name, node, !this.#hasEnrolled);
     this.#hasEnrolled = true;
     this.#records = enrolment !== undefined;
-    this.#line.expects = this.#records;
+    this.#waitlist.expects = this.#records;
     return enrolment;
   }
 
@@ -340,7 +340,7 @@ export class Agent implements AsyncDisposable {
     dispatcher.isDrained = this.#records && (await isDrained(store, name));
     this.#restarts = await Restarts.read(store, name, this.#records);
     this.#restarts.forgetEnded(clock, this.#stop.signal);
-    await this.#line.read();
+    await this.#waitlist.read();
     dispatcher.incarnation = incarnation;
     dispatcher.open = !this.#stop.signal.aborted;
   }
@@ -360,10 +360,10 @@ export class Agent implements AsyncDisposable {
     }
   }
 
-  async #tidyLine(stop: AbortSignal): Promise<void> {
+  async #tidyWaitlist(stop: AbortSignal): Promise<void> {
     while (!stop.aborted) {
       await pause(this.#options, TIDY_MS, stop);
-      if (this.#records && !stop.aborted) await this.#line.tidy();
+      if (this.#records && !stop.aborted) await this.#waitlist.tidy();
       if (this.#dispatcher.isDrained) this.#drain.changed();
     }
   }

@@ -63,7 +63,7 @@ function dispatcherOf(
     wasAway: () => false,
     confirm: async ({ fence }) => fence,
     idleRoom: new IdleRoom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
-    line: { admits: async () => true, refused: () => {} },
+    waitlist: { admits: async () => true, refused: () => {} },
     book: {
       accept: async () => true,
       ended: () => {},
@@ -222,7 +222,9 @@ test("dispatcher: a call that waits when the agent stops says that it has not be
 });
 
 test("dispatcher: a call that is not its turn is refused without having been accepted", async () => {
-  const { clock, admit } = createDispatcher({ line: { admits: async () => false, refused() {} } });
+  const { clock, admit } = createDispatcher({
+    waitlist: { admits: async () => false, refused() {} },
+  });
   const call = admit(1);
   await clock.settle();
   expect(call).toEqual(["AGENT_BUSY", "not begun"]);

@@ -23,7 +23,7 @@
  * one is told to stop, and the other waits here for its end. If it were refused instead, the idle
  * one could be back first.
  *
- * A call that has a place still needs its turn (`call-line.ts`) and, if its caller asks for that,
+ * A call that has a place still needs its turn (`waitlist.ts`) and, if its caller asks for that,
  * its record (`call-book.ts`). A node that has announced its end has no places, and a drained one
  * has them only for tasks with `whileDrained` (`agent-drain.ts`).
  *
@@ -52,7 +52,6 @@ import type { AgentCodec } from "./agent-codec.ts";
 import type { AgentDrain } from "./agent-drain.ts";
 import type { AgentMethod } from "./agent-method.ts";
 import type { CallBook } from "./call-book.ts";
-import type { CallLine, LinePlaces } from "./call-line.ts";
 import { isBegun } from "./call-state.ts";
 import { CallTable } from "./call-table.ts";
 import { warnOfInterruption } from "./interrupted-calls.ts";
@@ -61,6 +60,7 @@ import { type CallRequest, type CancelRequest, PROTOCOL } from "./protocol.ts";
 import { busy, GONE, NOT_HOLDER, STALE, UNCONFIRMED, undecodable } from "./refusals.ts";
 import { abortReasonOf, type CallAbortReason } from "./rpc-errors.ts";
 import { type KeepOptions, NOT_BEGUN, ServedCall } from "./served-call.ts";
+import type { Waitlist, WaitlistSlots } from "./waitlist.ts";
 
 const SUPERSEDE_MS = 30_000;
 /** How long to wait for the store's answer whether a call is still wanted. */
@@ -81,7 +81,7 @@ export interface CallDispatcherOptions extends KeepOptions {
   readonly confirm: (request: CallRequest) => Promise<number>;
   /** The node's room for idle calls. */
   readonly idleRoom: IdleRoom;
-  readonly line: Pick<CallLine, "admits" | "refused">;
+  readonly waitlist: Pick<Waitlist, "admits" | "refused">;
   readonly book: Pick<CallBook, "accept" | "ended" | "flush" | "isWriting">;
   readonly drain: Pick<AgentDrain, "exempts" | "changed">;
   readonly codec: Pick<AgentCodec, "check">;
@@ -348,7 +348,7 @@ export class CallDispatcher {
   }
 
   #refused(request: CallRequest, why: string): Refusal {
-    this.#deps.line.refused(request);
+    this.#deps.waitlist.refused(request);
     this.#deps.refused();
     return busy(why);
   }
@@ -411,9 +411,9 @@ export class CallDispatcher {
 
   /** Why the method of an admitted call must not begin. The last step is to record the call. */
   async #whyNot(call: ServedCall): Promise<Refusal | undefined> {
-    const { line, wasAway } = this.#deps;
+    const { waitlist, wasAway } = this.#deps;
     const later = (why: string) => this.#refused(call.request, why);
-    if (!(await line.admits(call.request, this.#places()))) {
+    if (!(await waitlist.admits(call.request, this.#places()))) {
       return later("An earlier task is waiting.");
     }
     if (call.hasExpired) return later("The task has expired.");
@@ -427,7 +427,7 @@ export class CallDispatcher {
     return later(this.#whyShut(call.isExempt) ?? unrecorded);
   }
 
-  #places(): LinePlaces {
+  #places(): WaitlistSlots {
     if (!this.isDrained) return this;
     return {
       free: this.freeWhileDrained,

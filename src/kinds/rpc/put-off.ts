@@ -66,7 +66,7 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   // labels checks by itself, at growing intervals, and fails once it finds only such nodes.
   const backoffMs = POLL_SOON_MS * 2 ** (1 + (call.context.calls?.refused ?? 0));
   const mostMs = agent ? POLL_LATE_MS : Math.min(backoffMs, POLL_LATE_MS);
-  return { ...(await inLine(call, text, { agent, seen }, mostMs)), unbegun: true };
+  return { ...(await joinWaitlist(call, text, { agent, seen }, mostMs)), unbegun: true };
 }
 
 /** Postpones a task while an earlier call of the task still runs, or has taken its node down. */
@@ -135,20 +135,20 @@ function untilReady(call: CallOptions, called: Called, isBusy: boolean, isUnreac
   const { name, record } = called.agent;
   const wait = { agent: name, seen: called.seen };
   if (isUnreachable)
-    return inLine(call, `agent ${name} to be reachable`, { ...wait, unreachable: true });
-  if (!isBusy) return inLine(call, `agent ${name} to be back`, wait, RESTART_MS);
+    return joinWaitlist(call, `agent ${name} to be reachable`, { ...wait, unreachable: true });
+  if (!isBusy) return joinWaitlist(call, `agent ${name} to be back`, wait, RESTART_MS);
   const reason = `${call.context.idle ? "room for idle work" : "room"} at agent ${name}`;
-  return record.free === undefined ? snooze(BUSY_MS, reason) : inLine(call, reason, wait);
+  return record.free === undefined ? snooze(BUSY_MS, reason) : joinWaitlist(call, reason, wait);
 }
 
 /** Postpones a task whose method has ended its agent, as a reboot does, until the agent is back. */
 function untilBack(call: CallOptions, agent: string): Promise<Snooze> {
   const seen = call.directory.get(agent)?.revision ?? 0;
-  return inLine(call, `agent ${agent} to be back`, { agent, seen }, RESTART_MS);
+  return joinWaitlist(call, `agent ${agent} to be back`, { agent, seen }, RESTART_MS);
 }
 
 /** Postpones a task until an agent that it may call has room, or for at most `mostMs`. */
-async function inLine(
+async function joinWaitlist(
   { directory, choice: wanted, context, ifAbsent, reviewMs = EARLIER_CALL_MS }: CallOptions,
   reason: string,
   wait: Omit<AgentWait, "choice">,

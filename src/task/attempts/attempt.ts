@@ -51,7 +51,7 @@ export interface AttemptCosts {
   /** Refunds the start, because the steps pay for themselves, unless its real cost was set. */
   refundEstimate(): void;
   /** Notes the pools of the budgets that keep a step from starting. */
-  waitFor(pools: readonly string[]): void;
+  waitFor(semaphores: readonly string[]): void;
   /**
    * Refunds the start if the handler has not begun, or if `isUnbegun`. Returns the payments once
    * they are stored; if `isReleased`, without those that a step waits for. Never rejects.

@@ -15,7 +15,7 @@ import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
  * Number of ranges over which lines are spread, because on etcd a read costs as much as all keys of
  * its range.
  */
-export const LINE_BUCKETS = 64;
+export const SUBQUEUE_BUCKETS = 64;
 
 /** The settings of all limits. */
 export const LIMITS_RANGE: KeyRange = prefixRange(PREFIX.limit);
@@ -41,13 +41,13 @@ interface KeyedLimit {
 }
 
 /** The pool to which a limit's permits belong: `{name}/{key}`. */
-export function poolOf({ name, key = "" }: Pick<KeyedLimit, "name" | "key">): string {
+export function semaphoreOf({ name, key = "" }: Pick<KeyedLimit, "name" | "key">): string {
   return `${name}/${key}`;
 }
 
 /** `permit/{name}/{key}#{number}`: exists while this permit is taken. */
-export function permitKey(pool: string, number: number): string {
-  return `${PREFIX.permit}${pool}#${number}`;
+export function permitKey(semaphore: string, number: number): string {
+  return `${PREFIX.permit}${semaphore}#${number}`;
 }
 
 /**
@@ -64,18 +64,18 @@ export function wantedPermit(key: string): string | undefined {
 }
 
 /** `permit/$/{name}/{key}`: the costs that count for a budget. No limit has the name `$`. */
-export function budgetKey(pool: string): string {
-  return `${BUDGETS}${pool}`;
+export function budgetKey(semaphore: string): string {
+  return `${BUDGETS}${semaphore}`;
 }
 
 /** The pool in a key of {@link budgetKey}; `undefined` for other keys. */
-export function budgetPool(key: string): string | undefined {
+export function budgetSemaphore(key: string): string | undefined {
   return key.startsWith(BUDGETS) ? key.slice(BUDGETS.length) : undefined;
 }
 
 /** The records of all keys of a budget. */
 export function budgetRange(name: string): KeyRange {
-  return prefixRange(budgetKey(poolOf({ name })));
+  return prefixRange(budgetKey(semaphoreOf({ name })));
 }
 
 /** `held/{id}#{permit}`: the permit outlasts this task; see `broker/limits/held-permits.ts`. */
@@ -98,25 +98,30 @@ export function permitRange({ name, key }: { name: string; key?: string | undefi
 /** Parses a permit's key; `undefined` for other keys. */
 export function parsePermitKey(
   key: string,
-): { pool: string; name: string; key: string; number: number } | undefined {
+): { semaphore: string; name: string; key: string; number: number } | undefined {
   const mark = key.indexOf("#");
   const slash = key.indexOf("/", PERMITS.length);
   const isOurs = key.startsWith(PERMITS) && slash > PERMITS.length && mark > slash;
   const number = isOurs && mark + 1 < key.length ? Number(key.slice(mark + 1)) : -1;
   if (!Number.isInteger(number) || number < 0) return undefined;
-  const pool = key.slice(PERMITS.length, mark);
-  return { pool, name: key.slice(PERMITS.length, slash), key: key.slice(slash + 1, mark), number };
+  const semaphore = key.slice(PERMITS.length, mark);
+  return {
+    semaphore,
+    name: key.slice(PERMITS.length, slash),
+    key: key.slice(slash + 1, mark),
+    number,
+  };
 }
 
 /** The line in which a task with these limits waits: `{names}/{bucket}/{keys}`. */
-export function lineOf(limits: readonly KeyedLimit[]): string {
+export function subqueueOf(limits: readonly KeyedLimit[]): string {
   const names = limits.map(({ name }) => name).join("+");
-  const keys = limits.map(keyInLine).join("+");
-  return `${names}/${bucketText(hash(keys) % LINE_BUCKETS)}/${keys}`;
+  const keys = limits.map(subqueuePart).join("+");
+  return `${names}/${bucketText(hash(keys) % SUBQUEUE_BUCKETS)}/${keys}`;
 }
 
 /** A workflow that has paid a budget must not wait behind tasks that have not. */
-function keyInLine({ key = "", kind, cost }: KeyedLimit): string {
+function subqueuePart({ key = "", kind, cost }: KeyedLimit): string {
   return `${key.replaceAll("/", "~")}${kind === "ready" && cost === 0 ? "#" : ""}`;
 }
 
@@ -125,43 +130,43 @@ function bucketText(bucket: number): string {
 }
 
 /** The prefix of the keys of all tasks in a line. */
-export function linePrefix(queue: string, line: string): string {
-  return `${linesPrefix(queue)}${line}/`;
+export function subqueuePrefix(queue: string, subqueue: string): string {
+  return `${subqueuesPrefix(queue)}${subqueue}/`;
 }
 
 /** The key of a task that waits in a line. */
-export function lineKey(line: string, at: ReadyPosition): string {
-  return `${linePrefix(at.queue, line)}${levelOf(at)}${at.sequence}`;
+export function subqueueKey(subqueue: string, at: ReadyPosition): string {
+  return `${subqueuePrefix(at.queue, subqueue)}${levelOf(at)}${at.sequence}`;
 }
 
 /** The range of the line in which the task with this key waits. */
-export function lineRange(key: string): KeyRange {
+export function subqueueRange(key: string): KeyRange {
   return prefixRange(key.slice(0, key.length - readyOrder(key).length));
 }
 
 /** All lines of a queue. */
-export function linesRange(queue: string): KeyRange {
-  return prefixRange(linesPrefix(queue));
+export function subqueuesRange(queue: string): KeyRange {
+  return prefixRange(subqueuesPrefix(queue));
 }
 
 /** The lines of a queue whose tasks have limits of these names; of one bucket, or of all. */
-export function linesOf(queue: string, names: string, bucket?: number): KeyRange {
-  const of = `${linesPrefix(queue)}${names}/`;
+export function subqueuesOf(queue: string, names: string, bucket?: number): KeyRange {
+  const of = `${subqueuesPrefix(queue)}${names}/`;
   return prefixRange(bucket === undefined ? of : `${of}${bucketText(bucket)}/`);
 }
 
 /** Whether a waiting task's key is in a line. */
-export function isLineKey(key: string): boolean {
+export function isSubqueueKey(key: string): boolean {
   return key.startsWith("9/", key.indexOf("/", PREFIX.ready.length) + 1);
 }
 
 /** Whether a waiting task's key is in a line whose limits have no keys. */
-export function isInKeylessLine(key: string): boolean {
+export function isInKeylessSubqueue(key: string): boolean {
   return /\/\d\d\/[+#]*\/[^/]+$/.test(key);
 }
 
 /** The names of the limits, joined, in a key or prefix of a line; `undefined` for other keys. */
-export function namesOfLine(key: string): string | undefined {
+export function limitNamesIn(key: string): string | undefined {
   return /^ready\/[^/]+\/9\/([^/]+)\//.exec(key)?.[1];
 }
 
@@ -169,17 +174,17 @@ export function namesOfLine(key: string): string | undefined {
  * The key of each limit in a waiting task's key, or "" where it has none; `undefined` for keys
  * outside of lines, and for workflows that have paid a budget.
  */
-export function limitKeysOfLine(key: string): string[] | undefined {
+export function limitKeysIn(key: string): string[] | undefined {
   const keys = /^ready\/[^/]+\/9\/[^/]+\/\d\d\/([^/#]*)\//.exec(key)?.[1];
   return keys?.replaceAll("~", "/").split("+");
 }
 
 /** The key of the limit `name` in a line, or "" if it has none; `undefined` without that limit. */
-export function keyInLineOf(line: string, name: string): string | undefined {
-  const at = namesOfLine(line)?.split("+").indexOf(name) ?? -1;
-  return limitKeysOfLine(line.replaceAll("#", ""))?.[at];
+export function limitKeyIn(subqueue: string, name: string): string | undefined {
+  const at = limitNamesIn(subqueue)?.split("+").indexOf(name) ?? -1;
+  return limitKeysIn(subqueue.replaceAll("#", ""))?.[at];
 }
 
-function linesPrefix(queue: string): string {
+function subqueuesPrefix(queue: string): string {
   return `${PREFIX.ready}${queue}/9/`;
 }

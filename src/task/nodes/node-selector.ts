@@ -80,7 +80,7 @@ export function decodeSelector(stored: Labels): NodeSelector {
 }
 
 /** The line of the tasks that wait with one selector. */
-export interface LabelLine {
+export interface LabelWaitlist {
   readonly callee: string;
   readonly selector: NodeSelector;
 }
@@ -88,17 +88,19 @@ export interface LabelLine {
 const PAGE = 32;
 
 /** All lines, and the number of reads that it took: at most one for each, and one more. */
-export async function readLabelLines(store: Store): Promise<{ lines: LabelLine[]; reads: number }> {
-  const lines = new Map<string, LabelLine>();
+export async function readLabelWaitlists(
+  store: Store,
+): Promise<{ waitlists: LabelWaitlist[]; reads: number }> {
+  const waitlists = new Map<string, LabelWaitlist>();
   let { start, end } = LABEL_CALLS_RANGE;
   for (let reads = 1; ; reads += 1) {
     const { entries, more } = await store.range({ start, end }, { limit: PAGE });
     for (const entry of entries) {
       const { callee = "" } = parseCallKey(entry.key) ?? {};
-      const labels = callee && !lines.has(callee) && readOr(entry, decodeCall)?.labels;
-      if (labels) lines.set(callee, { callee, selector: decodeSelector(labels) });
-      start = lines.has(callee) ? callRange(callee, true).end : afterKey(entry.key);
+      const labels = callee && !waitlists.has(callee) && readOr(entry, decodeCall)?.labels;
+      if (labels) waitlists.set(callee, { callee, selector: decodeSelector(labels) });
+      start = waitlists.has(callee) ? callRange(callee, true).end : afterKey(entry.key);
     }
-    if (!more) return { lines: [...lines.values()], reads };
+    if (!more) return { waitlists: [...waitlists.values()], reads };
   }
 }

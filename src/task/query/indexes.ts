@@ -17,7 +17,7 @@ import {
 } from "../../store/range.ts";
 import type { Entry, RangeOptions, Store } from "../../store/store.ts";
 import { dueRange, failedKey, failedRange, idOfDueKey, parseFailedKey } from "../keys/keyspace.ts";
-import { linesRange } from "../keys/limit-keys.ts";
+import { subqueuesRange } from "../keys/limit-keys.ts";
 import { readyOrder, readyRange, shardsOf } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { readOr } from "../read/task-reader.ts";
@@ -96,9 +96,9 @@ async function* inKeyOrder(
 async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;
   if (queue === undefined) return yield* STATE_INDEXES.ready(listing);
-  const lines = linesRange(queue);
+  const subqueues = subqueuesRange(queue);
   let { cursor } = listing;
-  while (cursor === undefined || !inRange(lines, cursor)) {
+  while (cursor === undefined || !inRange(subqueues, cursor)) {
     const pages = await inLanes(shardsOf(queue), ({ prefix }) => {
       const start = cursor === undefined ? prefix : afterKey(prefix + cursor);
       const range = { start, end: prefixEnd(prefix) };
@@ -115,12 +115,12 @@ async function* nextTakenFirst(listing: Listing): Slices {
     });
     const listed = found.flat();
     const last = all.length > limit ? first.at(-1) : undefined;
-    const hasLines = async () =>
-      (await store.range(lines, { limit: 1, keysOnly: true })).entries.length > 0;
-    cursor = last ? readyOrder(last.key) : (await hasLines()) ? lines.start : undefined;
+    const hasSubqueues = async () =>
+      (await store.range(subqueues, { limit: 1, keysOnly: true })).entries.length > 0;
+    cursor = last ? readyOrder(last.key) : (await hasSubqueues()) ? subqueues.start : undefined;
     yield { listed, cursor, revision: pages[0]?.revision ?? 0, keys: all.length };
   }
-  yield* inKeyOrder({ ...listing, cursor }, lines, readyId);
+  yield* inKeyOrder({ ...listing, cursor }, subqueues, readyId);
 }
 
 /** With too many queues to merge, the order is that of `letters`, and a cursor is a key. */

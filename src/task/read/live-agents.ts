@@ -48,7 +48,7 @@ export function followAgents(store: Store, sink: FollowerSink, signal: AbortSign
 }
 
 /** The first tasks in the line of an agent or a selector, in their order. */
-export async function readLine(
+export async function readWaitlist(
   store: Store,
   callee: string,
   limit: number,

@@ -22,7 +22,7 @@ import { briefFailure, type TaskFailure } from "../failure.ts";
 import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
-import { lineKey, lineOf, poolOf } from "../keys/limit-keys.ts";
+import { semaphoreOf, subqueueKey, subqueueOf } from "../keys/limit-keys.ts";
 import { hasSteps, hasYielded, isUndoing, pauseCauseOf, waitsForFix } from "./current.ts";
 import { type Form, formOf } from "./form.ts";
 import type { LimitRecord } from "./limit-record.ts";
@@ -156,7 +156,7 @@ function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
 export function waitingKey(task: IndexedTask, state: StateRecord | undefined): string {
   const at = positionOf(task, state);
   const open = openLimits(task, state);
-  if (open.length > 0) return lineKey(lineOf(open), at);
+  if (open.length > 0) return subqueueKey(subqueueOf(open), at);
   return formOf(task, state).readyKey(task.id, at);
 }
 
@@ -172,7 +172,7 @@ export function openLimits(
   const open = kept === undefined ? limits : limits.filter(({ kind }) => kind !== "unfinished");
   if (!hasSteps(counts) || !(paid || isUndoing(counts))) return open;
   return open.map((limit) => {
-    const isFree = paid?.[poolOf(limit)] || (limit.cost !== undefined && isUndoing(counts));
+    const isFree = paid?.[semaphoreOf(limit)] || (limit.cost !== undefined && isUndoing(counts));
     return isFree && limit.kind === "starts"
       ? { ...limit, kind: "ready", count: 1, cost: 0 }
       : limit;

@@ -13,7 +13,7 @@ import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { RangeFollower } from "../../coordination/follower.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { linesRange } from "../../task/keys/limit-keys.ts";
+import { subqueuesRange } from "../../task/keys/limit-keys.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 
 const FIRST_KEY = { limit: 1, keysOnly: true };
@@ -45,8 +45,8 @@ export class ApartGate {
   }
 
   /** Whether a queue may have lines. */
-  hasLines(queue: string): boolean {
-    return this.#open.has(linesRange(queue).start);
+  hasSubqueues(queue: string): boolean {
+    return this.#open.has(subqueuesRange(queue).start);
   }
 
   /**
@@ -59,7 +59,7 @@ export class ApartGate {
 
   /** Forgets a queue that is no longer followed. */
   forget(queue: string): void {
-    for (const { start } of [rareRange(queue), linesRange(queue)]) this.#open.delete(start);
+    for (const { start } of [rareRange(queue), subqueuesRange(queue)]) this.#open.delete(start);
     this.#firstReads.delete(queue);
   }
 
@@ -98,7 +98,7 @@ export class ApartGate {
 
   /** The ranges of a queue in which nothing was found yet. */
   #closed(queue: string): KeyRange[] {
-    return [rareRange(queue), linesRange(queue)].filter(({ start }) => !this.#open.has(start));
+    return [rareRange(queue), subqueuesRange(queue)].filter(({ start }) => !this.#open.has(start));
   }
 
   #see(range: KeyRange): void {

@@ -15,8 +15,8 @@ import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
 import { findQueues } from "./find-queues.ts";
-import { LineFollower } from "./limits/line-follower.ts";
 import type { PermitView } from "./limits/permit-view.ts";
+import { SubqueueFollower } from "./limits/subqueue-follower.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 import { ShardFollower, type ShardHead } from "./shard-follower.ts";
 import type { TakingSource } from "./taking-source.ts";
@@ -30,7 +30,7 @@ const CLOCK_CHECK_MS = 30_000;
 /** Less than this is no correction of the clock, but a late timer or rounding. */
 const CLOCK_STEP_MS = 1_000;
 /** The longest that the shards of a new queue wait for its lines. */
-const LINES_WAIT_MS = 1_000;
+const SUBQUEUES_WAIT_MS = 1_000;
 /** Busy queues are watched again only this often, because each watch receives a batch of tasks. */
 const WATCH_EVERY_MS = 10_000;
 
@@ -74,7 +74,7 @@ export class Followers {
   readonly #assigned = new Set<string>();
   readonly #gate: ApartGate;
   readonly #shards = new Map<string, Followed>();
-  readonly #lines = new Map<string, LineFollower>();
+  readonly #subqueues = new Map<string, SubqueueFollower>();
   readonly #helped = new Map<string, HelpedShard>();
   readonly #helpStops = new Map<string, AbortController>();
   readonly #loops = new Set<Promise<void>>();
@@ -100,7 +100,7 @@ export class Followers {
   get followers(): readonly TakingSource[] {
     this.#followers ??= [
       ...Array.from(this.#shards.values(), ({ follower }) => follower),
-      ...this.#lines.values(),
+      ...this.#subqueues.values(),
       ...this.#helped.values(),
     ];
     return this.#followers;
@@ -178,7 +178,7 @@ export class Followers {
       await pause(runtime, CLOCK_CHECK_MS, signal);
       if (offset() < before - CLOCK_STEP_MS) this.rescan("all");
       else if (offset() > before + CLOCK_STEP_MS) {
-        for (const { window } of this.#lines.values()) window.resetTimers();
+        for (const { window } of this.#subqueues.values()) window.resetTimers();
       }
     }
   }
@@ -193,7 +193,7 @@ export class Followers {
         this.#shards.delete(name);
       }
       this.#gate.forget(queue);
-      this.#lines.delete(queue);
+      this.#subqueues.delete(queue);
       this.#queues.delete(queue);
       this.#assigned.delete(queue);
     }
@@ -224,7 +224,7 @@ export class Followers {
     for (const { shard, follower } of this.#helped.values()) {
       if (isMeant(shard.shard)) follower.rescan();
     }
-    for (const follower of this.#lines.values()) follower.rescan();
+    for (const follower of this.#subqueues.values()) follower.rescan();
   }
 
   /** Starts and stops followers as the current workers and settings require. */
@@ -243,7 +243,8 @@ export class Followers {
       else this.#shards.delete(name);
     }
     for (const queue of this.#queues.keys()) {
-      if (this.#gate.hasLines(queue) && !this.#lines.has(queue)) this.#followLines(queue);
+      if (this.#gate.hasSubqueues(queue) && !this.#subqueues.has(queue))
+        this.#followSubqueues(queue);
       this.#assigned.add(queue);
     }
     this.#followers = undefined;
@@ -273,9 +274,9 @@ export class Followers {
   /** Also waits for the queue's lines, or lower priorities in its shards would fill all slots. */
   async #headIfEmpty(queue: string, shard: number): Promise<ShardHead | undefined> {
     const revision = await this.#gate.firstRead(queue);
-    const lines = this.#lines.get(queue);
-    const limit = { ms: LINES_WAIT_MS, clock: this.#deps.runtime.clock, signals: [this.#ends] };
-    if (lines) await within(lines.firstRead, limit);
+    const subqueues = this.#subqueues.get(queue);
+    const limit = { ms: SUBQUEUES_WAIT_MS, clock: this.#deps.runtime.clock, signals: [this.#ends] };
+    if (subqueues) await within(subqueues.firstRead, limit);
     if (revision === undefined) return undefined;
     return { entries: [], horizon: shardRange(queue, shard).end, revision };
   }
@@ -298,7 +299,7 @@ export class Followers {
     return stop;
   }
 
-  #followLines(queue: string): void {
+  #followSubqueues(queue: string): void {
     const { store, permits } = this.#deps;
     if (!this.#followsLimits) {
       this.#followsLimits = true;
@@ -306,8 +307,8 @@ export class Followers {
       this.#loop("permits", this.#ends, (signal) => permits.followPermits(store, signal));
     }
     const isStrict = () => this.#isStrict(queue);
-    const follower = new LineFollower({ ...this.#deps, isStrict }, queue);
-    this.#lines.set(queue, follower);
+    const follower = new SubqueueFollower({ ...this.#deps, isStrict }, queue);
+    this.#subqueues.set(queue, follower);
     this.#loop(`lines ${queue}`, this.#endsOf(queue), (signal) => follower.run(signal));
   }
 

@@ -1,7 +1,7 @@
 import { publish } from "../../base/events/events.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Entry } from "../../store/store.ts";
-import { isLineKey } from "../../task/keys/limit-keys.ts";
+import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
 import { parseReadyKey } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
@@ -19,7 +19,7 @@ export function readReady(entry: Entry): ReadyEntry | undefined {
   }
   const record = readOr(entry, decodeReady);
   const { key, modRevision, value } = entry;
-  const isLost = record?.limits && !isLineKey(key) && openLimits(record, record).length > 0;
+  const isLost = record?.limits && !isSubqueueKey(key) && openLimits(record, record).length > 0;
   if (isLost) {
     // A worker that took it from here would ignore its limits.
     const reason = "The task has limits but is not queued under them.";

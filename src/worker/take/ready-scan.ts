@@ -1,6 +1,6 @@
 import { afterKey, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { isLineKey } from "../../task/keys/limit-keys.ts";
+import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
 import {
   idlePrefix,
   SEQUENCE_LENGTH,
@@ -52,7 +52,8 @@ export class ReadyScan {
    * only the cost.
    */
   async next(cursor: string, limit: number, rest?: number): Promise<ScanPage> {
-    const isShort = rest !== undefined && rest <= SHORT_REST_MAX && isLineKey(this.#shard.start);
+    const isShort =
+      rest !== undefined && rest <= SHORT_REST_MAX && isSubqueueKey(this.#shard.start);
     const entries: Entry[] = [];
     let start = cursor < this.#shard.start ? this.#shard.start : cursor;
     while (entries.length < limit && start < this.#shard.end) {
@@ -68,7 +69,7 @@ export class ReadyScan {
 
   #stepEnd(start: string): string {
     const idle = idlePrefix(this.#shard.start);
-    if (start === this.#shard.start && isLineKey(start)) return idle;
+    if (start === this.#shard.start && isSubqueueKey(start)) return idle;
     const prefix = start >= idle ? idle : this.#shard.start;
     if (!start.startsWith(prefix)) return this.#shard.end;
     const digit = start[prefix.length];

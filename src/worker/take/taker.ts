@@ -80,8 +80,8 @@ export class Taker {
     this.#unusedSlots = new UnusedSlots(this.#deps);
     const taking = () => [...this.#takes.values()].flat().map(({ entry }) => entry);
     this.#asks = new PermitAsks({ ...deps, clock: deps.runtime.clock, taking, wake });
-    deps.permits.listen((pool) => {
-      if (deps.permits.wants.any(pool)) this.wake();
+    deps.permits.listen((semaphore) => {
+      if (deps.permits.wants.any(semaphore)) this.wake();
     });
     this.next = new NextTaker({
       ...this.#deps,
@@ -178,8 +178,8 @@ export class Taker {
     }
     this.#takeFromWindows(false, signal);
     if (this.#deps.hasRoom()) this.#takeFromWindows(true, signal);
-    this.#deps.batches.hurryHolders((pool) =>
-      this.#deps.followers().some(({ window }) => window.waitsFor?.(pool)),
+    this.#deps.batches.hurryHolders((semaphore) =>
+      this.#deps.followers().some(({ window }) => window.waitsFor?.(semaphore)),
     );
   }
 

@@ -33,17 +33,17 @@ export interface TakingWindow {
    */
   claimAbove?(level: string | undefined): boolean;
   /** Whether tasks in it can start only when a permit of this pool is given back. */
-  waitsFor?(pool: string): boolean;
+  waitsFor?(semaphore: string): boolean;
   /** False if it is certain that no task in it would take a free permit of this pool. */
-  mayNeed?(pool: string): boolean;
+  mayNeed?(semaphore: string): boolean;
   /** The first task of the one line that would take it; `undefined` if there may be several. */
-  onlyHeadFor?(pool: string): ReadyEntry | undefined;
+  onlyHeadFor?(semaphore: string): ReadyEntry | undefined;
   /** Whether an earlier task of this task's line, or another line, waits for the pool. */
-  hasRivalOf?(entry: ReadyEntry, pool: string): boolean;
+  hasRivalOf?(entry: ReadyEntry, semaphore: string): boolean;
   /** Whether tasks in it wait for a permit of any pool. */
   readonly lacksPermit?: boolean;
   /** The limits of those tasks that are not idle, in order. */
-  neededOf?(pool: string): Iterable<readonly LimitRecord[]>;
+  neededOf?(semaphore: string): Iterable<readonly LimitRecord[]>;
   /** The limits of such tasks whose permits are free by now, while it is another worker's turn. */
   awaitingTurn?(): Iterable<readonly LimitRecord[]>;
 }

@@ -73,7 +73,7 @@ export class TaskBatches {
     batch.expect();
     if (hasDatedStart(entry)) batch.waitAtMost(DATED_WAIT_MS_MAX);
     for (const permit of entry.permits?.wanted ?? []) {
-      if (permit.kind !== "starts") this.#gathering.get(batch)?.add(permit.pool);
+      if (permit.kind !== "starts") this.#gathering.get(batch)?.add(permit.semaphore);
     }
     return batch;
   }
@@ -84,9 +84,9 @@ export class TaskBatches {
   }
 
   /** Lets batches begin that would wait for tasks which wait for their permits. */
-  hurryHolders(isWaitedFor: (pool: string) => boolean): void {
-    for (const [batch, pools] of this.#gathering) {
-      if ([...pools].some(isWaitedFor)) batch.hurry();
+  hurryHolders(isWaitedFor: (semaphore: string) => boolean): void {
+    for (const [batch, semaphores] of this.#gathering) {
+      if ([...semaphores].some(isWaitedFor)) batch.hurry();
     }
   }
 

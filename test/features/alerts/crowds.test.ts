@@ -1,7 +1,7 @@
 /** One problem does not hide another, and a sample that moves on resolves nothing. */
 import { expect, test } from "vitest";
 import { defineTask } from "../../../src/index.ts";
-import { lineOf } from "../../../src/task/keys/limit-keys.ts";
+import { subqueueOf } from "../../../src/task/keys/limit-keys.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { every, failWith, numbers, openCrowd, orderWith } from "./crowds.ts";
@@ -12,7 +12,7 @@ const LONG = { tags: "long" } as const;
 const BYTES_PER_MINUTE = 300_000;
 const lightWorld = () => createWorld(1, undefined, { checksStates: false });
 
-const lineOfKey = (key: string) => lineOf([{ name: "mail", key }]);
+const lineOfKey = (key: string) => subqueueOf([{ name: "mail", key }]);
 
 const failing = (name: string, code: string, delay: Delay) =>
   defineTask({ name, retry: every(delay), run: (_: number) => failWith(code) });

@@ -4,7 +4,7 @@ import { put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange, RangeOptions, Store, WatchOptions } from "../../../src/store/store.ts";
 import { HistoryLostError, StoreUnavailableError } from "../../../src/store/store-errors.ts";
-import { linesRange } from "../../../src/task/keys/limit-keys.ts";
+import { subqueuesRange } from "../../../src/task/keys/limit-keys.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { LossyStore } from "../../support/lossy-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -12,11 +12,11 @@ import { byTenant, countingTask } from "./support.ts";
 
 const MINUTE = 60_000;
 const EMPTY = new Uint8Array();
-const LINES = linesRange("default").start;
+const SUBQUEUES = subqueuesRange("default").start;
 const WORKER = { concurrency: 1, idle: false, leaseTtl: "5m" } as const;
 
 /** Counts the reads of lines, and disturbs their watch. */
-class LinesStore extends PassingStore {
+class SubqueuesStore extends PassingStore {
   readonly lossy: LossyStore;
   read = { keys: 0, values: 0, counted: 0 };
   /** What the current watch does in place of its next batches. */
@@ -30,14 +30,14 @@ class LinesStore extends PassingStore {
 
   override async range(range: KeyRange, options?: RangeOptions) {
     const page = await super.range(range, options);
-    if (!range.start.startsWith(LINES)) return page;
+    if (!range.start.startsWith(SUBQUEUES)) return page;
     this.read[options?.keysOnly ? "keys" : "values"] += page.entries.length;
     this.read.counted += page.count ?? 0;
     return page;
   }
 
   override async *watch(range: KeyRange, options: WatchOptions) {
-    if (range.start !== LINES) return yield* super.watch(range, options);
+    if (range.start !== SUBQUEUES) return yield* super.watch(range, options);
     try {
       for await (const batch of super.watch(range, options)) {
         if (this.fault instanceof Error) throw this.fault;
@@ -53,7 +53,7 @@ class LinesStore extends PassingStore {
 async function backlog(world: World, customers: number, each: number) {
   const { task, order } = countingTask(world.clock, { key: byTenant, ready: 1 });
   const free = countingTask(world.clock, { key: byTenant, running: 1 }, "unpaused");
-  const held = holdStore(LinesStore);
+  const held = holdStore(SubqueuesStore);
   const app = await world.app([task, free.task], { beat: false, decorate: held.decorate });
   const inputs = Array.from({ length: customers * each }, (_, at) => ({
     tenant: `c${Math.floor(at / each)}`,
@@ -142,20 +142,23 @@ test("long backlogs: neither takes nor the Beat's compactions look like a loss",
   expect(store.read.values).toBe(0);
 });
 
-test.each([3, 300])("long backlogs: a silent watch is noticed among %i lines", async (lines) => {
-  await using world = createWorld();
-  const { store, free } = await waiting(world, lines);
-  store.fault = "silence";
-  await free.task.delay({ tenant: "unheard" });
-  await world.clock.advance(4 * MINUTE);
-  expect(free.order).toEqual(["unheard"]);
-  expect(store.read.values).toBeLessThan(10);
-});
+test.each([3, 300])(
+  "long backlogs: a silent watch is noticed among %i lines",
+  async (subqueues) => {
+    await using world = createWorld();
+    const { store, free } = await waiting(world, subqueues);
+    store.fault = "silence";
+    await free.task.delay({ tenant: "unheard" });
+    await world.clock.advance(4 * MINUTE);
+    expect(free.order).toEqual(["unheard"]);
+    expect(store.read.values).toBeLessThan(10);
+  },
+);
 
-test.each([3, 300])("long backlogs: a lost put is noticed among %i lines", async (lines) => {
+test.each([3, 300])("long backlogs: a lost put is noticed among %i lines", async (subqueues) => {
   await using world = createWorld();
-  const { store, free } = await waiting(world, lines);
-  store.lossy.loses = ({ key }) => key.startsWith(LINES) && key.includes("/lost/");
+  const { store, free } = await waiting(world, subqueues);
+  store.lossy.loses = ({ key }) => key.startsWith(SUBQUEUES) && key.includes("/lost/");
   for (const tenant of ["lost", "heard"]) await world.drive(free.task.delay({ tenant }));
   await world.clock.advance(4 * MINUTE);
   expect(free.order).toEqual(["heard", "lost"]);
@@ -165,7 +168,7 @@ test("long backlogs: a lost put and a lost deletion that cancel out are noticed"
   await using world = createWorld();
   const { store, free, handles } = await waiting(world, 300);
   await world.clock.advance(20 * MINUTE);
-  store.lossy.loses = ({ key }) => key.startsWith(LINES);
+  store.lossy.loses = ({ key }) => key.startsWith(SUBQUEUES);
   await world.drive(Promise.all([handles.at(-1)?.cancel(), free.task.delay({ tenant: "lost" })]));
   store.lossy.loses = () => false;
   await world.clock.advance(15 * MINUTE);
@@ -175,7 +178,7 @@ test("long backlogs: a lost put and a lost deletion that cancel out are noticed"
 test.each([0, 1])("long backlogs: a lost deletion is noticed beside %i lost puts", async (puts) => {
   await using world = createWorld();
   const { store, task, handles } = await waiting(world, 3);
-  store.lossy.loses = ({ key }) => key.startsWith(LINES);
+  store.lossy.loses = ({ key }) => key.startsWith(SUBQUEUES);
   await handles[0]?.cancel();
   if (puts > 0) await task.delay({ tenant: "lost" });
   await world.clock.advance(4 * MINUTE);

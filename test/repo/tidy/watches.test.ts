@@ -12,7 +12,7 @@ const HOMES = [
   "src/beat/cleaner.ts",
   "src/worker/take/apart-gate.ts",
   "src/worker/take/find-queues.ts",
-  "src/worker/take/limits/line-follower.ts",
+  "src/worker/take/limits/subqueue-follower.ts",
   "src/worker/take/shard-follower.ts",
 ];
 

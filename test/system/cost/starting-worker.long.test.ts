@@ -5,7 +5,7 @@ import type { KeyRange, RangeOptions, Store } from "../../../src/store/store.ts"
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { isLineKey } from "../../../src/task/keys/limit-keys.ts";
+import { isSubqueueKey } from "../../../src/task/keys/limit-keys.ts";
 import { byTenant, countingTask, type Order } from "../../features/limits/support.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -21,14 +21,14 @@ async function setup(limit: LimitsOption<Order>) {
   const { task, order } = countingTask(world.clock, limit);
   const plainAt: number[] = [];
   const plain = defineTask({ name: "plain", run: () => void plainAt.push(order.length) });
-  const lines = { reads: 0, values: 0, refusals: 0, keysPerPage: 0, largestStubRead: 0 };
+  const subqueues = { reads: 0, values: 0, refusals: 0, keysPerPage: 0, largestValueRead: 0 };
   /** The next read of several lines with stubs fails when this resolves. */
   const hang: { until?: Promise<void> | undefined } = {};
-  class SlowLines extends PassingStore {
+  class SlowSubqueues extends PassingStore {
     override async range(range: KeyRange, options?: RangeOptions) {
-      const limit = options?.keysOnly && isLineKey(range.start) && lines.keysPerPage;
+      const limit = options?.keysOnly && isSubqueueKey(range.start) && subqueues.keysPerPage;
       const page = await this.below.range(range, limit ? { ...options, limit } : options);
-      if (!isLineKey(range.start)) return page;
+      if (!isSubqueueKey(range.start)) return page;
       await world.clock.sleep(5);
       const { until } = hang;
       if (until && !options?.limit && page.entries.length > 1) {
@@ -36,18 +36,18 @@ async function setup(limit: LimitsOption<Order>) {
         await until;
         throw new StoreUnavailableError("No answer.", "no");
       }
-      if (lines.refusals > 0) {
-        lines.refusals -= 1;
+      if (subqueues.refusals > 0) {
+        subqueues.refusals -= 1;
         throw new StoreUnavailableError("The store is away.", "no");
       }
-      lines.reads += 1;
+      subqueues.reads += 1;
       if (!options?.limit)
-        lines.largestStubRead = Math.max(lines.largestStubRead, page.entries.length);
-      lines.values += page.entries.filter(({ value }) => value.length > 0).length;
+        subqueues.largestValueRead = Math.max(subqueues.largestValueRead, page.entries.length);
+      subqueues.values += page.entries.filter(({ value }) => value.length > 0).length;
       return page;
     }
   }
-  const decorate = (store: Store) => new SlowLines(store);
+  const decorate = (store: Store) => new SlowSubqueues(store);
   const app = await world.app([task, plain], { decorate, beat: false });
   const start = (concurrency = 10) =>
     world.drive(app.createWorker({ concurrency, idle: false, awake: 0 }).start());
@@ -65,7 +65,7 @@ async function setup(limit: LimitsOption<Order>) {
     order,
     plain,
     plainAt,
-    lines,
+    subqueues,
     hang,
     start,
     startPaused,
@@ -85,18 +85,18 @@ test.each([
   for (let started = 0; started < workers; started += 1) await s.start();
   await s.world.clock.advance(4_900);
   expect(s.order).toHaveLength(50);
-  expect(s.lines.values / workers).toBeLessThan(1_500);
+  expect(s.subqueues.values / workers).toBeLessThan(1_500);
 });
 
 test("a burst of starts while the keys are listed reads no neighbouring keys", async () => {
   await using s = await setup([PER_KEY, { across: "api", starts: "200/1m" }]);
   await s.world.drive(s.task.delayMany(ordersOf(5_000, 1, 10)));
   // Each page brings keys that pass those that were read ahead.
-  s.lines.keysPerPage = 8;
+  s.subqueues.keysPerPage = 8;
   await s.start();
   await s.world.clock.advance(5_000);
   expect(s.order).toHaveLength(200);
-  expect(s.lines.largestStubRead).toBe(1);
+  expect(s.subqueues.largestValueRead).toBe(1);
 });
 
 test("unread keys start by priority and age, with few reads", async () => {
@@ -108,7 +108,7 @@ test("unread keys start by priority and age, with few reads", async () => {
   await s.resume();
   await s.world.until(() => s.order.length === orders.length);
   expect(s.order).toEqual(orders.map(byTenant));
-  expect(s.lines.reads).toBeLessThan(700);
+  expect(s.subqueues.reads).toBeLessThan(700);
 });
 
 test("unread keys take turns, also if reads fail", async () => {
@@ -116,7 +116,7 @@ test("unread keys take turns, also if reads fail", async () => {
   await s.world.drive(s.task.delayMany(ordersOf(300, 4)));
   await s.world.clock.advance(20_000);
   await s.startPaused();
-  s.lines.refusals = 200;
+  s.subqueues.refusals = 200;
   await s.resume();
   await s.world.until(() => s.order.length === 1_200);
   const round = [...new Set(s.order)].flatMap((tenant) => [tenant, tenant]);

@@ -17,7 +17,7 @@ import { CircleSearch } from "../../../broker/why/why-circle.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import { keyText } from "../../../task/keys/key-text.ts";
-import { limitKey, parsePermitKey, poolOf } from "../../../task/keys/limit-keys.ts";
+import { limitKey, parsePermitKey, semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { SchemaVersionError } from "../../../task/records/meta.ts";
@@ -69,9 +69,9 @@ export class PermitsAbove {
     if (!parent?.held) return;
     for (const limit of limits) {
       if (limit.kind !== "unfinished") continue;
-      const pool = poolOf(limit);
-      const look = this.#known.get(pool) ?? this.#whyNever(limit, parent, parent.held);
-      this.#known.set(pool, look);
+      const semaphore = semaphoreOf(limit);
+      const look = this.#known.get(semaphore) ?? this.#whyNever(limit, parent, parent.held);
+      this.#known.set(semaphore, look);
       const why = await look;
       if (why === undefined) continue;
       throw new StepMisusedError(
@@ -96,8 +96,8 @@ export class PermitsAbove {
     parent: ParentRecord,
     held: Readonly<Record<string, string>>,
   ): Promise<string | undefined> {
-    const pool = poolOf(limit);
-    const holders = Object.keys(held).filter((key) => parsePermitKey(key)?.pool === pool);
+    const semaphore = semaphoreOf(limit);
+    const holders = Object.keys(held).filter((key) => parsePermitKey(key)?.semaphore === semaphore);
     if (holders.length === 0) return undefined;
     const { store, runtime } = this.#deps;
     const book = new PermitBook();

@@ -18,10 +18,10 @@ export function reportRefusal(step: Step, refusal: unknown, tries: number): Fail
   const { attempt, spec, runtime, leaseLost: lease = runtime } = step.engine.host;
   const error = briefFailure(failureOf(reasonIn(refusal)));
   const at = runtime.clock.now();
-  const lines = logged.get(lease) ?? new Map();
-  const last = lines.get(spec.name);
+  const byType = logged.get(lease) ?? new Map();
+  const last = byType.get(spec.name);
   if (last?.message !== error.message || at >= last.at + LOG_EVERY_MS) {
-    logged.set(lease, lines.set(spec.name, { message: error.message, at }));
+    logged.set(lease, byType.set(spec.name, { message: error.message, at }));
     const about = { id: attempt.id, name: spec.name, step: step.name };
     publish("etask:task:step-blocked", { ...about, failure: error });
   }

@@ -16,22 +16,22 @@ import type { BudgetLimit } from "../../../broker/limits/budget-book.ts";
 import type { BudgetChange, BudgetWriter } from "../../../broker/limits/budget-writer.ts";
 import type { PermitLack } from "../../../broker/limits/permit-book.ts";
 import { type ReadyEntry, waiterOf } from "../../../broker/moves/take.ts";
-import { poolOf } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 
 /** Most ranks that are remembered; the oldest is dropped first. */
 const RANKS_MAX = 100_000;
 
 /** The name under which lines wait until a budget has room for them. */
-export function waitForRoom(pool: string): string {
-  return `${pool}#room`;
+export function waitForRoom(semaphore: string): string {
+  return `${semaphore}#room`;
 }
 
 /**
  * The name under which lines wait behind the task for which a budget keeps room. Only the first
  * line of a name is checked, so these must not share a name with that task's line.
  */
-export function waitForTurn(pool: string): string {
-  return `${pool}#behind`;
+export function waitForTurn(semaphore: string): string {
+  return `${semaphore}#behind`;
 }
 
 /** Ranks the tasks that wait for budgets in one worker. */
@@ -95,11 +95,15 @@ export class BudgetTurns {
     const budget = this.#writer.book.expected(limit, this.#clock.now());
     const fitsAt = budget.fitsAt(limit.cost, waiter);
     if (fitsAt <= budget.now) return undefined;
-    const pool = poolOf(limit);
+    const semaphore = semaphoreOf(limit);
     const ahead = budget.ahead(waiter);
-    if (!ahead) return { pool: waitForRoom(pool), until: fitsAt, budget: limit };
+    if (!ahead) return { semaphore: waitForRoom(semaphore), until: fitsAt, budget: limit };
     // If the task ahead lets its time pass, this one may be next.
-    return { pool: waitForTurn(pool), until: Math.min(fitsAt, ahead.until), budget: limit };
+    return {
+      semaphore: waitForTurn(semaphore),
+      until: Math.min(fitsAt, ahead.until),
+      budget: limit,
+    };
   }
 
   /** Gives a task a rank, unless it has one. */

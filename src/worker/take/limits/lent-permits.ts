@@ -17,7 +17,7 @@ import { freePart } from "../../../broker/moves/permits.ts";
 import { commitBulk } from "../../../coordination/commit-bulk.ts";
 import type { Store } from "../../../store/store.ts";
 import type { LentPermit } from "../../../task/attempts/attempt.ts";
-import { poolOf } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 
 /** Time until an unused permit is given back; it may take twice as long. */
@@ -56,17 +56,17 @@ export class LentPermits {
   }
 
   /** Whether {@link take} would return a permit. */
-  has(pool: string, end: number): boolean {
-    return (this.#spare.get(pool)?.permits.at(-1)?.number ?? end) < end;
+  has(semaphore: string, end: number): boolean {
+    return (this.#spare.get(semaphore)?.permits.at(-1)?.number ?? end) < end;
   }
 
   /** Removes and returns a spare permit with a number below `end`. */
-  take(pool: string, end: number): LentPermit | undefined {
-    const spare = this.#spare.get(pool);
-    if (!spare || !this.has(pool, end)) return undefined;
+  take(semaphore: string, end: number): LentPermit | undefined {
+    const spare = this.#spare.get(semaphore);
+    if (!spare || !this.has(semaphore, end)) return undefined;
     const permit = spare.permits.pop();
     spare.unused = Math.min(spare.unused, spare.permits.length);
-    if (spare.permits.length === 0) this.#spare.delete(pool);
+    if (spare.permits.length === 0) this.#spare.delete(semaphore);
     return permit;
   }
 
@@ -80,19 +80,19 @@ export class LentPermits {
   back(permits: readonly LentPermit[]): void {
     if (permits.length === 0) return;
     for (const permit of permits) {
-      const pool = poolOf(permit.limit);
-      const spare = this.#spare.get(pool) ?? { permits: [], unused: 0 };
-      this.#spare.set(pool, spare);
+      const semaphore = semaphoreOf(permit.limit);
+      const spare = this.#spare.get(semaphore) ?? { permits: [], unused: 0 };
+      this.#spare.set(semaphore, spare);
       spare.permits.push(permit);
-      this.fills(pool);
+      this.fills(semaphore);
     }
     this.#checkLater();
   }
 
   /** Notes that fewer permits of a pool are free. */
-  fills(pool: string): void {
+  fills(semaphore: string): void {
     if (this.#cancelCrowded || this.#isClosed) return;
-    const limit = this.#spare.get(pool)?.permits[0]?.limit;
+    const limit = this.#spare.get(semaphore)?.permits[0]?.limit;
     if (!limit || !this.#isCrowded(limit)) return;
     this.#cancelCrowded = this.#clock.after(CROWDED_MS, () => {
       this.#cancelCrowded = undefined;
@@ -101,10 +101,10 @@ export class LentPermits {
   }
 
   #leave(isLeft: (limit: LimitRecord) => boolean): void {
-    for (const [pool, { permits }] of [...this.#spare]) {
+    for (const [semaphore, { permits }] of [...this.#spare]) {
       if (!isLeft((permits[0] as LentPermit).limit)) continue;
       for (const permit of permits) this.#leaving.add(permit);
-      this.#spare.delete(pool);
+      this.#spare.delete(semaphore);
     }
     this.#give();
   }
@@ -128,10 +128,10 @@ export class LentPermits {
     if (this.#isClosed) return;
     this.#cancelTimer ??= this.#clock.after(SPARE_MS, () => {
       this.#cancelTimer = undefined;
-      for (const [pool, spare] of [...this.#spare]) {
+      for (const [semaphore, spare] of [...this.#spare]) {
         for (const permit of spare.permits.splice(0, spare.unused)) this.#leaving.add(permit);
         spare.unused = spare.permits.length;
-        if (spare.unused === 0) this.#spare.delete(pool);
+        if (spare.unused === 0) this.#spare.delete(semaphore);
       }
       this.#give();
       if (this.#spare.size > 0 || this.#leaving.size > 0) this.#checkLater();

@@ -11,7 +11,7 @@
  * next turn, so that such leads do not add up.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
-import { poolOf } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 
@@ -26,11 +26,11 @@ interface Turn {
   /** It has had two in this round. */
   isAhead?: boolean;
   served: number;
-  lines: number;
+  subqueues: number;
 }
 
 /** A line, and the turns that it shares with others. */
-export interface LineName {
+export interface SubqueueName {
   /** Prefix of the keys of all its tasks. */
   readonly key: string;
   /** Distinguishes it from every other line. */
@@ -55,7 +55,7 @@ const BACKLOG_MS = 10_000;
 const AT_ONCE_MS = 1_000;
 
 /** The turns of one queue's lines, as one worker has seen them. */
-export class LineTurns {
+export class RoundRobin {
   readonly #runtime: Runtime;
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
   readonly #turns = new Map<string, Turn>();
@@ -75,30 +75,30 @@ export class LineTurns {
   }
 
   /** Adds a line to the turns; `undefined` if its tasks have no limits. */
-  begin(key: string, limits: readonly LimitRecord[]): LineName | undefined {
+  begin(key: string, limits: readonly LimitRecord[]): SubqueueName | undefined {
     const first =
       limits.find(({ kind }) => kind === "ready") ??
       limits.find(({ key }) => key !== undefined) ??
       limits[0];
     if (!first) return undefined;
     const isKeyed = areKeyed(limits);
-    const group = isKeyed ? poolOf(first) : key;
-    const turn = this.#turns.get(group) ?? { group, after: "", served: 0, lines: 0 };
-    turn.lines += 1;
+    const group = isKeyed ? semaphoreOf(first) : key;
+    const turn = this.#turns.get(group) ?? { group, after: "", served: 0, subqueues: 0 };
+    turn.subqueues += 1;
     this.#turns.set(group, turn);
     this.#named += 1;
     return { key, mark: this.#named.toString(36), turn, isKeyed };
   }
 
   /** Removes a line that is empty or forgotten. */
-  end({ turn }: LineName): void {
-    turn.lines -= 1;
-    if (turn.lines === 0) this.#turns.delete(turn.group);
+  end({ turn }: SubqueueName): void {
+    turn.subqueues -= 1;
+    if (turn.subqueues === 0) this.#turns.delete(turn.group);
   }
 
   /** Notes a line that was read with so many `tasks`, the first of which has this `sequence`. */
-  found({ turn, isKeyed }: LineName, sequence: string, tasks: number): void {
-    const isSingle = tasks === 1 && turn.lines === 1;
+  found({ turn, isKeyed }: SubqueueName, sequence: string, tasks: number): void {
+    const isSingle = tasks === 1 && turn.subqueues === 1;
     if (!isKeyed || isSingle || sequence >= this.#backlogEnd) return;
     const { random } = this.#runtime;
     this.#lotsAt ??= random.next() < 0.5 ? sequenceFloor(0) : this.#backlogEnd;
@@ -106,10 +106,10 @@ export class LineTurns {
   }
 
   /** Like {@link had}, for a take that may be refused. Returns a function that undoes it. */
-  tries(line: LineName, limits: readonly LimitRecord[]): () => void {
-    const { turn } = line;
+  tries(subqueue: SubqueueName, limits: readonly LimitRecord[]): () => void {
+    const { turn } = subqueue;
     const { after, served } = turn;
-    this.had(line, limits);
+    this.had(subqueue, limits);
     return () => {
       // Of several refused takes, the first one counts.
       if (turn.after < after || (turn.after === after && turn.served < served)) return;
@@ -121,26 +121,26 @@ export class LineTurns {
   }
 
   /** Like {@link had}, for another worker's take while `others` lines could start a task. */
-  hadElsewhere(line: LineName, limits: readonly LimitRecord[], others: number): void {
-    const { last } = line.turn;
-    this.had(line, limits);
-    if (!last || last === line.turn.last) return;
+  hadElsewhere(subqueue: SubqueueName, limits: readonly LimitRecord[], others: number): void {
+    const { last } = subqueue.turn;
+    this.had(subqueue, limits);
+    if (!last || last === subqueue.turn.last) return;
     const isSameRound = this.#turnsHad - last.number - 1 < others / 2;
     const isAtOnce = this.#runtime.clock.monotonic() - last.at < AT_ONCE_MS;
-    if (isSameRound && isAtOnce) line.turn.isAhead = true;
+    if (isSameRound && isAtOnce) subqueue.turn.isAhead = true;
   }
 
   /** Ends the turn of a line that has had it in advance. Returns whether it did. */
-  skips(line: LineName): boolean {
-    if (!line.turn.isAhead) return false;
-    line.turn.isAhead = false;
-    this.had(line);
-    delete line.turn.last;
+  skips(subqueue: SubqueueName): boolean {
+    if (!subqueue.turn.isAhead) return false;
+    subqueue.turn.isAhead = false;
+    this.had(subqueue);
+    delete subqueue.turn.last;
     return true;
   }
 
   /** Notes that a task with these limits has started from the line; without them, its turn ends. */
-  had({ turn, isKeyed }: LineName, limits: readonly LimitRecord[] = []): void {
+  had({ turn, isKeyed }: SubqueueName, limits: readonly LimitRecord[] = []): void {
     if (!isKeyed) return;
     const fair = limits.find(({ kind }) => kind === "ready");
     turn.served += 1;
@@ -158,7 +158,7 @@ export class LineTurns {
  * The position of a line: `order`, that of its first task, or that of its last turn if later, or
  * its lot. Of lines that share their turns, the one with the oldest task is first.
  */
-export function placeAmongLines(order: string, { mark, turn: { after, lot } }: LineName): string {
+export function sortKeyOf(order: string, { mark, turn: { after, lot } }: SubqueueName): string {
   const level = readyLevel(order);
   if (lot !== undefined && after === "") return `${level}${lot}${order}${mark}`;
   const since = order.slice(level.length);

@@ -6,7 +6,7 @@
 import type { Clock } from "../../../base/time/clock.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
 import type { Turns } from "../turns/turns.ts";
-import type { CachedLine } from "./line.ts";
+import type { CachedSubqueue } from "./subqueue.ts";
 
 /** Values are read for many lines at once, which takes longer. */
 const WAIT_MS = { refill: 100, values: 1_000 };
@@ -19,7 +19,7 @@ export class LoadWaits {
   readonly #clock: Clock;
   readonly #alarm: Pick<Turns, "wakeAt">;
   /** Lines whose cached tasks are all taken, and which may have more. */
-  readonly #emptied = new Set<CachedLine>();
+  readonly #emptied = new Set<CachedSubqueue>();
 
   constructor(clock: Clock, alarm: Pick<Turns, "wakeAt">) {
     this.#clock = clock;
@@ -27,32 +27,33 @@ export class LoadWaits {
   }
 
   /** Notes that this worker or another has taken a cached task of a line. */
-  takenFrom(line: CachedLine): void {
-    const { size, complete } = line.feed.window;
-    if (size > 0 || complete || (line.isKeyed && this.#emptied.size >= EMPTIED_MAX)) return;
-    this.#emptied.add(line);
-    line.waitUntil = UNTIL_READ_BEGINS;
+  takenFrom(subqueue: CachedSubqueue): void {
+    const { size, complete } = subqueue.feed.window;
+    if (size > 0 || complete || (subqueue.isKeyed && this.#emptied.size >= EMPTIED_MAX)) return;
+    this.#emptied.add(subqueue);
+    subqueue.waitUntil = UNTIL_READ_BEGINS;
   }
 
   /** Notes that a line is next, although only the keys of its tasks were read. */
-  reached(line: CachedLine): void {
-    line.waitUntil ??= UNTIL_READ_BEGINS;
-    if (line.keysOnly?.isReading) this.readBegins(line);
+  reached(subqueue: CachedSubqueue): void {
+    subqueue.waitUntil ??= UNTIL_READ_BEGINS;
+    if (subqueue.keysOnly?.isReading) this.readBegins(subqueue);
   }
 
-  readBegins(line: CachedLine): void {
-    if (line.waitUntil !== UNTIL_READ_BEGINS) return;
-    line.waitUntil = this.#clock.monotonic() + (line.keysOnly ? WAIT_MS.values : WAIT_MS.refill);
-    this.#alarm.wakeAt(line.waitUntil);
+  readBegins(subqueue: CachedSubqueue): void {
+    if (subqueue.waitUntil !== UNTIL_READ_BEGINS) return;
+    subqueue.waitUntil =
+      this.#clock.monotonic() + (subqueue.keysOnly ? WAIT_MS.values : WAIT_MS.refill);
+    this.#alarm.wakeAt(subqueue.waitUntil);
   }
 
-  end(line: CachedLine): void {
-    this.#emptied.delete(line);
-    line.waitUntil = undefined;
+  end(subqueue: CachedSubqueue): void {
+    this.#emptied.delete(subqueue);
+    subqueue.waitUntil = undefined;
   }
 
   /** Whether others wait for this line. If so, the worker is woken when that time runs out. */
-  isAwaited({ waitUntil }: CachedLine): boolean {
+  isAwaited({ waitUntil }: CachedSubqueue): boolean {
     if (waitUntil === undefined || waitUntil <= this.#clock.monotonic()) return false;
     this.#alarm.wakeAt(waitUntil);
     return true;
@@ -61,14 +62,14 @@ export class LoadWaits {
   /** The position from which tasks wait for emptied lines. */
   get firstPosition(): string | undefined {
     let first: string | undefined;
-    for (const line of this.#emptied) {
-      const { knownBefore, size } = line.feed.window;
-      if (size > 0 || knownBefore === undefined || !this.isAwaited(line)) {
-        this.end(line);
+    for (const subqueue of this.#emptied) {
+      const { knownBefore, size } = subqueue.feed.window;
+      if (size > 0 || knownBefore === undefined || !this.isAwaited(subqueue)) {
+        this.end(subqueue);
         continue;
       }
       // A keyed line has just been served, so it precedes only lower priorities.
-      const position = line.isKeyed ? `${readyLevel(knownBefore)}~` : knownBefore;
+      const position = subqueue.isKeyed ? `${readyLevel(knownBefore)}~` : knownBefore;
       if (first === undefined || position < first) first = position;
     }
     return first;

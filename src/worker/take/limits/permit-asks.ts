@@ -25,12 +25,12 @@ import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Session } from "../../../coordination/session.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../../store/part.ts";
 import type { PartResult, Store } from "../../../store/store.ts";
-import { poolOf, wantKey } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf, wantKey } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { encodeRecord } from "../../../task/records/records.ts";
 import type { TakingWindow } from "../taking-source.ts";
 import type { PermitView } from "./permit-view.ts";
-import { poolIn } from "./permit-wants.ts";
+import { semaphoreIn } from "./permit-wants.ts";
 
 /** Time until a request that is no longer needed is withdrawn. */
 const LEAVE_MS = 100;
@@ -84,14 +84,15 @@ export class PermitAsks {
     if (this.#needed.size > 0) this.#needed.clear();
     if (this.#own.size === 0 && (preemptible.size === 0 || places === 0)) return;
     const windows = places === 0 ? [] : openWindows();
-    for (const [pool, demand] of this.#demands(places, windows)) {
+    for (const [semaphore, demand] of this.#demands(places, windows)) {
       if (demand.tasks === 0) continue;
-      this.#needed.add(pool);
+      this.#needed.add(semaphore);
       for (const given of this.#lacking(demand)) {
         if (!wants.has(given.key) && !this.#asking.has(given.key)) this.#ask(given);
       }
     }
-    if (this.#own.size > 0) for (const pool of this.#awaited(windows)) this.#needed.add(pool);
+    if (this.#own.size > 0)
+      for (const semaphore of this.#awaited(windows)) this.#needed.add(semaphore);
     this.#leaveLater();
   }
 
@@ -106,15 +107,15 @@ export class PermitAsks {
     const { permits } = this.#deps;
     const supplies = new Map<string, Demand>();
     const supplyOf = (limit: LimitRecord) => {
-      const pool = poolOf(limit);
-      const supply = supplies.get(pool) ?? { ...permits.supply(limit), tasks: 0 };
-      supplies.set(pool, supply);
+      const semaphore = semaphoreOf(limit);
+      const supply = supplies.get(semaphore) ?? { ...permits.supply(limit), tasks: 0 };
+      supplies.set(semaphore, supply);
       return supply;
     };
     let left = places;
-    for (const pool of permits.preemptible) {
+    for (const semaphore of permits.preemptible) {
       let looked = 0;
-      for (const limits of waitingFor(pool, windows)) {
+      for (const limits of waitingFor(semaphore, windows)) {
         if (left === 0 || looked === SCANNED_MAX) break;
         looked += 1;
         const its = limits.map(supplyOf);
@@ -128,15 +129,15 @@ export class PermitAsks {
 
   /** The pools of tasks that wait for a requested permit, for their turn, or for their take. */
   *#awaited(windows: readonly TakingWindow[]): Iterable<string> {
-    for (const pool of [...this.#own].map(poolIn)) {
-      const [first] = waitingFor(pool, windows);
-      if (first) yield pool;
+    for (const semaphore of [...this.#own].map(semaphoreIn)) {
+      const [first] = waitingFor(semaphore, windows);
+      if (first) yield semaphore;
     }
     for (const window of windows) {
-      for (const limits of window.awaitingTurn?.() ?? []) yield* limits.map(poolOf);
+      for (const limits of window.awaitingTurn?.() ?? []) yield* limits.map(semaphoreOf);
     }
     for (const { permits } of this.#deps.taking()) {
-      for (const { pool } of permits?.wanted ?? []) yield pool;
+      for (const { semaphore } of permits?.wanted ?? []) yield semaphore;
     }
   }
 
@@ -175,7 +176,7 @@ export class PermitAsks {
   }
 
   #left(): string[] {
-    return [...this.#own].filter((permit) => !this.#needed.has(poolIn(permit)));
+    return [...this.#own].filter((permit) => !this.#needed.has(semaphoreIn(permit)));
   }
 
   #leave(): void {
@@ -194,8 +195,8 @@ export class PermitAsks {
 }
 
 function* waitingFor(
-  pool: string,
+  semaphore: string,
   windows: readonly TakingWindow[],
 ): Iterable<readonly LimitRecord[]> {
-  for (const window of windows) yield* window.neededOf?.(pool) ?? [];
+  for (const window of windows) yield* window.neededOf?.(semaphore) ?? [];
 }

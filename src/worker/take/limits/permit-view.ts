@@ -27,11 +27,11 @@ import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts
 import type { Attempt, LentPermit } from "../../../task/attempts/attempt.ts";
 import { nameOfKey } from "../../../task/keys/keyspace.ts";
 import {
-  budgetPool,
+  budgetSemaphore,
   LIMITS_RANGE,
   PERMITS_RANGE,
   parsePermitKey,
-  poolOf,
+  semaphoreOf,
 } from "../../../task/keys/limit-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
@@ -41,7 +41,7 @@ import { PermitWants } from "./permit-wants.ts";
 import { StartLeads } from "./start-leads.ts";
 
 /** Called when a pool may have a permit again; `undefined`: any pool. */
-export type RoomListener = (pool: string | undefined) => void;
+export type RoomListener = (semaphore: string | undefined) => void;
 
 /** Knows the free permits, and reserves them for takes. */
 export class PermitView {
@@ -133,7 +133,7 @@ export class PermitView {
         this.#permitsSeen = revision;
         for (const event of events) {
           const wanted = this.wants.note(event);
-          const budget = budgetPool(event.key);
+          const budget = budgetSemaphore(event.key);
           if (budget !== undefined) {
             const entry = event.type === "put" ? event.entry : undefined;
             this.#book.budgets.note(budget, entry, event.modRevision);
@@ -158,8 +158,8 @@ export class PermitView {
    * idle task gets no permit of a pool from which other tasks want one.
    */
   obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitLack | undefined {
-    const pool = entry.position.idle && this.wants.among(limits);
-    if (pool) return { pool, until: Number.POSITIVE_INFINITY };
+    const semaphore = entry.position.idle && this.wants.among(limits);
+    if (semaphore) return { semaphore, until: Number.POSITIVE_INFINITY };
     const lack = this.#book.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
     return lack && !lack.budget ? lack : this.#turns.lack(this.#book.budgetsOf(limits), entry);
   }
@@ -191,7 +191,7 @@ export class PermitView {
     const { costs } = entry.permits ?? {};
     if (!costs) return true;
     const fits = await costs.charge(this.#turns.waiterOf(entry), this.leads.of(entry.record));
-    this.#notifyBudgets(costs.pools);
+    this.#notifyBudgets(costs.semaphores);
     return fits;
   }
 
@@ -201,7 +201,7 @@ export class PermitView {
     if (budgets.some((limit) => this.#book.isPaused(limit, this.#clock.now()))) return undefined;
     const reserve = () => reserveTry(this.#budgets, budgets, cost);
     return chargeTry(reserve, attempt, this.#clock, this.leads.of(attempt.ready)).finally(() =>
-      this.#notifyBudgets(budgets.map(poolOf)),
+      this.#notifyBudgets(budgets.map(semaphoreOf)),
     );
   }
 
@@ -229,7 +229,7 @@ export class PermitView {
 
   /** Whether this worker has a spare permit for a task with these limits. */
   hasSpare(limits: readonly LimitRecord[]): boolean {
-    return limits.some((limit) => this.#lent.has(poolOf(limit), this.numberOf(limit).count));
+    return limits.some((limit) => this.#lent.has(semaphoreOf(limit), this.numberOf(limit).count));
   }
 
   /** How many more tasks with these limits could start. */
@@ -265,7 +265,7 @@ export class PermitView {
     this.back(permits.lent);
     this.#notifyWanted(permits);
     const { costs } = permits;
-    if (costs) this.#trackRefund(costs.close().then(() => this.#notifyBudgets(costs.pools)));
+    if (costs) this.#trackRefund(costs.close().then(() => this.#notifyBudgets(costs.semaphores)));
   }
 
   /** Frees the permits that count the start of an attempt whose handler never began. */
@@ -294,7 +294,7 @@ export class PermitView {
   /** Takes back lent permits: their task has ended, and so has its handler. */
   back(lent: readonly LentPermit[]): void {
     this.#lent.back(lent);
-    for (const { limit } of lent) this.#notify(poolOf(limit));
+    for (const { limit } of lent) this.#notify(semaphoreOf(limit));
   }
 
   /** See {@link LentPermits.close}. */
@@ -317,28 +317,28 @@ export class PermitView {
   }
 
   #taken(permit: Entry): void {
-    const pool = this.#book.taken(permit) ?? "";
-    this.#lent.fills(pool);
+    const semaphore = this.#book.taken(permit) ?? "";
+    this.#lent.fills(semaphore);
     // A task that waits for the pool may request this permit, or no longer count on it.
-    if (this.preemptible.has(pool) || this.wants.any(pool)) this.#notify(pool);
+    if (this.preemptible.has(semaphore) || this.wants.any(semaphore)) this.#notify(semaphore);
   }
 
   #notifyWanted({ wanted }: Permits): void {
-    for (const { pool } of wanted) this.#notify(pool);
+    for (const { semaphore } of wanted) this.#notify(semaphore);
   }
 
-  #notifyBudgets(pools: readonly string[]): void {
-    for (const pool of pools) {
-      this.#notify(waitForRoom(pool));
-      this.#notify(waitForTurn(pool));
+  #notifyBudgets(semaphores: readonly string[]): void {
+    for (const semaphore of semaphores) {
+      this.#notify(waitForRoom(semaphore));
+      this.#notify(waitForTurn(semaphore));
     }
   }
 
-  #notifyFreed(pool: string | undefined): void {
-    if (pool !== undefined) this.#notify(pool);
+  #notifyFreed(semaphore: string | undefined): void {
+    if (semaphore !== undefined) this.#notify(semaphore);
   }
 
-  #notify(pool: string | undefined): void {
-    for (const listener of this.#listeners) listener(pool);
+  #notify(semaphore: string | undefined): void {
+    for (const listener of this.#listeners) listener(semaphore);
   }
 }

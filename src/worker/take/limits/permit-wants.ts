@@ -1,6 +1,6 @@
 import { decodeJson } from "../../../base/values/json.ts";
 import type { Entry, WatchEvent } from "../../../store/store.ts";
-import { parsePermitKey, poolOf, wantedPermit } from "../../../task/keys/limit-keys.ts";
+import { parsePermitKey, semaphoreOf, wantedPermit } from "../../../task/keys/limit-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 
@@ -10,13 +10,13 @@ export class PermitWants {
   readonly #wanted = new Map<string, Map<string, unknown>>();
 
   /** Whether any permit is wanted, of one pool or of all. */
-  any(pool?: string): boolean {
-    return pool === undefined ? this.#wanted.size > 0 : this.#wanted.has(pool);
+  any(semaphore?: string): boolean {
+    return semaphore === undefined ? this.#wanted.size > 0 : this.#wanted.has(semaphore);
   }
 
   /** Whether this permit is wanted. */
   has(permit: string): boolean {
-    return this.#wanted.get(poolIn(permit))?.has(permit) === true;
+    return this.#wanted.get(semaphoreIn(permit))?.has(permit) === true;
   }
 
   /** The permits that one worker has requested. */
@@ -27,7 +27,9 @@ export class PermitWants {
 
   /** The first pool that a task with these limits needs and from which others want a permit. */
   among(limits: readonly LimitRecord[]): string | undefined {
-    return this.any() ? limits.map(poolOf).find((pool) => this.any(pool)) : undefined;
+    return this.any()
+      ? limits.map(semaphoreOf).find((semaphore) => this.any(semaphore))
+      : undefined;
   }
 
   /** Applies a change. Returns the pool of the request; `undefined` if the key is not a request. */
@@ -38,11 +40,12 @@ export class PermitWants {
   #note(key: string, entry: Entry | undefined): string | undefined {
     const permit = wantedPermit(key);
     if (permit === undefined) return undefined;
-    const pool = poolIn(permit);
-    const wanted = this.#wanted.get(pool) ?? new Map();
-    if (entry) this.#wanted.set(pool, wanted.set(permit, Object(readOr(entry, decodeJson)).worker));
-    else if (wanted.delete(permit) && wanted.size === 0) this.#wanted.delete(pool);
-    return pool;
+    const semaphore = semaphoreIn(permit);
+    const wanted = this.#wanted.get(semaphore) ?? new Map();
+    if (entry)
+      this.#wanted.set(semaphore, wanted.set(permit, Object(readOr(entry, decodeJson)).worker));
+    else if (wanted.delete(permit) && wanted.size === 0) this.#wanted.delete(semaphore);
+    return semaphore;
   }
 
   /** Starts afresh with these entries. */
@@ -53,6 +56,6 @@ export class PermitWants {
 }
 
 /** The pool of the permit with this key. */
-export function poolIn(permit: string): string {
-  return parsePermitKey(permit)?.pool ?? "";
+export function semaphoreIn(permit: string): string {
+  return parsePermitKey(permit)?.semaphore ?? "";
 }

@@ -13,7 +13,7 @@ import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Part } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";
-import { poolOf } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import type { TakingSource } from "../taking-source.ts";
 import type { Turns } from "../turns/turns.ts";
 import type { PermitView } from "./permit-view.ts";
@@ -47,9 +47,9 @@ export function successorOf(
   // A handler that goes on keeps its permit, and so does a node that is down.
   if (!end.writes.some((write) => write.op === "delete" && write.key === key)) return undefined;
   if (!turns.candidates.seesAllTasks) return undefined;
-  const pool = poolOf(limit);
-  const [first, rival] = followers().filter(({ window }) => window.mayNeed?.(pool));
-  const head = rival ? undefined : first?.window.onlyHeadFor?.(pool);
+  const semaphore = semaphoreOf(limit);
+  const [first, rival] = followers().filter(({ window }) => window.mayNeed?.(semaphore));
+  const head = rival ? undefined : first?.window.onlyHeadFor?.(semaphore);
   const [needed, further] = head?.record.limits ?? [];
   const passed = needed && !further && permits.passed(needed, key, fence);
   if (!head || !passed) return undefined;
@@ -57,6 +57,6 @@ export function successorOf(
     entry: { ...head, permits: passed },
     wasFirst: async (revision) =>
       (await first?.reaches?.(revision, WATCH_LAG_MS_MAX)) === true &&
-      !followers().some(({ window }) => window.hasRivalOf?.(head, pool)),
+      !followers().some(({ window }) => window.hasRivalOf?.(head, semaphore)),
   };
 }

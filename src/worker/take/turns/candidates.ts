@@ -43,7 +43,7 @@ export class Candidates {
   readonly #peers = new Map<string, QueuePeers>();
   readonly #ofShards = new Map<string, readonly (readonly CandidateList[])[]>();
   readonly #ofLimited = new Map<string, readonly CandidateList[]>();
-  readonly #ofLines = new Map<string, CandidateList>();
+  readonly #ofSubqueues = new Map<string, CandidateList>();
   #seesAllTasks: boolean | undefined;
 
   constructor(self: string, workers: ReadonlyMap<string, Peer>) {
@@ -127,9 +127,9 @@ export class Candidates {
   }
 
   /** The list for a whole line or pool, whose tasks would otherwise compete for few permits. */
-  ofLine(queue: string, line: string): CandidateList {
-    return cached(this.#ofLines, `${queue} ${line}`, () => {
-      const weightOf = ([owner = ""]: CandidateList) => weigh(owner, line);
+  ofSubqueue(queue: string, subqueue: string): CandidateList {
+    return cached(this.#ofSubqueues, `${queue} ${subqueue}`, () => {
+      const weightOf = ([owner = ""]: CandidateList) => weigh(owner, subqueue);
       return this.ofLimited(queue).reduce((best, list) =>
         weightOf(list) >= weightOf(best) ? list : best,
       );

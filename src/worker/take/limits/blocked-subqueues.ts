@@ -14,7 +14,7 @@ export const ALL_ORDERS: KeyRange = { start: "", end: "\x7f" };
 
 /** Pools to be opened at the same time. */
 interface Alarm {
-  readonly pools: Set<string>;
+  readonly semaphores: Set<string>;
   readonly cancel: CancelTimer;
 }
 
@@ -28,7 +28,7 @@ interface Freed<Waiting> {
  * Items that wait for a permit, in order, by the pool that has none left. However many of them
  * cannot start, they cost nothing when something else is taken.
  */
-export class BlockedLines<Waiting> {
+export class BlockedSubqueues<Waiting> {
   readonly #clock: Clock;
   readonly #changed: (due?: readonly string[]) => void;
   /** Items by pool that has no permit. */
@@ -56,51 +56,51 @@ export class BlockedLines<Waiting> {
   }
 
   /** Items of a pool that are not idle, in order. The pool must not change during the iteration. */
-  *ordinary(pool: string): Iterable<Waiting> {
-    for (const [, waiting] of this.#itemsOf(pool)?.within(ORDINARY) ?? []) yield waiting;
+  *ordinary(semaphore: string): Iterable<Waiting> {
+    for (const [, waiting] of this.#itemsOf(semaphore)?.within(ORDINARY) ?? []) yield waiting;
   }
 
   /** Whether items of this pool can start only when one of its permits is given back. */
-  waitsFor(pool: string): boolean {
-    return (this.#lacking.get(pool)?.size ?? 0) > 0;
+  waitsFor(semaphore: string): boolean {
+    return (this.#lacking.get(semaphore)?.size ?? 0) > 0;
   }
 
   /** The item that waits for this pool, if it is the only one. */
-  only(pool: string): Waiting | undefined {
-    const items = this.#lacking.get(pool);
+  only(semaphore: string): Waiting | undefined {
+    const items = this.#lacking.get(semaphore);
     return items?.size === 1 ? items.first?.[1] : undefined;
   }
 
   /** Whether any item can start only when a permit is given back. */
   get isShort(): boolean {
-    for (const [pool, { size }] of this.#lacking) {
+    for (const [semaphore, { size }] of this.#lacking) {
       if (size > 0) return true;
       // Nobody looks at an empty pool twice.
-      this.#lacking.delete(pool);
+      this.#lacking.delete(semaphore);
     }
     return false;
   }
 
   /** Adds an item. All items of its pool wait until that may have a permit again. */
-  put(pool: string, order: string, waiting: Waiting): void {
-    const items = this.#itemsOf(pool) ?? new OrderedMap<Waiting>();
-    this.#close(pool);
-    this.#lacking.set(pool, items);
+  put(semaphore: string, order: string, waiting: Waiting): void {
+    const items = this.#itemsOf(semaphore) ?? new OrderedMap<Waiting>();
+    this.#close(semaphore);
+    this.#lacking.set(semaphore, items);
     items.set(order, waiting);
   }
 
-  delete(pool: string, order: string): void {
-    this.#itemsOf(pool)?.delete(order);
-    if (this.#opened.get(pool)?.at === order) this.#open(pool);
+  delete(semaphore: string, order: string): void {
+    this.#itemsOf(semaphore)?.delete(order);
+    if (this.#opened.get(semaphore)?.at === order) this.#open(semaphore);
   }
 
   /**
    * Notes that a pool may have a permit again; `undefined`: any pool. Returns whether items wait.
    */
-  room(pool: string | undefined): boolean {
-    if (pool !== undefined) {
-      const waits = this.#itemsOf(pool) !== undefined;
-      if (waits) this.#open(pool);
+  room(semaphore: string | undefined): boolean {
+    if (semaphore !== undefined) {
+      const waits = this.#itemsOf(semaphore) !== undefined;
+      if (waits) this.#open(semaphore);
       return waits;
     }
     // Pools are opened from the end, so the one that was put aside first comes first.
@@ -108,19 +108,19 @@ export class BlockedLines<Waiting> {
   }
 
   /** Opens these pools, the last one first, in as many turns of the event loop as that takes. */
-  #openAll(pools: string[]): boolean {
+  #openAll(semaphores: string[]): boolean {
     const isUnderWay = this.#toOpen.length > 0;
-    this.#toOpen = pools;
-    const waits = pools.length > 0;
+    this.#toOpen = semaphores;
+    const waits = semaphores.length > 0;
     if (!isUnderWay) this.#openSome();
     return waits;
   }
 
   #openSome(): void {
     for (let opened = 0; opened < OPENED_MAX; opened += 1) {
-      const pool = this.#toOpen.pop();
-      if (pool === undefined) return;
-      this.#open(pool);
+      const semaphore = this.#toOpen.pop();
+      if (semaphore === undefined) return;
+      this.#open(semaphore);
     }
     if (this.#toOpen.length === 0) return;
     this.#clock.nextTurn(() => {
@@ -131,70 +131,70 @@ export class BlockedLines<Waiting> {
 
   /** The first item that may start again. */
   get first(): readonly [order: string, waiting: Waiting] | undefined {
-    const [, pool] = this.#freed.first ?? [];
-    return pool === undefined ? undefined : this.#itemsOf(pool)?.first;
+    const [, semaphore] = this.#freed.first ?? [];
+    return semaphore === undefined ? undefined : this.#itemsOf(semaphore)?.first;
   }
 
   /** The items that may start again, pool by pool. Nothing must change during the iteration. */
   *upcoming(): Iterable<readonly [order: string, waiting: Waiting]> {
-    for (const [, pool] of this.#freed.within(ALL_ORDERS)) {
-      yield* this.#itemsOf(pool)?.within(ALL_ORDERS) ?? [];
+    for (const [, semaphore] of this.#freed.within(ALL_ORDERS)) {
+      yield* this.#itemsOf(semaphore)?.within(ALL_ORDERS) ?? [];
     }
   }
 
-  #itemsOf(pool: string): OrderedMap<Waiting> | undefined {
-    return this.#lacking.get(pool) ?? this.#opened.get(pool)?.items;
+  #itemsOf(semaphore: string): OrderedMap<Waiting> | undefined {
+    return this.#lacking.get(semaphore) ?? this.#opened.get(semaphore)?.items;
   }
 
   /** Files a pool under its first item. An empty one is forgotten. */
-  #open(pool: string): void {
-    const items = this.#itemsOf(pool);
-    this.#close(pool);
-    this.#lacking.delete(pool);
+  #open(semaphore: string): void {
+    const items = this.#itemsOf(semaphore);
+    this.#close(semaphore);
+    this.#lacking.delete(semaphore);
     const [at] = items?.first ?? [];
     if (!items || at === undefined) return;
-    this.#freed.set(at, pool);
-    this.#opened.set(pool, { items, at });
+    this.#freed.set(at, semaphore);
+    this.#opened.set(semaphore, { items, at });
   }
 
-  #close(pool: string): void {
-    const known = this.#opened.get(pool);
+  #close(semaphore: string): void {
+    const known = this.#opened.get(semaphore);
     if (!known) return;
     this.#freed.delete(known.at);
-    this.#opened.delete(pool);
+    this.#opened.delete(semaphore);
   }
 
   /** Opens a pool at the time `until`, unless that is infinite or the pool is opened sooner. */
-  wakeAt(pool: string, until: number): void {
+  wakeAt(semaphore: string, until: number): void {
     // An obstacle may end earlier than expected: a pause was ended, or a limit was raised.
-    const known = this.#wakesAt.get(pool);
+    const known = this.#wakesAt.get(semaphore);
     if ((known ?? Number.POSITIVE_INFINITY) <= until) return;
-    if (known !== undefined) this.#sleepOn(pool, known);
-    this.#wakesAt.set(pool, until);
+    if (known !== undefined) this.#sleepOn(semaphore, known);
+    this.#wakesAt.set(semaphore, until);
     const alarm = this.#alarms.get(until);
     if (alarm) {
-      alarm.pools.add(pool);
+      alarm.semaphores.add(semaphore);
       return;
     }
     const ms = Math.max(1, until - this.#clock.now());
     const cancel = this.#clock.after(Math.min(ms, WAKE_MS_MAX), () => this.#wake(until));
-    this.#alarms.set(until, { pools: new Set([pool]), cancel });
+    this.#alarms.set(until, { semaphores: new Set([semaphore]), cancel });
   }
 
   #wake(until: number): void {
-    const pools = [...(this.#alarms.get(until)?.pools ?? [])];
+    const semaphores = [...(this.#alarms.get(until)?.semaphores ?? [])];
     this.#alarms.delete(until);
-    for (const pool of pools) this.#wakesAt.delete(pool);
-    const waiting = pools.filter((pool) => this.#itemsOf(pool)).reverse();
+    for (const semaphore of semaphores) this.#wakesAt.delete(semaphore);
+    const waiting = semaphores.filter((semaphore) => this.#itemsOf(semaphore)).reverse();
     if (waiting.length === 0) return;
     this.#openAll([...this.#toOpen, ...waiting]);
     this.#changed(waiting);
   }
 
-  #sleepOn(pool: string, until: number): void {
+  #sleepOn(semaphore: string, until: number): void {
     const alarm = this.#alarms.get(until);
-    alarm?.pools.delete(pool);
-    if (alarm?.pools.size !== 0) return;
+    alarm?.semaphores.delete(semaphore);
+    if (alarm?.semaphores.size !== 0) return;
     alarm.cancel();
     this.#alarms.delete(until);
   }

@@ -1,24 +1,24 @@
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
-import type { ChosenTask } from "../turns/line-choice.ts";
-import type { BlockedLines } from "./blocked-lines.ts";
-import type { CachedLine, Line, LineState } from "./line.ts";
+import type { ChosenTask } from "../turns/subqueue-choice.ts";
+import type { BlockedSubqueues } from "./blocked-subqueues.ts";
+import type { CachedSubqueue, Subqueue, SubqueueState } from "./subqueue.ts";
 
 /** The task to take next, with its line and the position of that. */
-export interface NextInLine extends ChosenTask {
-  readonly line: CachedLine;
+export interface NextChoice extends ChosenTask {
+  readonly subqueue: CachedSubqueue;
   readonly position: string;
 }
 
 /** Lines by their state and position. */
-export class LineIndex<Item extends Line> {
+export class SubqueueIndex<Item extends Subqueue> {
   readonly ready: OrderedMap<Item> = new OrderedMap();
-  readonly blocked: BlockedLines<Item>;
+  readonly blocked: BlockedSubqueues<Item>;
   /** Number of lines in the state `reloading`. */
   reloading = 0;
   /** The result of the last search for a task, until something changes. */
-  next: NextInLine | "none" | undefined;
+  next: NextChoice | "none" | undefined;
 
-  constructor(blocked: BlockedLines<Item>) {
+  constructor(blocked: BlockedSubqueues<Item>) {
     this.blocked = blocked;
   }
 
@@ -30,17 +30,17 @@ export class LineIndex<Item extends Line> {
   }
 
   /** Changes the state of a line. */
-  move(line: Item, state: LineState): void {
-    const old = line.state;
+  move(subqueue: Item, state: SubqueueState): void {
+    const old = subqueue.state;
     if (old.name === "ready") this.ready.delete(old.position);
-    else if (old.name === "blocked") this.blocked.delete(old.pool, old.position);
+    else if (old.name === "blocked") this.blocked.delete(old.semaphore, old.position);
     else if (old.name === "reloading") this.reloading -= 1;
 
-    if (state.name === "ready") this.ready.set(state.position, line);
-    else if (state.name === "blocked") this.blocked.put(state.pool, state.position, line);
+    if (state.name === "ready") this.ready.set(state.position, subqueue);
+    else if (state.name === "blocked") this.blocked.put(state.semaphore, state.position, subqueue);
     else if (state.name === "reloading") this.reloading += 1;
 
-    line.state = state;
+    subqueue.state = state;
     this.next = undefined;
   }
 }

@@ -2,27 +2,27 @@
  * A stub stands for a waiting task of which only the key was read. The key has the task's position,
  * and the names and keys of its limits. Their kinds are those of the tasks that were read under the
  * same names. That is enough to give a line its turn, or to let it wait for a permit. A stub is
- * never taken: `line-loader.ts` replaces it first.
+ * never taken: `subqueue-loader.ts` replaces it first.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { afterKey } from "../../../store/range.ts";
 import type { Entry, Store } from "../../../store/store.ts";
-import { limitKeysOfLine } from "../../../task/keys/limit-keys.ts";
+import { limitKeysIn } from "../../../task/keys/limit-keys.ts";
 import { parseReadyKey } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { readReady } from "../read-ready.ts";
-import { limitsNeeded } from "./line.ts";
 import type { PermitView } from "./permit-view.ts";
+import { limitsNeeded } from "./subqueue.ts";
 
 /** What stubs copy from a task whose limits have the same names. */
-export interface StubTemplate {
+export interface EntryTemplate {
   readonly name: string;
   readonly limits: readonly LimitRecord[];
 }
 
 /** Whether only the key of this task was read. */
-export function isStub({ bytes }: ReadyEntry): boolean {
+export function isKeysOnly({ bytes }: ReadyEntry): boolean {
   return bytes === 0;
 }
 
@@ -30,7 +30,7 @@ export function isStub({ bytes }: ReadyEntry): boolean {
  * The template of these entries; `undefined` if their limits differ in kind or have no keys. Tasks
  * with costs have none either, because each one's cost decides whether it can start.
  */
-export function templateOf(entries: readonly Entry[]): StubTemplate | undefined {
+export function templateOf(entries: readonly Entry[]): EntryTemplate | undefined {
   const tasks = entries
     .flatMap((entry) => readReady(entry) ?? [])
     .map(({ record }) => ({ name: record.name, limits: openLimits(record, record) }));
@@ -41,39 +41,39 @@ export function templateOf(entries: readonly Entry[]): StubTemplate | undefined 
 }
 
 /** The stubs for entries of one line; `undefined` if their keys do not fit the template. */
-export function stubsOf(
+export function keysOnlyEntries(
   entries: readonly Entry[],
-  template: StubTemplate,
+  template: EntryTemplate,
 ): readonly ReadyEntry[] | undefined {
-  const keys = limitKeysOfLine(entries[0]?.key ?? "");
+  const keys = limitKeysIn(entries[0]?.key ?? "");
   if (!keys || template.limits.some(({ key }, at) => !key !== !keys[at])) return undefined;
   const limits = template.limits.map((limit, at) => {
     const key = keys[at];
     return key ? { ...limit, key } : limit;
   });
   const record = { id: "", name: template.name, limits };
-  const stubs: ReadyEntry[] = [];
+  const result: ReadyEntry[] = [];
   for (const { key, modRevision } of entries) {
     const position = parseReadyKey(key);
     if (!position) return undefined;
-    stubs.push({ key, modRevision, record, position, bytes: 0 });
+    result.push({ key, modRevision, record, position, bytes: 0 });
   }
-  return stubs;
+  return result;
 }
 
 /** Only a stored number holds back a stub: without one, each task brings its own. */
-export function mayHavePermits(stub: ReadyEntry, permits: PermitView): boolean {
-  const stored = limitsNeeded(stub).filter((limit) => permits.numberOf(limit) !== limit);
-  return !permits.obstacle(stored, stub);
+export function mayHavePermits(task: ReadyEntry, permits: PermitView): boolean {
+  const stored = limitsNeeded(task).filter((limit) => permits.numberOf(limit) !== limit);
+  return !permits.obstacle(stored, task);
 }
 
 /** Reads the entries of stubs that are in key order, and all between them. */
 export async function readValues(
   store: Store,
-  stubs: readonly ReadyEntry[],
+  tasks: readonly ReadyEntry[],
 ): Promise<ReadonlyMap<string, Entry>> {
   const stored = new Map<string, Entry>();
-  let keys = stubs.map(({ key }) => key);
+  let keys = tasks.map(({ key }) => key);
   for (let start = keys[0]; start !== undefined; start = keys[0]) {
     const { entries, more } = await store.range({ start, end: afterKey(keys.at(-1) ?? start) });
     for (const entry of entries) stored.set(entry.key, entry);

@@ -2,16 +2,16 @@ import { expect, test } from "vitest";
 import type { Clock } from "../../../base/time/clock.ts";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
 import { put } from "../../../store/part.ts";
-import { lineKey, lineOf } from "../../../task/keys/limit-keys.ts";
+import { subqueueKey, subqueueOf } from "../../../task/keys/limit-keys.ts";
 import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { Turns } from "../turns/turns.ts";
-import { LineFollower } from "./line-follower.ts";
 import type { PermitView } from "./permit-view.ts";
+import { SubqueueFollower } from "./subqueue-follower.ts";
 
-const LINES = 90;
+const SUBQUEUES = 90;
 
 /** A clock on which time passes with each look at it, as if every line took a millisecond. */
 function createBusyClock(): Clock {
@@ -32,16 +32,16 @@ function createBusyClock(): Clock {
 test("line follower: other work has its turn after a few lines of a page", async () => {
   const clock = createBusyClock();
   const store = createMemoryStorage({ clock: createVirtualClock() }).open();
-  const parts = Array.from({ length: LINES }, (_, at) => {
+  const parts = Array.from({ length: SUBQUEUES }, (_, at) => {
     const limits: LimitRecord[] = [{ name: "order", key: `${at}`, kind: "running", count: 1 }];
     const sequence = String(at).padStart(26, "0");
     const record = { id: `${at}`, name: "order", limits };
-    const key = lineKey(lineOf(limits), { queue: "default", priority: 5, sequence });
+    const key = subqueueKey(subqueueOf(limits), { queue: "default", priority: 5, sequence });
     return { guards: [], writes: [put(key, formOf(record).encode(record))] };
   });
   await store.commit(parts);
   const runtime = { clock, random: createSeededRandom(1) };
-  const follower = new LineFollower(
+  const follower = new SubqueueFollower(
     {
       store,
       runtime,
@@ -68,7 +68,7 @@ test("line follower: other work has its turn after a few lines of a page", async
   const ends = new AbortController();
   const running = follower.run(ends.signal);
   const sizes = [0];
-  while (sizes.at(-1) !== LINES) {
+  while (sizes.at(-1) !== SUBQUEUES) {
     await new Promise((resolve) => setImmediate(resolve));
     sizes.push(follower.window.size);
   }

@@ -10,7 +10,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { isBrief } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { limitKeysOfLine, namesOfLine } from "../../task/keys/limit-keys.ts";
+import { limitKeysIn, limitNamesIn } from "../../task/keys/limit-keys.ts";
 import { SEQUENCE_LENGTH } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
@@ -22,22 +22,22 @@ import {
 } from "../../task/records/limit-record.ts";
 import { readLimit } from "./limit-settings.ts";
 import {
-  type LineKind,
-  type LineSample,
-  type LineSeen,
-  lineKinds,
-  sampleFirstLines,
+  type SubqueueKind,
+  type SubqueueSample,
+  type SubqueueSeen,
+  sampleFirstSubqueues,
   sampleQueue,
-} from "./line-sample.ts";
+  subqueueKinds,
+} from "./subqueue-sample.ts";
 
 /** A line with the limits that its first task waits for; `undefined` if that is damaged. */
-export interface LimitedLine extends LineSeen {
+export interface LimitedSubqueue extends SubqueueSeen {
   readonly limits: readonly LimitRecord[] | undefined;
 }
 
 /** The lines of a queue, as far as they were read. */
-export interface LimitedLines extends LineSample {
-  readonly lines: readonly LimitedLine[];
+export interface LimitedSubqueues extends SubqueueSample {
+  readonly subqueues: readonly LimitedSubqueue[];
   /** Their entries have no values. */
   readonly keysOnly: boolean;
 }
@@ -45,29 +45,35 @@ export interface LimitedLines extends LineSample {
 type SettingsByName = ReadonlyMap<string, LimitSettings>;
 
 /** Reads the lines of one queue; with `prefersKeys`, only their keys if these tell the limits. */
-export async function sampleLines(
+export async function sampleSubqueues(
   store: Store,
   queue: string,
   prefersKeys = true,
-): Promise<LimitedLines> {
-  const kinds = await lineKinds(store, queue);
-  if (kinds.length === 0) return { lines: [], complete: true, keysOnly: false };
-  if (isBrief(store)) return byValues(await sampleFirstLines(store, kinds));
+): Promise<LimitedSubqueues> {
+  const kinds = await subqueueKinds(store, queue);
+  if (kinds.length === 0) return { subqueues: [], complete: true, keysOnly: false };
+  if (isBrief(store)) return byValues(await sampleFirstSubqueues(store, kinds));
   const settings = prefersKeys ? await readSettings(store, kinds) : undefined;
   if (settings) {
-    const { lines: seen, complete } = await sampleQueue(store, queue, kinds, true);
-    const lines = seen.map((line) => ({ ...line, limits: limitsByKey(line, settings) }));
-    const isKnown = lines.every(({ limits }) => limits);
-    if (isKnown && !(await predatesRate(store, lines, settings))) {
-      return { lines, complete, keysOnly: true };
+    const { subqueues: seen, complete } = await sampleQueue(store, queue, kinds, true);
+    const subqueues = seen.map((subqueue) => ({
+      ...subqueue,
+      limits: limitsByKey(subqueue, settings),
+    }));
+    const isKnown = subqueues.every(({ limits }) => limits);
+    if (isKnown && !(await predatesRate(store, subqueues, settings))) {
+      return { subqueues, complete, keysOnly: true };
     }
   }
   return byValues(await sampleQueue(store, queue, kinds, false));
 }
 
-function byValues({ lines, complete }: LineSample): LimitedLines {
-  const limited = lines.map((line) => ({ ...line, limits: limitsIn(line.heads[0]) }));
-  return { lines: limited, complete, keysOnly: false };
+function byValues({ subqueues, complete }: SubqueueSample): LimitedSubqueues {
+  const limited = subqueues.map((subqueue) => ({
+    ...subqueue,
+    limits: limitsIn(subqueue.heads[0]),
+  }));
+  return { subqueues: limited, complete, keysOnly: false };
 }
 
 function limitsIn(entry: Entry | undefined): readonly LimitRecord[] | undefined {
@@ -78,7 +84,7 @@ function limitsIn(entry: Entry | undefined): readonly LimitRecord[] | undefined 
 /** The settings of all these limits; `undefined` if one is missing or a budget. */
 async function readSettings(
   store: Store,
-  kinds: readonly LineKind[],
+  kinds: readonly SubqueueKind[],
 ): Promise<SettingsByName | undefined> {
   const names = new Set(kinds.flatMap((kind) => kind.names.split("+")));
   const found = new Map<string, LimitSettings>();
@@ -89,10 +95,10 @@ async function readSettings(
   return found.size === names.size ? found : undefined;
 }
 
-function limitsByKey({ range }: LineSeen, stored: SettingsByName): LimitRecord[] | undefined {
-  const keys = limitKeysOfLine(range.start);
+function limitsByKey({ range }: SubqueueSeen, stored: SettingsByName): LimitRecord[] | undefined {
+  const keys = limitKeysIn(range.start);
   const limits: LimitRecord[] = [];
-  for (const [at, name] of (namesOfLine(range.start) ?? "").split("+").entries()) {
+  for (const [at, name] of (limitNamesIn(range.start) ?? "").split("+").entries()) {
     const [key, settings] = [keys?.[at], stored.get(name)];
     if (key === undefined || !settings) return undefined;
     const { count, perMs } = numberFor(settings, key);
@@ -104,15 +110,15 @@ function limitsByKey({ range }: LineSeen, stored: SettingsByName): LimitRecord[]
 /** Whether the oldest task under a redefined rate limit was enqueued with another kind. */
 async function predatesRate(
   store: Store,
-  lines: readonly LimitedLine[],
+  subqueues: readonly LimitedSubqueue[],
   stored: SettingsByName,
 ): Promise<boolean> {
   const isRedefinedRate = ({ name }: LimitRecord) => {
     const settings = stored.get(name);
     return settings?.kind === "starts" && settings.declared?.superseded.length !== 0;
   };
-  const doubtful = lines.filter(({ limits }) => limits?.some(isRedefinedRate));
-  const kinds = groupBy(doubtful, ({ range }) => namesOfLine(range.start) ?? "");
+  const doubtful = subqueues.filter(({ limits }) => limits?.some(isRedefinedRate));
+  const kinds = groupBy(doubtful, ({ range }) => limitNamesIn(range.start) ?? "");
   const found = await inLanes([...kinds.values()], async (own) => {
     const oldest = own.flatMap(({ heads }) => heads).reduce(olderOf);
     const limits = limitsIn(await store.get(oldest.key));

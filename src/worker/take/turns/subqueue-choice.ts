@@ -13,11 +13,11 @@
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
-import { lineOf, linePrefix, poolOf } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf, subqueueOf, subqueuePrefix } from "../../../task/keys/limit-keys.ts";
 import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
-import { type CachedLine, limitsNeeded } from "../limits/line.ts";
 import type { PermitView } from "../limits/permit-view.ts";
+import { type CachedSubqueue, limitsNeeded } from "../limits/subqueue.ts";
 import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { RetryHandoff } from "./retry-handoff.ts";
@@ -26,8 +26,8 @@ import { AT_ONCE, BRIEF_MS, type StartableSince, type TaskTurn, type Turns } fro
 /** Up to this many free permits of a limit that several lines share go to one worker. */
 const LAST_PERMITS = 4;
 
-/** Dependencies of a {@link LineChoice}. */
-export interface LineChoiceDeps {
+/** Dependencies of a {@link SubqueueChoice}. */
+export interface SubqueueChoiceDeps {
   readonly runtime: Runtime;
   readonly turns: Turns;
   readonly retries: Pick<RetryHandoff, "waitMs">;
@@ -43,11 +43,11 @@ export interface ChosenTask {
 }
 
 /** The choices of one worker among the lines of one queue. */
-export class LineChoice {
+export class SubqueueChoice {
   /** The revision from which the lines were first watched. */
   watchedFrom: Revision = 0;
-  readonly #deps: LineChoiceDeps;
-  readonly #left = new Map<CachedLine, ChosenTask>();
+  readonly #deps: SubqueueChoiceDeps;
+  readonly #left = new Map<CachedSubqueue, ChosenTask>();
   /** The left lines need another look at this time, or with another version of the turns. */
   #leftUntil = Number.POSITIVE_INFINITY;
   #leftVersion = 0;
@@ -55,52 +55,52 @@ export class LineChoice {
   #leftLevel: string | undefined;
   #takenByOtherAt = Number.NEGATIVE_INFINITY;
 
-  constructor(deps: LineChoiceDeps) {
+  constructor(deps: SubqueueChoiceDeps) {
     this.#deps = deps;
   }
 
   /** The lines that are left to other workers, each with the task that this one would take. */
-  get left(): ReadonlyMap<CachedLine, ChosenTask> {
+  get left(): ReadonlyMap<CachedSubqueue, ChosenTask> {
     return this.#left;
   }
 
   /** The task to take now from a line whose `head` may start; `undefined`: the line is left. */
-  choose(line: CachedLine, head: ReadyEntry): ChosenTask | undefined {
+  choose(subqueue: CachedSubqueue, head: ReadyEntry): ChosenTask | undefined {
     const { turns, runtime, permits, isStrict } = this.#deps;
     const now = runtime.clock.monotonic();
-    if (line.wasBlocked) {
-      line.wasBlocked = false;
-      line.since = { at: now, revision: permits.revision };
-      line.claimed = undefined;
+    if (subqueue.wasBlocked) {
+      subqueue.wasBlocked = false;
+      subqueue.since = { at: now, revision: permits.revision };
+      subqueue.claimed = undefined;
     }
     const isShared = turns.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
-    let chosen = isShared ? this.#next(line, head, now) : { entry: head, turn: AT_ONCE };
-    if (givesBack(head) && line.since && chosen.turn.at < line.since.at + BRIEF_MS) {
+    let chosen = isShared ? this.#next(subqueue, head, now) : { entry: head, turn: AT_ONCE };
+    if (givesBack(head) && subqueue.since && chosen.turn.at < subqueue.since.at + BRIEF_MS) {
       // A task of another queue may wait for the freed permit, and would stop this one for it.
-      chosen = { entry: chosen.entry, turn: { ...chosen.turn, at: line.since.at + BRIEF_MS } };
+      chosen = { entry: chosen.entry, turn: { ...chosen.turn, at: subqueue.since.at + BRIEF_MS } };
     }
     const { entry, turn } = chosen;
-    const mayPass = line.isKeyed || line.isScarce;
+    const mayPass = subqueue.isKeyed || subqueue.isScarce;
     let until = turn.at;
     if (this.#isLeftRetry(entry)) until = now + BRIEF_MS;
     else if (until <= now && !turn.isFirst && mayPass && this.#isContested(now)) {
-      if (line.passed?.key !== head.key) line.passed = { key: head.key, at: now };
-      until = line.passed.at + turns.contestedMs;
+      if (subqueue.passed?.key !== head.key) subqueue.passed = { key: head.key, at: now };
+      until = subqueue.passed.at + turns.contestedMs;
     }
     if (until <= now) return chosen;
     const level = levelOf(entry.position);
     if (this.#left.size === 0) this.#leftVersion = turns.version;
     if (level <= (this.#leftLevel ?? level)) this.#leftLevel = level;
-    this.#left.set(line, chosen);
+    this.#left.set(subqueue, chosen);
     this.#leftUntil = Math.min(this.#leftUntil, until);
     turns.wakeAt(until);
     return undefined;
   }
 
   /** The pool whose last permits this line and others wait for, if there is one. */
-  contestedPool(line: CachedLine, head: ReadyEntry): string | undefined {
-    const limit = this.#contestedLimit(line, head);
-    return limit && limit.kind !== "starts" ? line.lacked : undefined;
+  contestedSemaphore(subqueue: CachedSubqueue, head: ReadyEntry): string | undefined {
+    const limit = this.#contestedLimit(subqueue, head);
+    return limit && limit.kind !== "starts" ? subqueue.lacked : undefined;
   }
 
   /** The pool of one of these limits whose free permits are all needed by left lines. */
@@ -110,33 +110,33 @@ export class LineChoice {
       let room = this.#deps.permits.room([limit]);
       for (const { entry } of this.#left.values()) {
         if (entry.record.limits?.some(({ name }) => name === limit.name)) room -= 1;
-        if (room <= 0) return poolOf(limit);
+        if (room <= 0) return semaphoreOf(limit);
       }
     }
     return undefined;
   }
 
   /** The one of several limits that the line has lacked last, if it has few permits left. */
-  #contestedLimit({ lacked }: CachedLine, head: ReadyEntry): LimitRecord | undefined {
+  #contestedLimit({ lacked }: CachedSubqueue, head: ReadyEntry): LimitRecord | undefined {
     const limits = lacked === undefined ? [] : limitsNeeded(head);
     if (limits.length < 2) return undefined;
-    const limit = limits.find((each) => poolOf(each) === lacked);
+    const limit = limits.find((each) => semaphoreOf(each) === lacked);
     return limit && this.#deps.permits.room([limit]) <= LAST_PERMITS ? limit : undefined;
   }
 
   /** Notes that another worker has taken a task of the line at `revision`. */
-  takenByOther(line: CachedLine, revision: Revision): void {
+  takenByOther(subqueue: CachedSubqueue, revision: Revision): void {
     this.#takenByOtherAt = this.#deps.runtime.clock.monotonic();
-    if (line.isScarce) line.since = { at: this.#takenByOtherAt, revision };
+    if (subqueue.isScarce) subqueue.since = { at: this.#takenByOtherAt, revision };
   }
 
   /** Notes that a line is no longer left, if it was. */
-  forget(line: CachedLine): void {
-    this.#left.delete(line);
+  forget(subqueue: CachedSubqueue): void {
+    this.#left.delete(subqueue);
   }
 
   /** Returns the left lines if they need another look, and forgets them. */
-  due(): readonly CachedLine[] {
+  due(): readonly CachedSubqueue[] {
     const { turns, runtime } = this.#deps;
     if (this.#left.size === 0) return this.#clear();
     const isDue = runtime.clock.monotonic() >= this.#leftUntil;
@@ -146,20 +146,20 @@ export class LineChoice {
   }
 
   /** Forgets all left lines, and returns them. */
-  #clear(): readonly CachedLine[] {
-    const lines = [...this.#left.keys()];
+  #clear(): readonly CachedSubqueue[] {
+    const subqueues = [...this.#left.keys()];
     this.#left.clear();
     this.#leftUntil = Number.POSITIVE_INFINITY;
     this.#leftLevel = undefined;
-    return lines;
+    return subqueues;
   }
 
   /** Chooses a left line that is not left after all; see `TakingWindow.claimAbove`. */
-  claimAbove(level: string | undefined): CachedLine | undefined {
+  claimAbove(level: string | undefined): CachedSubqueue | undefined {
     const { turns, runtime } = this.#deps;
     if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
     const now = runtime.clock.monotonic();
-    const mayClaim = ({ entry, turn }: ChosenTask, { feed, claimed }: CachedLine) => {
+    const mayClaim = ({ entry, turn }: ChosenTask, { feed, claimed }: CachedSubqueue) => {
       // It was left again although it is claimed, so another claim would change nothing.
       if (entry === claimed) return false;
       if (level === undefined) return turn.at <= now;
@@ -169,39 +169,39 @@ export class LineChoice {
       if (levelOf(entry.position) >= level) return false;
       return turn.at <= now || feed.window.entries.some(isOverdue);
     };
-    const lines = [...this.#left].filter(
-      ([line, chosen]) => mayClaim(chosen, line) && !this.#isLeftRetry(chosen.entry),
+    const subqueues = [...this.#left].filter(
+      ([subqueue, chosen]) => mayClaim(chosen, subqueue) && !this.#isLeftRetry(chosen.entry),
     );
-    if (lines.length === 0) return undefined;
+    if (subqueues.length === 0) return undefined;
     // Other workers are choosing among the same lines.
-    const [line, { entry }] = this.#anyOf(lines);
-    line.claimed = entry;
-    return line;
+    const [subqueue, { entry }] = this.#anyOf(subqueues);
+    subqueue.claimed = entry;
+    return subqueue;
   }
 
   /** The best task of the line for this worker: one whose turn has come, or comes first. */
-  #next(line: CachedLine, head: ReadyEntry, now: number): ChosenTask {
+  #next(subqueue: CachedSubqueue, head: ReadyEntry, now: number): ChosenTask {
     const { turns, permits } = this.#deps;
-    const { entries } = line.feed.window;
+    const { entries } = subqueue.feed.window;
     const limits = limitsNeeded(head);
-    const { since, claimed } = line;
-    const pool = this.contestedPool(line, head);
-    line.isScarce = pool !== undefined || permits.room(limits) < entries.length;
+    const { since, claimed } = subqueue;
+    const semaphore = this.contestedSemaphore(subqueue, head);
+    subqueue.isScarce = semaphore !== undefined || permits.room(limits) < entries.length;
     if (claimed && entries.includes(claimed)) {
-      const mayPassHead = !line.isScarce && this.#mayStartBeside(head, claimed);
+      const mayPassHead = !subqueue.isScarce && this.#mayStartBeside(head, claimed);
       return { entry: mayPassHead ? claimed : head, turn: AT_ONCE };
     }
-    if (line.isScarce && permits.hasSpare(limits)) return { entry: head, turn: AT_ONCE };
+    if (subqueue.isScarce && permits.hasSpare(limits)) return { entry: head, turn: AT_ONCE };
     if (since && since.revision > permits.revision && now < since.at + BRIEF_MS) {
       // The permit that another worker's take has used is not in the view yet.
       return { entry: head, turn: { at: since.at + BRIEF_MS, isFirst: false } };
     }
-    if (!line.isScarce) return this.#among(entries, since, now);
+    if (!subqueue.isScarce) return this.#among(entries, since, now);
     // Tasks that have only the contested limit wait for it too, so all use the list of their line.
     const { queue } = head.position;
-    const contested = this.#contestedLimit(line, head);
-    const key = contested ? linePrefix(queue, lineOf([contested])) : line.key;
-    const candidates = turns.candidates.ofLine(queue, key);
+    const contested = this.#contestedLimit(subqueue, head);
+    const key = contested ? subqueuePrefix(queue, subqueueOf([contested])) : subqueue.key;
+    const candidates = turns.candidates.ofSubqueue(queue, key);
     return { entry: head, turn: turns.turnAt(head, candidates, since) };
   }
 

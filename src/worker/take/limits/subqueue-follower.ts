@@ -1,6 +1,6 @@
 /**
- * Keeps the lines of one queue up to date: reads the head of each (`line-heads.ts`), and meanwhile
- * watches all of them from the revision of the first page.
+ * Keeps the lines of one queue up to date: reads the head of each (`subqueue-heads.ts`), and
+ * meanwhile watches all of them from the revision of the first page.
  *
  * The lines are read again only for a reason: the watch has failed, or skipped tasks may start now.
  * The worker goes on taking during that read, and the lines keep their turns.
@@ -12,12 +12,12 @@ import { within } from "../../../base/async/within.ts";
 import { RangeFollower } from "../../../coordination/follower.ts";
 import type { KeyRange } from "../../../store/range.ts";
 import type { RangePage, Revision, Store } from "../../../store/store.ts";
-import { linesRange } from "../../../task/keys/limit-keys.ts";
+import { subqueuesRange } from "../../../task/keys/limit-keys.ts";
 import { retrySoon } from "../retry-soon.ts";
 import type { TakingSource } from "../taking-source.ts";
-import { LINES_PAGE, readLineHeads } from "./line-heads.ts";
-import type { LinesDeps } from "./line-table.ts";
-import { Lines } from "./lines.ts";
+import { readSubqueueHeads, SUBQUEUES_PAGE } from "./subqueue-heads.ts";
+import type { SubqueuesDeps } from "./subqueue-table.ts";
+import { Subqueues } from "./subqueues.ts";
 
 /**
  * How long a piece of a page may block the event loop. What starts meanwhile needs about ten turns
@@ -25,18 +25,18 @@ import { Lines } from "./lines.ts";
  */
 const HELD_MS = 3;
 
-/** Context of a {@link LineFollower}. */
-interface LineFollowerDeps extends Omit<LinesDeps, "clock"> {
+/** Context of a {@link SubqueueFollower}. */
+interface SubqueueFollowerDeps extends Omit<SubqueuesDeps, "clock"> {
   readonly store: Store;
   readonly runtime: Runtime;
 }
 
 /** Follows the lines of one queue. */
-export class LineFollower implements TakingSource {
+export class SubqueueFollower implements TakingSource {
   readonly queue: string;
-  readonly window: Lines;
+  readonly window: Subqueues;
   revision: Revision = 0;
-  readonly #deps: LineFollowerDeps;
+  readonly #deps: SubqueueFollowerDeps;
   readonly #range: KeyRange;
   readonly #firstHeads = createDeferred<void>();
   readonly #permitsKnown = createDeferred<void>();
@@ -45,11 +45,11 @@ export class LineFollower implements TakingSource {
   /** Resolves after the next batch of the watch. */
   #nextBatch: Deferred<true> | undefined;
 
-  constructor(deps: LineFollowerDeps, queue: string) {
+  constructor(deps: SubqueueFollowerDeps, queue: string) {
     this.queue = queue;
     this.#deps = deps;
-    this.#range = linesRange(queue);
-    this.window = new Lines({ ...deps, clock: deps.runtime.clock });
+    this.#range = subqueuesRange(queue);
+    this.window = new Subqueues({ ...deps, clock: deps.runtime.clock });
     this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }
 
@@ -65,10 +65,10 @@ export class LineFollower implements TakingSource {
   async run(signal: AbortSignal): Promise<void> {
     const { permits, changed } = this.#deps;
     if (permits.known) this.#permitsKnown.resolve();
-    const unlisten = permits.listen((pool) => {
-      if (pool === undefined && permits.known) this.#permitsKnown.resolve();
-      if (pool === undefined && this.window.selector.missesTasks) this.rescan();
-      if (this.window.room(pool) || pool === undefined) changed();
+    const unlisten = permits.listen((semaphore) => {
+      if (semaphore === undefined && permits.known) this.#permitsKnown.resolve();
+      if (semaphore === undefined && this.window.selector.missesTasks) this.rescan();
+      if (this.window.room(semaphore) || semaphore === undefined) changed();
     });
     // After an error, nobody has listened for permits.
     if (this.window.room(undefined)) changed();
@@ -103,7 +103,7 @@ export class LineFollower implements TakingSource {
 
   /** Reads and watches until the lines must be read again. */
   async #readAndWatch(signal: AbortSignal): Promise<void> {
-    const first = await this.#deps.store.range(this.#range, { limit: LINES_PAGE });
+    const first = await this.#deps.store.range(this.#range, { limit: SUBQUEUES_PAGE });
     if (signal.aborted) return;
     this.window.selector.overBudget.clear();
     this.window.updates.beginListing(first.revision);
@@ -120,7 +120,8 @@ export class LineFollower implements TakingSource {
 
   async #readAll(first: RangePage, signal: AbortSignal): Promise<void> {
     const { store, runtime, changed } = this.#deps;
-    const pages = first.entries.length > 0 ? readLineHeads(store, runtime, this.queue, first) : [];
+    const pages =
+      first.entries.length > 0 ? readSubqueueHeads(store, runtime, this.queue, first) : [];
     for await (const heads of pages) {
       const breather = new Breather(runtime.clock, HELD_MS);
       for (const head of heads) {

@@ -3,14 +3,14 @@ import { expect, test } from "vitest";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange, RangeOptions } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { lineRange, linesRange } from "../../../src/task/keys/limit-keys.ts";
+import { subqueueRange, subqueuesRange } from "../../../src/task/keys/limit-keys.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const HOURS = 3 * 3_600_000;
-const LINES = linesRange("default").start;
+const SUBQUEUES = subqueuesRange("default").start;
 /** The prefix of a line, at the start of a key. */
-const LINE = /^ready\/default\/9\/[^/]+\/\d\d\/[^/]*\//;
+const SUBQUEUE = /^ready\/default\/9\/[^/]+\/\d\d\/[^/]*\//;
 
 /** Counts the reads within each line, and the keys that all reads of lines visit. */
 class CountingStore extends PassingStore {
@@ -18,10 +18,10 @@ class CountingStore extends PassingStore {
   visited = 0;
 
   override async range(range: KeyRange, options?: RangeOptions) {
-    if (!range.start.startsWith(LINES)) return super.range(range, options);
-    const [line] = LINE.exec(range.start) ?? [];
-    if (line !== undefined && range.end <= lineRange(line).end) {
-      this.reads.set(line, (this.reads.get(line) ?? 0) + 1);
+    if (!range.start.startsWith(SUBQUEUES)) return super.range(range, options);
+    const [subqueue] = SUBQUEUE.exec(range.start) ?? [];
+    if (subqueue !== undefined && range.end <= subqueueRange(subqueue).end) {
+      this.reads.set(subqueue, (this.reads.get(subqueue) ?? 0) + 1);
     }
     const page = await super.range(range, { ...options, count: true });
     this.visited += page.count ?? 0;

@@ -7,18 +7,18 @@
  * some are read from each of the buckets over which lines are spread, and most from the fullest
  * buckets, because the long lines are there. Numbers that rest on such a sample are lower bounds.
  *
- * A brief sample has only the first lines of each kind; `further-lines.ts` finds others.
+ * A brief sample has only the first lines of each kind; `further-subqueues.ts` finds others.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import {
-  LINE_BUCKETS,
-  lineRange,
-  linesOf,
-  linesRange,
-  namesOfLine,
+  limitNamesIn,
+  SUBQUEUE_BUCKETS,
+  subqueueRange,
+  subqueuesOf,
+  subqueuesRange,
 } from "../../task/keys/limit-keys.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 
@@ -45,7 +45,7 @@ const KINDS_MAX = 1_000;
 const SKIPS_MAX = 4_000;
 
 /** A line, as far as it was read. */
-export interface LineSeen {
+export interface SubqueueSeen {
   readonly range: KeyRange;
   /** Its first tasks, at least one; all of them unless it is `long`. */
   readonly heads: readonly Entry[];
@@ -54,14 +54,14 @@ export interface LineSeen {
 }
 
 /** The lines of a queue or of some limits, as far as they were read. */
-export interface LineSample {
-  readonly lines: readonly LineSeen[];
+export interface SubqueueSample {
+  readonly subqueues: readonly SubqueueSeen[];
   /** False if there are more lines. */
   readonly complete: boolean;
 }
 
 /** Lines whose tasks have limits of the same names. */
-export interface LineKind {
+export interface SubqueueKind {
   readonly queue: string;
   /** Names of the limits, joined by `+`. */
   readonly names: string;
@@ -71,10 +71,10 @@ export interface LineKind {
 export async function sampleQueue(
   store: Store,
   queue: string,
-  kinds: readonly LineKind[],
+  kinds: readonly SubqueueKind[],
   keysOnly: boolean,
-): Promise<LineSample> {
-  const range = linesRange(queue);
+): Promise<SubqueueSample> {
+  const range = subqueuesRange(queue);
   const keys = await sampleFirst(store, range, QUEUE_WHOLE, true);
   const isFew = keys.complete && !keysOnly;
   const all = isFew ? await sampleFirst(store, range, QUEUE_WHOLE, false) : keys;
@@ -84,16 +84,16 @@ export async function sampleQueue(
 /** Reads the lines of these kinds. */
 export async function sampleKinds(
   store: Store,
-  kinds: readonly LineKind[],
+  kinds: readonly SubqueueKind[],
   keysOnly: boolean,
-): Promise<LineSample> {
+): Promise<SubqueueSample> {
   const first = await inLanes(kinds, ({ queue, names }) =>
-    sampleFirst(store, linesOf(queue, names), NAMES_WHOLE, keysOnly),
+    sampleFirst(store, subqueuesOf(queue, names), NAMES_WHOLE, keysOnly),
   );
   const cut = kinds.filter((_, index) => first[index]?.complete === false);
-  const searched = cut.slice(0, BUCKETS_MAX / LINE_BUCKETS);
+  const searched = cut.slice(0, BUCKETS_MAX / SUBQUEUE_BUCKETS);
   const buckets = searched.flatMap(({ queue, names }) =>
-    Array.from({ length: LINE_BUCKETS }, (_, bucket) => linesOf(queue, names, bucket)),
+    Array.from({ length: SUBQUEUE_BUCKETS }, (_, bucket) => subqueuesOf(queue, names, bucket)),
   );
   const counts = await inLanes(buckets, (bucket) => countIn(store, bucket));
   const fullest = [...buckets.entries()].sort(([a], [b]) => (counts[b] ?? 0) - (counts[a] ?? 0));
@@ -104,7 +104,7 @@ export async function sampleKinds(
       return cost < COST_MAX ? MUCH : SOME;
     }),
   );
-  const rest = first.filter((_, index) => !searched.includes(kinds[index] as LineKind));
+  const rest = first.filter((_, index) => !searched.includes(kinds[index] as SubqueueKind));
   return joined([...rest, ...found]);
 }
 
@@ -113,20 +113,20 @@ function costOf({ key, value }: Entry): number {
 }
 
 /** Reads the first lines of each kind, with their values. */
-export async function sampleFirstLines(
+export async function sampleFirstSubqueues(
   store: Store,
-  kinds: readonly LineKind[],
-): Promise<LineSample> {
+  kinds: readonly SubqueueKind[],
+): Promise<SubqueueSample> {
   const page = { limit: BRIEF.page, keysOnly: false };
   const looks = await inLanes(kinds, ({ queue, names }) =>
-    sampleBucket(store, linesOf(queue, names), page, () => BRIEF.most),
+    sampleBucket(store, subqueuesOf(queue, names), page, () => BRIEF.most),
   );
   return joined(looks);
 }
 
-function joined(looks: readonly LineSample[]): LineSample {
+function joined(looks: readonly SubqueueSample[]): SubqueueSample {
   return {
-    lines: looks.flatMap(({ lines }) => lines),
+    subqueues: looks.flatMap(({ subqueues }) => subqueues),
     complete: looks.every(({ complete }) => complete),
   };
 }
@@ -136,9 +136,9 @@ async function sampleFirst(
   range: KeyRange,
   limit: number,
   keysOnly: boolean,
-): Promise<LineSample> {
+): Promise<SubqueueSample> {
   const { entries, more } = await new PageReader(store).range(range, { limit, keysOnly });
-  return { lines: linesIn(entries, more), complete: !more };
+  return { subqueues: subqueuesIn(entries, more), complete: !more };
 }
 
 /** `spend` gets the entries of each read, and returns how many tasks may be read of the bucket. */
@@ -147,42 +147,42 @@ async function sampleBucket(
   { start, end }: KeyRange,
   { limit: page, keysOnly }: { readonly limit: number; readonly keysOnly: boolean },
   spend: (entries: readonly Entry[]) => number,
-): Promise<LineSample> {
+): Promise<SubqueueSample> {
   const reader = new PageReader(store);
-  const lines: LineSeen[] = [];
+  const subqueues: SubqueueSeen[] = [];
   let [from, limit, count] = [start, page, 0];
   for (let most = spend([]); count < most; ) {
     const { entries, more } = await reader.range({ start: from, end }, { limit, keysOnly });
     most = spend(entries);
     count += entries.length;
-    const found = linesIn(entries, more);
-    lines.push(...found);
+    const found = subqueuesIn(entries, more);
+    subqueues.push(...found);
     const last = found.at(-1);
-    if (!last?.long) return { lines, complete: true };
+    if (!last?.long) return { subqueues, complete: true };
     from = last.range.end;
     // The first few tasks of a long line are enough.
     limit = found.length <= Math.max(1, entries.length / SHORT) ? SOME : page;
   }
-  return { lines, complete: false };
+  return { subqueues, complete: false };
 }
 
 /** Groups consecutive entries by line; if there are `more`, the last line may go on. */
-function linesIn(entries: readonly Entry[], more: boolean): LineSeen[] {
-  const lines = new Map<string, { readonly range: KeyRange; readonly heads: Entry[] }>();
+function subqueuesIn(entries: readonly Entry[], more: boolean): SubqueueSeen[] {
+  const subqueues = new Map<string, { readonly range: KeyRange; readonly heads: Entry[] }>();
   for (const entry of entries) {
-    const range = lineRange(entry.key);
-    const known = lines.get(range.start);
+    const range = subqueueRange(entry.key);
+    const known = subqueues.get(range.start);
     if (known) known.heads.push(entry);
-    else lines.set(range.start, { range, heads: [entry] });
+    else subqueues.set(range.start, { range, heads: [entry] });
   }
-  const seen = [...lines.values()];
-  return seen.map((line, index) => ({ ...line, long: more && index === seen.length - 1 }));
+  const seen = [...subqueues.values()];
+  return seen.map((subqueue, index) => ({ ...subqueue, long: more && index === seen.length - 1 }));
 }
 
 /** Lists the kinds of lines in one queue or in all, with one read for each. */
-export async function lineKinds(store: Store, only?: string): Promise<LineKind[]> {
-  const kinds: LineKind[] = [];
-  const { start, end } = only === undefined ? readyRange() : linesRange(only);
+export async function subqueueKinds(store: Store, only?: string): Promise<SubqueueKind[]> {
+  const kinds: SubqueueKind[] = [];
+  const { start, end } = only === undefined ? readyRange() : subqueuesRange(only);
   let from = start;
   for (let skips = 0; skips < SKIPS_MAX && kinds.length < KINDS_MAX; skips += 1) {
     const page = await new PageReader(store).range(
@@ -192,13 +192,14 @@ export async function lineKinds(store: Store, only?: string): Promise<LineKind[]
     const [{ key } = { key: undefined }] = page.entries;
     if (key === undefined) break;
     const queue = /^ready\/([^/]+)\//.exec(key)?.[1];
-    const lines = queue === undefined ? undefined : linesRange(queue);
-    const names = namesOfLine(key);
+    const subqueues = queue === undefined ? undefined : subqueuesRange(queue);
+    const names = limitNamesIn(key);
     if (queue !== undefined && names !== undefined) {
       kinds.push({ queue, names });
-      from = linesOf(queue, names).end;
-    } else if (lines && key < lines.start) from = lines.start;
-    else if (queue !== undefined && lines && !inRange(lines, key)) from = readyRange(queue).end;
+      from = subqueuesOf(queue, names).end;
+    } else if (subqueues && key < subqueues.start) from = subqueues.start;
+    else if (queue !== undefined && subqueues && !inRange(subqueues, key))
+      from = readyRange(queue).end;
     // Not a key of etask.
     else from = afterKey(key);
   }

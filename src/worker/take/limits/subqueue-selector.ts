@@ -6,14 +6,14 @@
  * budget is raised.
  */
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
-import { poolOf } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { BRIEF_MS } from "../turns/turns.ts";
-import { type CachedLine, limitsNeeded } from "./line.ts";
-import type { LineIndex, NextInLine } from "./line-index.ts";
-import type { LinesDeps, LineTable } from "./line-table.ts";
-import { mayHavePermits } from "./stubs.ts";
+import { mayHavePermits } from "./keys-only.ts";
+import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
+import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
+import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
 
 /** Most lines checked at once, so that the process can do other work. */
 const CHECKS_MAX = 256;
@@ -21,19 +21,19 @@ const CHECKS_MAX = 256;
 const OVER_BUDGET_MAX = 20_000;
 
 /** Searches the lines of one queue. */
-export class LineSelector {
+export class SubqueueSelector {
   /** By pool: the limit of the cheapest task that was skipped since the last listing. */
   readonly overBudget: Map<string, LimitRecord> = new Map();
-  readonly #deps: LinesDeps;
-  readonly #table: LineTable;
+  readonly #deps: SubqueuesDeps;
+  readonly #table: SubqueueTable;
 
-  constructor(deps: LinesDeps, table: LineTable) {
+  constructor(deps: SubqueuesDeps, table: SubqueueTable) {
     this.#deps = deps;
     this.#table = table;
   }
 
   /** The next task; within a priority, the plain one. */
-  next(): NextInLine | undefined {
+  next(): NextChoice | undefined {
     const plain = this.nextIn(this.#table.plain);
     const keyed = this.nextIn(this.#table.keyed);
     if (!plain) return keyed;
@@ -42,16 +42,16 @@ export class LineSelector {
     return position !== undefined && position < readyLevel(plain.position) ? keyed : plain;
   }
 
-  nextIn(index: LineIndex<CachedLine>): NextInLine | undefined {
+  nextIn(index: SubqueueIndex<CachedSubqueue>): NextChoice | undefined {
     index.next ??= this.#search(index) ?? "none";
     return index.next === "none" ? undefined : index.next;
   }
 
   /** The keyed line at which the search has stopped, because its values have yet to be read. */
-  get unloaded(): CachedLine | undefined {
+  get unloaded(): CachedSubqueue | undefined {
     const { keyed } = this.#table;
-    const line = typeof keyed.next === "object" ? undefined : keyed.first;
-    return line?.keysOnly && line.waitUntil !== undefined ? line : undefined;
+    const subqueue = typeof keyed.next === "object" ? undefined : keyed.first;
+    return subqueue?.keysOnly && subqueue.waitUntil !== undefined ? subqueue : undefined;
   }
 
   /** Whether a budget may have been raised to the cost of a skipped task. */
@@ -60,11 +60,11 @@ export class LineSelector {
     return [...this.overBudget.values()].some((limit) => !this.#deps.permits.isOverBudget(limit));
   }
 
-  #search(index: LineIndex<CachedLine>): NextInLine | undefined {
+  #search(index: SubqueueIndex<CachedSubqueue>): NextChoice | undefined {
     if (!this.#deps.permits.known) return undefined;
     for (let checks = 0; checks < CHECKS_MAX; checks += 1) {
-      const line = index.first;
-      const result = line && this.#check(line);
+      const subqueue = index.first;
+      const result = subqueue && this.#check(subqueue);
       if (result !== "continue") return result;
     }
     this.#deps.clock.nextTurn(() => {
@@ -75,66 +75,70 @@ export class LineSelector {
   }
 
   /** The task to take from the first line; `undefined` if the search must wait for its read. */
-  #check(line: CachedLine): NextInLine | "continue" | undefined {
+  #check(subqueue: CachedSubqueue): NextChoice | "continue" | undefined {
     const { permits, clock } = this.#deps;
     const table = this.#table;
-    const { head } = line.feed.window;
-    const position = table.positionOf(line);
-    if (!head || position !== line.state.position || table.roundRobin.skips(line)) {
-      table.update(line);
+    const { head } = subqueue.feed.window;
+    const position = table.positionOf(subqueue);
+    if (!head || position !== subqueue.state.position || table.roundRobin.skips(subqueue)) {
+      table.update(subqueue);
       return "continue";
     }
     if (isTooLate(head, clock.now()) || this.#noteIfOverBudget(head)) {
-      line.feed.window.takeHead();
-      table.update(line);
+      subqueue.feed.window.takeHead();
+      table.update(subqueue);
       return "continue";
     }
-    if (line.keysOnly && mayHavePermits(head, permits)) return this.#awaitValues(line, head);
+    if (subqueue.keysOnly && mayHavePermits(head, permits))
+      return this.#awaitValues(subqueue, head);
     const obstacle = permits.obstacle(limitsNeeded(head), head);
     if (obstacle) {
       if (obstacle.budget) permits.waits(limitsNeeded(head), head, obstacle);
-      table.block(line, obstacle);
+      table.block(subqueue, obstacle);
       return "continue";
     }
     // Its rate limit has got a permit since the check above.
-    if (line.keysOnly) return "continue";
-    const chosen = table.choice.choose(line, head);
-    if (chosen) return { line, position, entry: chosen.entry, turn: chosen.turn };
-    this.#leaveToOthers(line, position, head);
+    if (subqueue.keysOnly) return "continue";
+    const chosen = table.choice.choose(subqueue, head);
+    if (chosen) return { subqueue, position, entry: chosen.entry, turn: chosen.turn };
+    this.#leaveToOthers(subqueue, position, head);
     return "continue";
   }
 
-  #awaitValues(line: CachedLine, head: ReadyEntry): "continue" | undefined {
+  #awaitValues(subqueue: CachedSubqueue, head: ReadyEntry): "continue" | undefined {
     const table = this.#table;
     // If the lines that are left to other workers will use up a shared limit, this worker would
     // read every line, only to leave it too.
-    const pool = table.choice.usedUpByLeft(limitsNeeded(head));
-    if (pool !== undefined) {
-      table.block(line, { pool, until: this.#deps.clock.now() + BRIEF_MS });
+    const semaphore = table.choice.usedUpByLeft(limitsNeeded(head));
+    if (semaphore !== undefined) {
+      table.block(subqueue, { semaphore, until: this.#deps.clock.now() + BRIEF_MS });
       return "continue";
     }
-    table.waits.reached(line);
-    if (!table.loader.want(line)) return undefined;
+    table.waits.reached(subqueue);
+    if (!table.loader.want(subqueue)) return undefined;
     table.loader.readAhead();
     this.#deps.changed();
     return undefined;
   }
 
   /** The lines that wait behind it for the same permits are left with it, for a moment. */
-  #leaveToOthers(line: CachedLine, position: string, head: ReadyEntry): void {
-    const index = this.#table.indexOf(line);
-    const pool = this.#table.choice.contestedPool(line, head);
-    index.move(line, pool === undefined ? { name: "left" } : { name: "blocked", position, pool });
-    if (pool !== undefined) index.blocked.wakeAt(pool, this.#deps.clock.now() + BRIEF_MS);
+  #leaveToOthers(subqueue: CachedSubqueue, position: string, head: ReadyEntry): void {
+    const index = this.#table.indexOf(subqueue);
+    const semaphore = this.#table.choice.contestedSemaphore(subqueue, head);
+    index.move(
+      subqueue,
+      semaphore === undefined ? { name: "left" } : { name: "blocked", position, semaphore },
+    );
+    if (semaphore !== undefined) index.blocked.wakeAt(semaphore, this.#deps.clock.now() + BRIEF_MS);
   }
 
   /** Whether a task costs more than a whole budget. If so, that budget is remembered. */
   #noteIfOverBudget(task: ReadyEntry): boolean {
     const limit = limitsNeeded(task).find((each) => this.#deps.permits.isOverBudget(each));
     if (!limit) return false;
-    const { cost = Number.POSITIVE_INFINITY } = this.overBudget.get(poolOf(limit)) ?? {};
+    const { cost = Number.POSITIVE_INFINITY } = this.overBudget.get(semaphoreOf(limit)) ?? {};
     const isFull = this.overBudget.size >= OVER_BUDGET_MAX;
-    if (!isFull && (limit.cost ?? 0) < cost) this.overBudget.set(poolOf(limit), limit);
+    if (!isFull && (limit.cost ?? 0) < cost) this.overBudget.set(semaphoreOf(limit), limit);
     return true;
   }
 }

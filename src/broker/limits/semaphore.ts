@@ -16,7 +16,7 @@ export interface HeldPermit {
 }
 
 /** The permits of one key of a limit that are issued or reserved, by number. */
-export class PermitPool {
+export class Semaphore {
   readonly #held = new Map<number, HeldPermit>();
   /** Highest number held so far. */
   #highest = -1;

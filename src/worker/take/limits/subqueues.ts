@@ -1,41 +1,41 @@
 /**
- * Offers a worker the tasks with limits of one queue, which wait in lines (`line.ts`).
+ * Offers a worker the tasks with limits of one queue, which wait in lines (`subqueue.ts`).
  *
  * A line is keyed if its limits have a key or `ready`. Keyed lines of one priority are served
  * round-robin (`line-turns.ts`), so a customer with 100,000 tasks does not delay one with ten. The
  * other lines are plain, and start by priority and age. Each kind has its own next task, and
  * `alternation.ts` chooses between them.
  *
- * All workers of a queue see all lines; `turns/line-choice.ts` decides which worker takes what.
+ * All workers of a queue see all lines; `turns/subqueue-choice.ts` decides which worker takes what.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
-import { lineRange } from "../../../task/keys/limit-keys.ts";
+import { subqueueRange } from "../../../task/keys/limit-keys.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { NextTask, TakingWindow } from "../taking-source.ts";
 import { Alternation, behindPlain } from "./alternation.ts";
-import { type CachedLine, limitsNeeded } from "./line.ts";
-import type { NextInLine } from "./line-index.ts";
-import { LineSelector } from "./line-selector.ts";
-import { type LinesDeps, LineTable } from "./line-table.ts";
-import { LineUpdates } from "./line-updates.ts";
+import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
+import type { NextChoice } from "./subqueue-index.ts";
+import { SubqueueSelector } from "./subqueue-selector.ts";
+import { type SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
+import { SubqueueUpdates } from "./subqueue-updates.ts";
 
 /** The lines of one queue, as one window from which a worker takes. */
-export class Lines implements TakingWindow {
+export class Subqueues implements TakingWindow {
   readonly alternation: Alternation;
-  readonly updates: LineUpdates;
-  readonly selector: LineSelector;
-  readonly #deps: LinesDeps;
-  readonly #table: LineTable;
+  readonly updates: SubqueueUpdates;
+  readonly selector: SubqueueSelector;
+  readonly #deps: SubqueuesDeps;
+  readonly #table: SubqueueTable;
   /** For each take under way, by its permits: undoes its step of the round-robin. */
   readonly #undo = new WeakMap<object, () => void>();
 
-  constructor(deps: LinesDeps) {
-    const table = new LineTable(deps);
+  constructor(deps: SubqueuesDeps) {
+    const table = new SubqueueTable(deps);
     this.#deps = deps;
     this.#table = table;
-    this.updates = new LineUpdates(deps, table);
-    this.selector = new LineSelector(deps, table);
+    this.updates = new SubqueueUpdates(deps, table);
+    this.selector = new SubqueueSelector(deps, table);
     this.alternation = new Alternation({
       keyed: () => this.#nextKeyed(),
       oldestIn: (level) => table.oldestIn(level),
@@ -60,7 +60,7 @@ export class Lines implements TakingWindow {
 
   get headOrder(): string | undefined {
     const next = this.selector.next();
-    return next?.line.isKeyed ? behindPlain(readyLevel(next.position)) : next?.position;
+    return next?.subqueue.isKeyed ? behindPlain(readyLevel(next.position)) : next?.position;
   }
 
   get isHeadOfOthers(): boolean {
@@ -69,8 +69,8 @@ export class Lines implements TakingWindow {
 
   claimAbove(level: string | undefined): boolean {
     const { choice } = this.#table;
-    for (let line = choice.claimAbove(level); line; line = choice.claimAbove(level)) {
-      this.#table.update(line);
+    for (let subqueue = choice.claimAbove(level); subqueue; subqueue = choice.claimAbove(level)) {
+      this.#table.update(subqueue);
       const next = this.selector.next();
       // Otherwise the line has lost its permit meanwhile.
       if (next && (level === undefined || next.position < level)) return true;
@@ -82,10 +82,11 @@ export class Lines implements TakingWindow {
   get knownBefore(): string | undefined {
     const { waits } = this.#table;
     const emptied = waits.firstPosition;
-    const line = this.selector.unloaded;
-    if (line?.state.position === undefined || !waits.isAwaited(line)) return emptied;
+    const subqueue = this.selector.unloaded;
+    if (subqueue?.state.position === undefined || !waits.isAwaited(subqueue)) return emptied;
     // Only plain tasks that are older than all keyed ones are sure to go first.
-    const oldest = this.#table.oldestIn(readyLevel(line.state.position)) ?? line.state.position;
+    const oldest =
+      this.#table.oldestIn(readyLevel(subqueue.state.position)) ?? subqueue.state.position;
     return emptied !== undefined && emptied < oldest ? emptied : oldest;
   }
 
@@ -94,20 +95,20 @@ export class Lines implements TakingWindow {
     return this.#take(this.selector.next());
   }
 
-  #take(next: NextInLine | undefined): ReadyEntry | undefined {
+  #take(next: NextChoice | undefined): ReadyEntry | undefined {
     const table = this.#table;
     // If the permits are gone by now, another task is next.
     table.reconsider();
-    if (next?.line.isKeyed) table.loader.noteTake();
+    if (next?.subqueue.isKeyed) table.loader.noteTake();
     const permits = next && this.#deps.permits.reserve(limitsNeeded(next.entry), next.entry);
     if (!permits) return undefined;
-    const { line, entry } = next;
-    const { window } = line.feed;
+    const { subqueue, entry } = next;
+    const { window } = subqueue.feed;
     window.takeAt(window.entries.indexOf(entry));
     table.picked.add(entry);
-    table.waits.takenFrom(line);
-    this.#undo.set(permits, table.roundRobin.tries(line, limitsNeeded(entry)));
-    table.update(line);
+    table.waits.takenFrom(subqueue);
+    this.#undo.set(permits, table.roundRobin.tries(subqueue, limitsNeeded(entry)));
+    table.update(subqueue);
     const { key, modRevision, record, bytes, position } = entry;
     return { key, modRevision, record, bytes, position, permits };
   }
@@ -134,10 +135,10 @@ export class Lines implements TakingWindow {
     if (permits) this.#undo.get(permits)?.();
     if (table.noteIfEvicted(entry.key)) return;
     // The line was removed if this was its last task.
-    const line = table.cached.get(lineRange(entry.key).start) ?? table.add(entry);
-    if (!line) return;
-    line.feed.window.restore(entry);
-    table.update(line);
+    const subqueue = table.cached.get(subqueueRange(entry.key).start) ?? table.add(entry);
+    if (!subqueue) return;
+    subqueue.feed.window.restore(entry);
+    table.update(subqueue);
   }
 
   /** Forgets a task that was removed but is not for this worker. */
@@ -145,33 +146,34 @@ export class Lines implements TakingWindow {
     this.#deps.permits.release(permits);
   }
 
-  waitsFor(pool: string): boolean {
-    return this.#table.indexes.some(({ blocked }) => blocked.waitsFor(pool));
+  waitsFor(semaphore: string): boolean {
+    return this.#table.indexes.some(({ blocked }) => blocked.waitsFor(semaphore));
   }
 
-  mayNeed(pool: string): boolean {
-    return !this.#areAllBlocked || this.waitsFor(pool);
+  mayNeed(semaphore: string): boolean {
+    return !this.#areAllBlocked || this.waitsFor(semaphore);
   }
 
-  onlyHeadFor(pool: string): ReadyEntry | undefined {
-    if (!this.#areAllBlocked || this.#table.evictedIndex.blocked.waitsFor(pool)) return undefined;
-    const line = this.#onlyLineFor(pool);
-    return line && !line.keysOnly ? line.feed.window.head : undefined;
+  onlyHeadFor(semaphore: string): ReadyEntry | undefined {
+    if (!this.#areAllBlocked || this.#table.evictedIndex.blocked.waitsFor(semaphore))
+      return undefined;
+    const subqueue = this.#onlySubqueueFor(semaphore);
+    return subqueue && !subqueue.keysOnly ? subqueue.feed.window.head : undefined;
   }
 
-  hasRivalOf({ key }: ReadyEntry, pool: string): boolean {
+  hasRivalOf({ key }: ReadyEntry, semaphore: string): boolean {
     // This blocks new lines.
     this.selector.next();
-    const own = this.#table.cached.get(lineRange(key).start);
+    const own = this.#table.cached.get(subqueueRange(key).start);
     if ((own?.feed.window.head?.key ?? key) < key) return true;
-    return this.waitsFor(pool) && !(own && this.#onlyLineFor(pool) === own);
+    return this.waitsFor(semaphore) && !(own && this.#onlySubqueueFor(semaphore) === own);
   }
 
   /** The cached line that waits for this pool, if it is the only one. */
-  #onlyLineFor(pool: string): CachedLine | undefined {
+  #onlySubqueueFor(semaphore: string): CachedSubqueue | undefined {
     const { plain, keyed } = this.#table;
-    const [index, other] = [plain, keyed].filter(({ blocked }) => blocked.waitsFor(pool));
-    return other ? undefined : index?.blocked.only(pool);
+    const [index, other] = [plain, keyed].filter(({ blocked }) => blocked.waitsFor(semaphore));
+    return other ? undefined : index?.blocked.only(semaphore);
   }
 
   /** Whether all lines have been listed and checked, and this worker can start none of them. */
@@ -184,15 +186,15 @@ export class Lines implements TakingWindow {
   }
 
   /** The limits of tasks that are not idle and wait for a permit of this pool, plain ones first. */
-  *neededOf(pool: string): Iterable<readonly LimitRecord[]> {
+  *neededOf(semaphore: string): Iterable<readonly LimitRecord[]> {
     for (const { blocked } of [this.#table.plain, this.#table.keyed]) {
-      for (const line of blocked.ordinary(pool)) {
-        if (line.keysOnly) {
+      for (const subqueue of blocked.ordinary(semaphore)) {
+        if (subqueue.keysOnly) {
           // No idle task is stopped for an unread task, which may have expired or be unknown here.
-          if (this.#table.loader.want(line)) this.#deps.changed();
+          if (this.#table.loader.want(subqueue)) this.#deps.changed();
           return;
         }
-        const { entries, ordinary } = line.feed.window;
+        const { entries, ordinary } = subqueue.feed.window;
         for (let at = 0; at < ordinary; at += 1) yield limitsNeeded(entries[at] as ReadyEntry);
       }
     }
@@ -207,7 +209,7 @@ export class Lines implements TakingWindow {
   /** Starts all reads that are due. */
   refill(): readonly Promise<void>[] {
     const table = this.#table;
-    for (const line of table.choice.due()) table.update(line);
+    for (const subqueue of table.choice.due()) table.update(subqueue);
     if (table.evictedIndex.first) {
       const next = this.selector.nextIn(table.keyed);
       table.reloadBefore(next?.position ?? this.selector.unloaded?.state.position);
@@ -216,9 +218,9 @@ export class Lines implements TakingWindow {
   }
 
   /** Notes that a pool may have a permit again; `undefined`: any pool. */
-  room(pool: string | undefined): boolean {
-    const waited = this.#table.indexes.map(({ blocked }) => blocked.room(pool)).includes(true);
-    if (waited || pool === undefined) this.#table.reconsider();
+  room(semaphore: string | undefined): boolean {
+    const waited = this.#table.indexes.map(({ blocked }) => blocked.room(semaphore)).includes(true);
+    if (waited || semaphore === undefined) this.#table.reconsider();
     return waited;
   }
 

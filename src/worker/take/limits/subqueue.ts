@@ -5,40 +5,40 @@ import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { ReadyFeed } from "../ready-feed.ts";
 import type { StartableSince } from "../turns/turns.ts";
-import type { LineName } from "./line-turns.ts";
+import type { SubqueueName } from "./line-turns.ts";
 
 /**
- * Only `LineIndex.move` changes the state of a line. Positions sort in the order of starts.
+ * Only `SubqueueIndex.move` changes the state of a line. Positions sort in the order of starts.
  *
  * - `ready`: its first task may be able to start.
- * - `blocked`: it waits for a permit of `pool`.
+ * - `blocked`: it waits for a permit of `semaphore`.
  * - `left`: another worker should take its first task.
  * - `loading`: it may have tasks, but none is in memory.
  * - `reloading`: the same, after it was evicted from the cache.
  * - `removed`: this object is no longer in use, so late reads must ignore it.
  */
-export type LineState =
+export type SubqueueState =
   | { readonly name: "ready"; readonly position: string }
-  | { readonly name: "blocked"; readonly position: string; readonly pool: string }
+  | { readonly name: "blocked"; readonly position: string; readonly semaphore: string }
   | { readonly name: "left" | "loading" | "reloading" | "removed"; readonly position?: never };
 
 /** What a worker knows of every line, even if its tasks were evicted from the cache. */
-export interface Line extends LineName {
-  state: LineState;
+export interface Subqueue extends SubqueueName {
+  state: SubqueueState;
   /** The position that a keyed line would have by priority and age alone. */
   age: string | undefined;
 }
 
 /** A line with a cache of its first tasks. */
-export interface CachedLine extends Line {
+export interface CachedSubqueue extends Subqueue {
   readonly feed: ReadyFeed;
-  /** Set while only the keys of its tasks were read (`stubs.ts`). */
+  /** Set while only the keys of its tasks were read (`keys-only.ts`). */
   keysOnly?: { readonly neighbours: readonly string[] | undefined; isReading: boolean } | undefined;
   /** The monotonic time until which other tasks wait for its read (`load-waits.ts`). */
   waitUntil?: number | undefined;
   /** Set until a new listing reaches the line: its events since that listing began. */
   eventsToReplay?: WatchEvent[];
-  // The rest is for `turns/line-choice.ts`.
+  // The rest is for `turns/subqueue-choice.ts`.
   /** Its head lacked a permit when it was last checked. */
   wasBlocked?: boolean;
   /** The pool of the permit that it has lacked last. */

@@ -20,10 +20,10 @@ import type { WaitingCall } from "../../task/keys/call-keys.ts";
 import {
   CONTESTED_SLOTS,
   type NodeFacts,
-  readLabelLines,
+  readLabelWaitlists,
   selects,
 } from "../../task/nodes/node-selector.ts";
-import { forgetExpected, readExpected, readLine } from "../../task/read/live-agents.ts";
+import { forgetExpected, readExpected, readWaitlist } from "../../task/read/live-agents.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import type { CallRequest } from "./protocol.ts";
 import { isTaskWanted } from "./task-wanted.ts";
@@ -32,7 +32,7 @@ const KEPT_MS = 5_000;
 /** Most tasks whose places are kept. With more free places, all of these can start anyway. */
 const HEAD = CONTESTED_SLOTS;
 /** If it takes several reads to find the lines by labels, they are cached this long for each. */
-const LINES_CACHED_MS = 100;
+const WAITLISTS_CACHED_MS = 100;
 /** How soon a role that lacks access to those lines is tried again. */
 const DENIED_MS = 30_000;
 
@@ -43,7 +43,7 @@ const NOT_YET = Number.POSITIVE_INFINITY;
 type Kept = Map<string, { readonly order: string; until: number }>;
 
 /** The places of an agent. */
-export interface LinePlaces {
+export interface WaitlistSlots {
   /** Not counting that of the call which is to begin. */
   readonly free: number;
   /** Whether a task has one already. */
@@ -53,7 +53,7 @@ export interface LinePlaces {
 }
 
 /** The first tasks that wait for one agent. */
-export class CallLine {
+export class Waitlist {
   /** Whether the agent's role in the store lets it use `expected/`. */
   expects = false;
   readonly #store: Store;
@@ -63,7 +63,7 @@ export class CallLine {
   #expected: Kept = new Map();
   readonly #node: NodeFacts;
   /** The lines by labels that select this node, and their first tasks. */
-  #lines = { callees: [] as readonly string[], until: 0 };
+  #byLabels = { callees: [] as readonly string[], until: 0 };
   #labelled: Kept = new Map();
   /** The calls that were refused for earlier tasks since the last admission, and since when. */
   readonly #heldUp = new Map<string, number>();
@@ -82,7 +82,7 @@ export class CallLine {
   /** Reads the heads of the lines. Returns the order of the first task. */
   async read(): Promise<string | undefined> {
     const [named, labelled] = await Promise.all([
-      readLine(this.#store, this.#agent, HEAD),
+      readWaitlist(this.#store, this.#agent, HEAD),
       this.#readLabelled(),
     ]);
     for (const { id, order } of named) this.#keep(id, order);
@@ -96,7 +96,7 @@ export class CallLine {
   }
 
   /** Whether it is the turn of a call that has a place. If so, its task leaves the line. */
-  async admits({ task, order }: CallRequest, places: LinePlaces): Promise<boolean> {
+  async admits({ task, order }: CallRequest, places: WaitlistSlots): Promise<boolean> {
     if (order && places.free < HEAD) {
       const before = await this.#before(order, places);
       const now = this.#clock.monotonic();
@@ -116,7 +116,7 @@ export class CallLine {
   }
 
   /** The tasks that have a place before this order. */
-  async #before(order: string, places: LinePlaces) {
+  async #before(order: string, places: WaitlistSlots) {
     // In this order, because a task with labels that leaves its line becomes an expected one.
     await this.read().catch(() => {});
     await this.#readExpected().catch(() => {});
@@ -161,20 +161,22 @@ export class CallLine {
   }
 
   async #readLabelled(): Promise<WaitingCall[]> {
-    if (this.#lines.until <= this.#clock.monotonic()) {
-      const { lines, reads } = await readLabelLines(this.#store).catch((error: unknown) => {
+    if (this.#byLabels.until <= this.#clock.monotonic()) {
+      const { waitlists, reads } = await readLabelWaitlists(this.#store).catch((error: unknown) => {
         if (!isEtaskError(error) || error.code !== "STORE_DENIED") throw error;
-        return { lines: [], reads: DENIED_MS / LINES_CACHED_MS };
+        return { waitlists: [], reads: DENIED_MS / WAITLISTS_CACHED_MS };
       });
       // compat(data): a line without a method may be that of an older Beat, which releases named
       // tasks first.
-      const own = lines.filter(
+      const own = waitlists.filter(
         ({ selector }) => selector.method && selects(selector, this.#agent, this.#node),
       );
-      const until = this.#clock.monotonic() + (reads - 1) * LINES_CACHED_MS;
-      this.#lines = { callees: own.map(({ callee }) => callee), until };
+      const until = this.#clock.monotonic() + (reads - 1) * WAITLISTS_CACHED_MS;
+      this.#byLabels = { callees: own.map(({ callee }) => callee), until };
     }
-    return (await inLanes(this.#lines.callees, (line) => readLine(this.#store, line, HEAD))).flat();
+    return (
+      await inLanes(this.#byLabels.callees, (waitlist) => readWaitlist(this.#store, waitlist, HEAD))
+    ).flat();
   }
 
   #keep(task: string, order: string): void {

@@ -8,22 +8,22 @@
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { afterKey } from "../../../store/range.ts";
 import type { Revision, WatchEvent } from "../../../store/store.ts";
-import { lineRange } from "../../../task/keys/limit-keys.ts";
+import { subqueueRange } from "../../../task/keys/limit-keys.ts";
 import { readReady } from "../read-ready.ts";
-import { type CachedLine, limitsNeeded } from "./line.ts";
-import type { LineHead } from "./line-heads.ts";
-import type { LinesDeps, LineTable } from "./line-table.ts";
+import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
+import type { SubqueueHead } from "./subqueue-heads.ts";
+import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
 
 const SERVED_UNLISTED_MAX = 20_000;
 
-/** Keeps a {@link LineTable} up to date. */
-export class LineUpdates {
-  readonly #deps: LinesDeps;
-  readonly #table: LineTable;
+/** Keeps a {@link SubqueueTable} up to date. */
+export class SubqueueUpdates {
+  readonly #deps: SubqueuesDeps;
+  readonly #table: SubqueueTable;
   /** The keys of lines from which a task was taken before they were listed. */
   readonly #servedUnlisted = new Set<string>();
 
-  constructor(deps: LinesDeps, table: LineTable) {
+  constructor(deps: SubqueuesDeps, table: SubqueueTable) {
     this.#deps = deps;
     this.#table = table;
   }
@@ -33,47 +33,47 @@ export class LineUpdates {
     const { choice, loader, cached } = this.#table;
     choice.watchedFrom ||= after;
     loader.isListing = true;
-    for (const line of cached.values()) line.eventsToReplay = [];
+    for (const subqueue of cached.values()) subqueue.eventsToReplay = [];
   }
 
   /** Notes that the listing is complete. A line that it did not reach was empty. */
   endListing(): void {
     this.#table.loader.isListing = false;
     this.#servedUnlisted.clear();
-    for (const line of this.#table.cached.values()) {
-      if (line.eventsToReplay) this.#replace(line, { entries: [], rest: 0 });
+    for (const subqueue of this.#table.cached.values()) {
+      if (subqueue.eventsToReplay) this.#replace(subqueue, { entries: [], rest: 0 });
     }
     this.#deps.changed();
   }
 
   /** Adds the first tasks of a line. */
-  listed(page: LineHead): void {
+  listed(page: SubqueueHead): void {
     const table = this.#table;
     const [first] = page.entries;
     if (!first || table.noteIfEvicted(first.key)) return;
-    const known = table.cached.get(lineRange(first.key).start);
+    const known = table.cached.get(subqueueRange(first.key).start);
     if (known?.eventsToReplay) {
       this.#replace(known, page);
       return;
     }
-    const head = page.stubs?.[0] ?? readReady(first);
-    const line = known ?? table.add(head);
-    if (!line) {
+    const head = page.keysOnly?.[0] ?? readReady(first);
+    const subqueue = known ?? table.add(head);
+    if (!subqueue) {
       // A damaged entry must not hide the tasks behind it.
       this.listed({ entries: page.entries.slice(1), rest: page.rest });
       return;
     }
-    if (head) table.roundRobin.found(line, head.position.sequence, page.entries.length);
-    if (this.#servedUnlisted.delete(line.key))
-      table.roundRobin.had(line, head && limitsNeeded(head));
-    if (!known) this.#fill(line, page, head);
-    table.update(line);
+    if (head) table.roundRobin.found(subqueue, head.position.sequence, page.entries.length);
+    if (this.#servedUnlisted.delete(subqueue.key))
+      table.roundRobin.had(subqueue, head && limitsNeeded(head));
+    if (!known) this.#fill(subqueue, page, head);
+    table.update(subqueue);
   }
 
   /** Applies an event of the watch. */
   apply(event: WatchEvent): void {
     const table = this.#table;
-    const { start } = lineRange(event.key);
+    const { start } = subqueueRange(event.key);
     const known = table.cached.get(start);
     known?.eventsToReplay?.push(event);
     if (event.type === "delete") {
@@ -82,19 +82,19 @@ export class LineUpdates {
     }
     if (table.noteIfEvicted(event.key)) return;
     const task = known ? undefined : readReady(event.entry);
-    const line = known ?? table.add(task);
-    if (!line) return;
-    line.feed.insert(event.entry, task);
-    table.update(line);
+    const subqueue = known ?? table.add(task);
+    if (!subqueue) return;
+    subqueue.feed.insert(event.entry, task);
+    table.update(subqueue);
   }
 
   /** Another worker's take counts in the round-robin, even if its task was not cached. */
-  #applyDeletion({ key, modRevision }: WatchEvent, start: string, line?: CachedLine): void {
+  #applyDeletion({ key, modRevision }: WatchEvent, start: string, subqueue?: CachedSubqueue): void {
     const table = this.#table;
-    const gone = line?.feed.window.remove(key, modRevision);
+    const gone = subqueue?.feed.window.remove(key, modRevision);
     table.picked.deleted(key, modRevision);
     this.#deps.permits.deleted(key, gone);
-    if (!line) {
+    if (!subqueue) {
       const evicted = table.evicted.get(start);
       if (evicted) table.roundRobin.had(evicted);
       else if (table.loader.isListing && this.#servedUnlisted.size < SERVED_UNLISTED_MAX) {
@@ -102,45 +102,45 @@ export class LineUpdates {
       }
       return;
     }
-    const { head, horizon } = line.feed.window;
+    const { head, horizon } = subqueue.feed.window;
     const task = gone ?? (key >= horizon ? head : undefined);
     if (!task) return;
     if (gone) {
-      table.choice.takenByOther(line, modRevision);
-      table.waits.takenFrom(line);
+      table.choice.takenByOther(subqueue, modRevision);
+      table.waits.takenFrom(subqueue);
     }
     const hasPeer = this.#deps.turns.hasPeerFor(task);
     if (!gone && !hasPeer) return;
     const others = hasPeer ? table.keyed.ready.size - 1 : 0;
-    table.roundRobin.hadElsewhere(line, limitsNeeded(task), others);
-    table.update(line);
+    table.roundRobin.hadElsewhere(subqueue, limitsNeeded(task), others);
+    table.update(subqueue);
   }
 
   /** Fills an empty line. `first` is the first entry, if that was decoded already. */
   #fill(
-    line: CachedLine,
-    { entries, rest, stubs, neighbours }: LineHead,
+    subqueue: CachedSubqueue,
+    { entries, rest, keysOnly, neighbours }: SubqueueHead,
     first?: ReadyEntry,
   ): void {
-    const { feed } = line;
+    const { feed } = subqueue;
     const last = entries.at(-1);
     feed.window.extend(rest === 0 || !last ? feed.window.range.end : afterKey(last.key), rest);
-    if (stubs) {
-      for (const stub of stubs) feed.window.insert(stub);
-      this.#table.loader.setKeysOnly(line, neighbours);
+    if (keysOnly) {
+      for (const entry of keysOnly) feed.window.insert(entry);
+      this.#table.loader.setKeysOnly(subqueue, neighbours);
       return;
     }
     for (const entry of entries) feed.insert(entry, entry.key === first?.key ? first : undefined);
   }
 
-  #replace(old: CachedLine, page: LineHead): void {
+  #replace(old: CachedSubqueue, page: SubqueueHead): void {
     const { head } = old.feed.window;
     const [first] = page.entries;
     // Another worker has taken it unseen.
     if (head && first && head.key < first.key) this.#table.roundRobin.had(old, limitsNeeded(head));
-    const line = this.#table.clear(old);
-    this.#fill(line, page);
-    for (const event of old.eventsToReplay ?? []) line.feed.apply(event);
-    this.#table.update(line);
+    const subqueue = this.#table.clear(old);
+    this.#fill(subqueue, page);
+    for (const event of old.eventsToReplay ?? []) subqueue.feed.apply(event);
+    this.#table.update(subqueue);
   }
 }

@@ -6,7 +6,7 @@ import { parseCallKey } from "../task/keys/call-keys.ts";
 import { runsWhileDrained } from "../task/nodes/nodes.ts";
 
 /** The line of one drained agent. */
-export class DrainedLine {
+export class DrainedWaitlist {
   /** No entry in `range` that was written up to `revision` has such a task. */
   #searched: { readonly range: KeyRange; readonly revision: Revision } | undefined;
 

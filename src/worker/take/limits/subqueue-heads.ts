@@ -4,7 +4,7 @@
  * The lines of a few keys fit into one page. Of a limit with more, each read covers only one of the
  * buckets over which lines are spread, because on etcd it costs all keys of its range. The next
  * read skips the rest of a long line, and is shorter if most of a page was not needed. Where
- * keys suffice (`stubs.ts`), buckets are read without values.
+ * keys suffice (`keys-only.ts`), buckets are read without values.
  *
  * A starting worker fills its slots from the lines that it reads first. So it begins at a random
  * bucket, and gets the lines of several buckets together. A long line without keys does not wait
@@ -17,17 +17,17 @@ import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
 import type { Entry, RangeOptions, RangePage } from "../../../store/store.ts";
 import {
-  isInKeylessLine,
-  LINE_BUCKETS,
-  lineRange,
-  linesOf,
-  linesRange,
-  namesOfLine,
+  isInKeylessSubqueue,
+  limitNamesIn,
+  SUBQUEUE_BUCKETS,
+  subqueueRange,
+  subqueuesOf,
+  subqueuesRange,
 } from "../../../task/keys/limit-keys.ts";
-import { type StubTemplate, stubsOf, templateOf } from "./stubs.ts";
+import { type EntryTemplate, keysOnlyEntries, templateOf } from "./keys-only.ts";
 
 /** Most entries in one read of lines. */
-export const LINES_PAGE = 256;
+export const SUBQUEUES_PAGE = 256;
 /** Tasks kept of each line at first. */
 const HEAD = 8;
 /**
@@ -38,12 +38,12 @@ const OVERLAP = 16;
 const READS_AT_ONCE = 16;
 
 /** The first tasks of a line. */
-export interface LineHead {
+export interface SubqueueHead {
   readonly entries: readonly Entry[];
   /** Number of further tasks in the line; `undefined` if the page ended before the line did. */
   readonly rest: number | undefined;
   /** One for each entry, if these have no values. */
-  readonly stubs?: readonly ReadyEntry[];
+  readonly keysOnly?: readonly ReadyEntry[];
   /** With stubs: the keys of all lines of its page, if they are short enough to read together. */
   readonly neighbours?: readonly string[] | undefined;
 }
@@ -51,7 +51,7 @@ export interface LineHead {
 interface Read {
   readonly range: KeyRange;
   readonly limit: number;
-  readonly template: StubTemplate | undefined;
+  readonly template: EntryTemplate | undefined;
 }
 
 /** A page of a bucket; `more` says whether its last line may go on. */
@@ -61,36 +61,39 @@ interface BucketPage extends RangePage {
 }
 
 /** Yields the head of each line once, given the `first` page. Throws what the store throws. */
-export async function* readLineHeads(
+export async function* readSubqueueHeads(
   source: RangeSource,
   runtime: Runtime,
   queue: string,
   first: RangePage,
-): AsyncGenerator<readonly LineHead[], void> {
+): AsyncGenerator<readonly SubqueueHead[], void> {
   const large: ({ names: string } & Omit<Read, "range">)[] = [];
   const early = new EarlyHeads();
   for (let page = first; ; ) {
     const heads = headsIn(page);
     const last = page.more ? page.entries.at(-1) : undefined;
-    const names = last && namesOfLine(last.key);
+    const names = last && limitNamesIn(last.key);
     if (names === undefined) yield early.addTo(heads);
     else {
-      const isOfLarge = (head: LineHead) => namesOfLine(firstKeyOf(head)) === names;
+      const isOfLarge = (head: SubqueueHead) => limitNamesIn(firstKeyOf(head)) === names;
       const firsts = heads.filter(isOfLarge).flatMap(({ entries }) => entries.slice(0, 1));
       large.push({ names, limit: limitAfter(heads), template: templateOf(firsts) });
-      early.keep(heads.filter((head) => isOfLarge(head) && isInKeylessLine(firstKeyOf(head))));
+      early.keep(heads.filter((head) => isOfLarge(head) && isInKeylessSubqueue(firstKeyOf(head))));
       yield early.addTo(heads.filter((head) => !isOfLarge(head)));
     }
     if (!last) break;
-    const start = names === undefined ? afterKey(last.key) : linesOf(queue, names).end;
-    page = await source.range({ start, end: linesRange(queue).end }, { limit: LINES_PAGE });
+    const start = names === undefined ? afterKey(last.key) : subqueuesOf(queue, names).end;
+    page = await source.range({ start, end: subqueuesRange(queue).end }, { limit: SUBQUEUES_PAGE });
   }
   if (large.length === 0) return;
-  const offset = Math.floor(runtime.random.next() * LINE_BUCKETS);
-  const buckets = Array.from({ length: LINE_BUCKETS }, (_, at) => (offset + at) % LINE_BUCKETS);
+  const offset = Math.floor(runtime.random.next() * SUBQUEUE_BUCKETS);
+  const buckets = Array.from(
+    { length: SUBQUEUE_BUCKETS },
+    (_, at) => (offset + at) % SUBQUEUE_BUCKETS,
+  );
   // Buckets of all limits in turn, so that none waits for all lines of another one.
   const reads = buckets.flatMap((bucket) =>
-    large.map(({ names, ...read }) => ({ ...read, range: linesOf(queue, names, bucket) })),
+    large.map(({ names, ...read }) => ({ ...read, range: subqueuesOf(queue, names, bucket) })),
   );
   for await (const heads of readBuckets(source, runtime, reads)) yield early.addTo(heads);
 }
@@ -100,22 +103,24 @@ export async function* readLineHeads(
  * alone they would fill all slots before any line of a higher priority is known.
  */
 class EarlyHeads {
-  readonly #lines = new Set<string>();
-  readonly #waiting: LineHead[] = [];
+  readonly #subqueues = new Set<string>();
+  readonly #waiting: SubqueueHead[] = [];
 
-  keep(heads: readonly LineHead[]): void {
-    for (const head of heads) this.#lines.add(lineRange(firstKeyOf(head)).start);
+  keep(heads: readonly SubqueueHead[]): void {
+    for (const head of heads) this.#subqueues.add(subqueueRange(firstKeyOf(head)).start);
     this.#waiting.push(...heads);
   }
 
-  addTo(heads: readonly LineHead[]): readonly LineHead[] {
-    if (heads.length === 0 || this.#lines.size === 0) return heads;
-    const others = heads.filter((head) => !this.#lines.has(lineRange(firstKeyOf(head)).start));
+  addTo(heads: readonly SubqueueHead[]): readonly SubqueueHead[] {
+    if (heads.length === 0 || this.#subqueues.size === 0) return heads;
+    const others = heads.filter(
+      (head) => !this.#subqueues.has(subqueueRange(firstKeyOf(head)).start),
+    );
     return [...this.#waiting.splice(0), ...others];
   }
 }
 
-function firstKeyOf({ entries }: LineHead): string {
+function firstKeyOf({ entries }: SubqueueHead): string {
   return entries[0]?.key ?? "";
 }
 
@@ -123,16 +128,16 @@ async function* readBuckets(
   source: RangeSource,
   { clock }: Runtime,
   reads: Read[],
-): AsyncGenerator<readonly LineHead[], void> {
+): AsyncGenerator<readonly SubqueueHead[], void> {
   let turn = Promise.resolve();
   const read = async ({ range, limit, template }: Read) => {
     // Reads of the embedded store block this thread, so each gets its own turn of the event loop.
     turn = turn.then(() => nextTurn(clock));
     await turn;
     const keys = template && (await readPage(source, range, { limit, keysOnly: true }));
-    const stubbed = template && keys && stubbedHeadsIn(keys, template);
-    const page = keys && stubbed ? keys : await readPage(source, range, { limit });
-    const heads = stubbed ?? headsIn(page);
+    const fromKeys = template && keys && keysOnlyHeadsIn(keys, template);
+    const page = keys && fromKeys ? keys : await readPage(source, range, { limit });
+    const heads = fromKeys ?? headsIn(page);
     if (page.next !== undefined) {
       const rest = { start: page.next, end: range.end };
       reads.push({ range: rest, limit: limitAfter(heads), template });
@@ -154,45 +159,47 @@ async function readPage(
   const page = await source.range(range, { ...options, limit: options.limit + OVERLAP });
   const last = page.entries.at(-1);
   if (!page.more || !last) return page;
-  const line = lineRange(last.key);
-  const at = page.entries.findIndex(({ key }) => key >= line.start);
-  if (at < options.limit) return { ...page, next: line.end };
-  return { ...page, entries: page.entries.slice(0, at), more: false, next: line.start };
+  const subqueue = subqueueRange(last.key);
+  const at = page.entries.findIndex(({ key }) => key >= subqueue.start);
+  if (at < options.limit) return { ...page, next: subqueue.end };
+  return { ...page, entries: page.entries.slice(0, at), more: false, next: subqueue.start };
 }
 
-function headsIn({ entries, more }: RangePage): LineHead[] {
-  const lines = new Map<string, Entry[]>();
+function headsIn({ entries, more }: RangePage): SubqueueHead[] {
+  const subqueues = new Map<string, Entry[]>();
   for (const entry of entries) {
-    const { start } = lineRange(entry.key);
-    const line = lines.get(start);
-    if (line) line.push(entry);
-    else lines.set(start, [entry]);
+    const { start } = subqueueRange(entry.key);
+    const subqueue = subqueues.get(start);
+    if (subqueue) subqueue.push(entry);
+    else subqueues.set(start, [entry]);
   }
-  return Array.from(lines.values(), (line, at) => {
-    const mayGoOn = more && at === lines.size - 1;
-    const head = line.slice(0, HEAD);
-    return { entries: head, rest: mayGoOn ? undefined : line.length - head.length };
+  return Array.from(subqueues.values(), (subqueue, at) => {
+    const mayGoOn = more && at === subqueues.size - 1;
+    const head = subqueue.slice(0, HEAD);
+    return { entries: head, rest: mayGoOn ? undefined : subqueue.length - head.length };
   });
 }
 
 /** The heads in a page of keys; `undefined` if one of them needs its values. */
-function stubbedHeadsIn(page: RangePage, template: StubTemplate): LineHead[] | undefined {
+function keysOnlyHeadsIn(page: RangePage, template: EntryTemplate): SubqueueHead[] | undefined {
   const heads = headsIn(page);
   // A store may return the values all the same.
   if (page.entries.some(({ value }) => value.byteLength > 0)) return heads;
   const areShort = page.entries.length <= HEAD * heads.length;
-  const neighbours = areShort ? heads.map((head) => lineRange(firstKeyOf(head)).start) : undefined;
-  const stubbed: LineHead[] = [];
+  const neighbours = areShort
+    ? heads.map((head) => subqueueRange(firstKeyOf(head)).start)
+    : undefined;
+  const fromKeys: SubqueueHead[] = [];
   for (const head of heads) {
-    const stubs = stubsOf(head.entries, template);
-    if (!stubs) return undefined;
-    stubbed.push({ ...head, stubs, neighbours });
+    const keysOnly = keysOnlyEntries(head.entries, template);
+    if (!keysOnly) return undefined;
+    fromKeys.push({ ...head, keysOnly, neighbours });
   }
-  return stubbed;
+  return fromKeys;
 }
 
 /** The size of the next page: twice what was kept of this one. */
-function limitAfter(heads: readonly LineHead[]): number {
+function limitAfter(heads: readonly SubqueueHead[]): number {
   const kept = heads.reduce((sum, { entries }) => sum + entries.length, 0);
-  return Math.min(LINES_PAGE, 2 * kept);
+  return Math.min(SUBQUEUES_PAGE, 2 * kept);
 }

@@ -4,16 +4,16 @@ import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
 import { del, put } from "../../../store/part.ts";
 import type { Entry } from "../../../store/store.ts";
-import { lineKey, lineOf, poolOf } from "../../../task/keys/limit-keys.ts";
+import { semaphoreOf, subqueueKey, subqueueOf } from "../../../task/keys/limit-keys.ts";
 import { SEQUENCE_LENGTH, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { Turns } from "../turns/turns.ts";
-import { Lines } from "./lines.ts";
+import { type EntryTemplate, keysOnlyEntries, templateOf } from "./keys-only.ts";
 import type { PermitView } from "./permit-view.ts";
-import { type StubTemplate, stubsOf, templateOf } from "./stubs.ts";
+import { Subqueues } from "./subqueues.ts";
 
 /** A task that waits for a permit of `key`. */
 function waiting(key: string, priority: number, modRevision: number): Entry {
@@ -34,7 +34,7 @@ function entryOf(
 ): Entry {
   const record = { id, name: "order", limits };
   return {
-    key: lineKey(lineOf(limits), { queue: "default", ...order }),
+    key: subqueueKey(subqueueOf(limits), { queue: "default", ...order }),
     value: formOf(record).encode(record),
     createRevision: modRevision,
     modRevision,
@@ -43,10 +43,11 @@ function entryOf(
 }
 
 /** Lines that have permits, except of the pools in `taken`. */
-function createLines() {
+function createSubqueues() {
   const clock = createVirtualClock();
   const taken = new Set<string>();
-  const lack = (limits: readonly LimitRecord[]) => limits.map(poolOf).find((it) => taken.has(it));
+  const lack = (limits: readonly LimitRecord[]) =>
+    limits.map(semaphoreOf).find((it) => taken.has(it));
   const permits = {
     known: true,
     deleted: () => {},
@@ -55,13 +56,13 @@ function createLines() {
     numberOf: (limit: LimitRecord) => limit,
     isOverBudget: () => false,
     obstacle: (limits: readonly LimitRecord[]) =>
-      lack(limits) ? { pool: lack(limits), until: Number.POSITIVE_INFINITY } : undefined,
+      lack(limits) ? { semaphore: lack(limits), until: Number.POSITIVE_INFINITY } : undefined,
     reserve: (limits: readonly LimitRecord[]) =>
       lack(limits) ? undefined : { guards: [], wanted: [] },
   };
   const runtime = { clock, random: createSeededRandom(1) };
   const store = createMemoryStorage({ clock }).open();
-  const lines = new Lines({
+  const subqueues = new Subqueues({
     runtime,
     store,
     clock,
@@ -79,60 +80,61 @@ function createLines() {
     }),
     retries: { waitMs: () => 0 },
   });
-  return { lines, store, taken, clock };
+  return { subqueues, store, taken, clock };
 }
 
 test("lines: a task whose permit somebody else has got holds up no other line", () => {
-  const { lines, taken } = createLines();
+  const { subqueues, taken } = createSubqueues();
   for (const [at, key] of ["a", "b"].entries()) {
     const entry = waiting(key, 9 - at, at + 1);
-    lines.updates.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
+    subqueues.updates.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
   }
-  expect(lines.head?.record.id).toBe("a");
+  expect(subqueues.head?.record.id).toBe("a");
   taken.add("order/a");
-  expect(lines.takeHead()).toBeUndefined();
-  expect(lines.takeHead()?.record.id).toBe("b");
+  expect(subqueues.takeHead()).toBeUndefined();
+  expect(subqueues.takeHead()?.record.id).toBe("b");
 });
 
 test("lines: a refused take does not cost its line a turn", () => {
-  const { lines } = createLines();
+  const { subqueues } = createSubqueues();
   for (const [at, key] of ["a", "a", "b", "b", "c"].entries()) {
     const entry = waiting(key, 5, at + 1);
-    lines.updates.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
+    subqueues.updates.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
   }
-  for (const refused of [lines.takeHead(), lines.takeHead()]) if (refused) lines.putBack(refused);
-  const served = Array.from({ length: 5 }, () => lines.takeHead()?.record.id);
+  for (const refused of [subqueues.takeHead(), subqueues.takeHead()])
+    if (refused) subqueues.putBack(refused);
+  const served = Array.from({ length: 5 }, () => subqueues.takeHead()?.record.id);
   expect(served).toEqual(["a", "b", "c", "a", "b"]);
 });
 
 test.each([1, 2])("lines: a task deleted during its take stays out of a line of %i", (count) => {
-  const { lines } = createLines();
+  const { subqueues } = createSubqueues();
   const entries = Array.from({ length: count }, (_, at) => waiting("a", 5, at + 1));
   for (const entry of entries) {
-    lines.updates.apply({ type: "put", key: entry.key, modRevision: entry.modRevision, entry });
+    subqueues.updates.apply({ type: "put", key: entry.key, modRevision: entry.modRevision, entry });
   }
-  const refused = lines.takeHead() as ReadyEntry;
-  lines.updates.apply({ type: "delete", key: refused.key, modRevision: 3 });
-  lines.putBack(refused);
-  expect(lines.head?.key).toBe(entries[1]?.key);
+  const refused = subqueues.takeHead() as ReadyEntry;
+  subqueues.updates.apply({ type: "delete", key: refused.key, modRevision: 3 });
+  subqueues.putBack(refused);
+  expect(subqueues.head?.key).toBe(entries[1]?.key);
 });
 
 test("lines: other tasks wait a second for a line with stubs, counted from its read", async () => {
-  const { lines, store, clock } = createLines();
+  const { subqueues, store, clock } = createSubqueues();
   const entries = [waiting("a", 9, 1)];
-  const stubs = stubsOf(entries, templateOf(entries) as StubTemplate) as ReadyEntry[];
-  lines.updates.listed({ entries, rest: 0, stubs });
-  expect(lines.head).toBeUndefined();
+  const keysOnly = keysOnlyEntries(entries, templateOf(entries) as EntryTemplate) as ReadyEntry[];
+  subqueues.updates.listed({ entries, rest: 0, keysOnly });
+  expect(subqueues.head).toBeUndefined();
   // The worker has no free slot meanwhile, so it reads nothing.
   await clock.advance(5_000);
-  expect(lines.knownBefore).toBeDefined();
+  expect(subqueues.knownBefore).toBeDefined();
 
   store.range = () => new Promise(() => {});
-  expect(lines.refill()).toHaveLength(1);
+  expect(subqueues.refill()).toHaveLength(1);
   await clock.advance(999);
-  expect(lines.knownBefore).toBeDefined();
+  expect(subqueues.knownBefore).toBeDefined();
   await clock.advance(1);
-  expect(lines.knownBefore).toBeUndefined();
+  expect(subqueues.knownBefore).toBeUndefined();
 });
 
 /** The limits of each line of the property test. Some share the pool `api`. */
@@ -179,7 +181,7 @@ const STEPS = fc.array(
 
 test("lines: the next task is the first with permits when all tasks are sorted", async () => {
   const property = fc.asyncProperty(STEPS, async (steps) => {
-    const { lines, store, taken, clock } = createLines();
+    const { subqueues, store, taken, clock } = createSubqueues();
     const servedAt = new Map<unknown, number>();
     let tasks: Task[] = [];
     const enqueue = async (limits: LimitRecord[], priority: number) => {
@@ -188,33 +190,35 @@ test("lines: the next task is the first with permits when all tasks are sorted",
       const { key, value } = entryOf("id", limits, order, 0);
       await store.commit([{ guards: [], writes: [put(key, value)] }]);
       const entry = (await store.get(key)) as Entry;
-      lines.updates.apply({ type: "put", key, modRevision: entry.modRevision, entry });
+      subqueues.updates.apply({ type: "put", key, modRevision: entry.modRevision, entry });
       tasks.push({ key, limits, priority, enqueuedAt: clock.now() });
     };
     const start = async ({ key, limits }: Task) => {
       const [result] = await store.commit([{ guards: [], writes: [del(key)] }]);
-      lines.updates.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
+      subqueues.updates.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
       tasks = tasks.filter((task) => task.key !== key);
       servedAt.set(limits, clock.now());
     };
     for (const { act, limits, priority, count } of steps) {
       for (let done = 0; done < count; done += 1) {
         await clock.advance(1);
-        await Promise.all(lines.refill());
+        await Promise.all(subqueues.refill());
         const sorted = sortEverything(tasks, servedAt);
         if (act === "enqueue") await enqueue(limits, priority);
         else if (act === "take") {
-          const first = sorted.find((task) => !task.limits.some((it) => taken.has(poolOf(it))));
+          const first = sorted.find(
+            (task) => !task.limits.some((it) => taken.has(semaphoreOf(it))),
+          );
           // The first try fails if its pool was filled since the last search.
-          expect((lines.takeHead() ?? lines.takeHead())?.key).toBe(first?.key);
+          expect((subqueues.takeHead() ?? subqueues.takeHead())?.key).toBe(first?.key);
           if (first) await start(first);
         } else if (act === "take elsewhere") {
           const first = sorted.find((task) => task.limits === limits);
           if (first) await start(first);
         } else {
-          const pool = poolOf(limits[0] as LimitRecord);
-          if (taken.delete(pool)) lines.room(pool);
-          else taken.add(pool);
+          const semaphore = semaphoreOf(limits[0] as LimitRecord);
+          if (taken.delete(semaphore)) subqueues.room(semaphore);
+          else taken.add(semaphore);
         }
       }
     }
@@ -223,7 +227,7 @@ test("lines: the next task is the first with permits when all tasks are sorted",
 });
 
 test("lines: evicted lines have one turn in a round, whoever takes", { tags: "long" }, async () => {
-  const { lines, store } = createLines();
+  const { subqueues, store } = createSubqueues();
   const keys = Array.from({ length: 20_300 }, (_, at) => `c${at}`);
   const heads: string[] = [];
   for (const [at, name] of keys.entries()) {
@@ -231,22 +235,22 @@ test("lines: evicted lines have one turn in a round, whoever takes", { tags: "lo
     for (const entry of entries) {
       const { key, value, modRevision } = entry;
       await store.commit([{ guards: [], writes: [put(key, value)] }]);
-      lines.updates.apply({ type: "put", key, modRevision, entry });
+      subqueues.updates.apply({ type: "put", key, modRevision, entry });
     }
     heads.push(entries[0]?.key ?? "");
   }
   const remove = async (key: string) => {
     const [result] = await store.commit([{ guards: [], writes: [del(key)] }]);
-    lines.updates.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
+    subqueues.updates.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
   };
   // Another worker serves all lines but the last hundred.
   for (const key of heads.slice(0, -100)) await remove(key);
   const served: string[] = [];
   while (served.length < 101) {
-    for (let reads = lines.refill(); reads.length > 0; reads = lines.refill()) {
+    for (let reads = subqueues.refill(); reads.length > 0; reads = subqueues.refill()) {
       await Promise.all(reads);
     }
-    const entry = lines.takeHead();
+    const entry = subqueues.takeHead();
     served.push(entry?.record.id ?? "");
     await remove(entry?.key ?? "");
   }

@@ -1,0 +1,72 @@
+import { expect, test } from "vitest";
+import { createVirtualClock } from "../../../testing/virtual-clock.ts";
+import { BlockedSubqueues } from "./blocked-subqueues.ts";
+
+const SEMAPHORES = 10_000;
+
+test("aside: what waits for many pools is let go in several turns of the event loop", async () => {
+  const clock = createVirtualClock();
+  let told = 0;
+  const blocked = new BlockedSubqueues<number>(clock, () => {
+    told += 1;
+  });
+  const place = (semaphore: number) => String(semaphore).padStart(5, "0");
+  for (let semaphore = 0; semaphore < SEMAPHORES; semaphore += 1)
+    blocked.put(`pool/${semaphore}`, place(semaphore), semaphore);
+  expect(blocked.room(undefined)).toBe(true);
+  expect(blocked.first).toEqual([place(0), 0]);
+  expect(blocked.freed).toBeLessThan(SEMAPHORES / 2);
+  // One that is asked for by name need not wait for the others.
+  blocked.room(`pool/${SEMAPHORES - 1}`);
+  expect(blocked.waitsFor(`pool/${SEMAPHORES - 1}`)).toBe(false);
+  await clock.settle();
+  expect(blocked.freed).toBe(SEMAPHORES);
+  expect(told).toBeGreaterThan(1);
+});
+
+test("aside: what waits for the same time is let go in several turns", async () => {
+  const clock = createVirtualClock();
+  const freed: number[] = [];
+  const blocked: BlockedSubqueues<number> = new BlockedSubqueues(clock, () =>
+    freed.push(blocked.freed),
+  );
+  for (let semaphore = 0; semaphore < SEMAPHORES; semaphore += 1) {
+    blocked.put(`pool/${semaphore}`, String(semaphore).padStart(5, "0"), semaphore);
+    blocked.wakeAt(`pool/${semaphore}`, clock.now() + 1_000);
+  }
+  // The pause of this pool was ended sooner.
+  blocked.wakeAt("pool/7", clock.now() + 500);
+  await clock.advance(500);
+  expect(blocked.first).toEqual(["00007", 7]);
+  await clock.advance(500);
+  expect(freed.length).toBeLessThan(10);
+  expect(freed[1]).toBeLessThan(SEMAPHORES / 2);
+  expect(freed.at(-1)).toBe(SEMAPHORES);
+  expect(blocked.first).toEqual(["00000", 0]);
+});
+
+test("aside: it is short while something waits for a pool without a permit", () => {
+  const blocked = new BlockedSubqueues<number>(createVirtualClock(), () => {});
+  expect(blocked.isShort).toBe(false);
+  blocked.put("pool/a", "2", 2);
+  expect(blocked.isShort).toBe(true);
+  blocked.delete("pool/a", "2");
+  expect(blocked.isShort).toBe(false);
+  blocked.put("pool/a", "3", 3);
+  expect(blocked.isShort).toBe(true);
+  blocked.room("pool/a");
+  expect(blocked.isShort).toBe(false);
+  expect(blocked.first).toEqual(["3", 3]);
+});
+
+test("aside: an item that moves to another pool does not hide those behind it", () => {
+  const blocked = new BlockedSubqueues<number>(createVirtualClock(), () => {});
+  blocked.put("pool/a", "1", 1);
+  blocked.put("pool/a", "2", 2);
+  blocked.room("pool/a");
+  blocked.delete("pool/a", "1");
+  blocked.put("pool/b", "1", 1);
+  blocked.room("pool/b");
+  blocked.delete("pool/b", "1");
+  expect(blocked.first).toEqual(["2", 2]);
+});
