@@ -78,13 +78,13 @@ async function perSecond(count: number, action: () => Promise<unknown>): Promise
 
 async function enqueueSingles(queue: string): Promise<void> {
   let left = tasks;
-  const lane = async () => {
+  const loop = async () => {
     while (left > 0) {
       left -= 1;
       await empty.delay(input, { queue });
     }
   };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
+  await Promise.all(Array.from({ length: IN_FLIGHT }, loop));
 }
 
 async function measureLatency(queue: string): Promise<Figures> {

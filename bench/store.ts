@@ -105,12 +105,12 @@ async function rates(store: Store, width: number, name: string): Promise<Figures
     for await (const _ of store.watch(range, { after: revision, signal: watched.signal }));
   })();
   const enqueue = await measure(`enqueue, ${width} at once`, () =>
-    inLanes(width, async (index) => {
+    mapConcurrent(width, async (index) => {
       revisions[index] = await commit(store, mix.enqueue, idOf(name, index), 0);
     }),
   );
   const attempt = await measure(`take and finish, ${width} at once`, () =>
-    inLanes(width, async (index) => {
+    mapConcurrent(width, async (index) => {
       let fence = revisions[index] ?? 0;
       for (const template of mix.attempt) {
         fence = await commit(store, template, idOf(name, index), fence);
@@ -128,12 +128,12 @@ async function commit(store: Store, template: PartTemplate, id: string, fence: n
   return result.revision;
 }
 
-async function inLanes(width: number, act: (index: number) => Promise<void>): Promise<void> {
+async function mapConcurrent(width: number, act: (index: number) => Promise<void>): Promise<void> {
   let next = 0;
-  const lane = async () => {
+  const loop = async () => {
     while (next < tasks) await act(next++);
   };
-  await Promise.all(Array.from({ length: width }, lane));
+  await Promise.all(Array.from({ length: width }, loop));
 }
 
 async function measure(name: string, act: () => Promise<void>): Promise<Figures> {

@@ -20,7 +20,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type App, createApp, defineTask } from "etask";
 import { encrypt } from "etask/codec";
-import { inLanes } from "../src/base/async/lanes.ts";
+import { mapConcurrent } from "../src/base/async/map-concurrent.ts";
 import { readOptions } from "../test/support/program-options.ts";
 import { etaskContenders } from "./peers/contenders/etask.ts";
 import { sharesOf } from "./shares.ts";
@@ -124,7 +124,7 @@ async function throughput(app: App, variant: Variant): Promise<Speed> {
     variant === "encrypted manually" ? delayManually() : empty.delay(input, options);
   const before = process.cpuUsage();
   const ms = await timed(async () => {
-    await inLanes(calls, delay, 1_000);
+    await mapConcurrent(calls, delay, 1_000);
     await work(app, tasks);
   });
   const { user, system } = process.cpuUsage(before);

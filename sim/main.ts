@@ -107,13 +107,13 @@ async function many(first: number, runs: number): Promise<void> {
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
   const left = firsts.values();
-  const lane = async () => {
+  const loop = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
       answers.push(await inProcess(program.path, { ...given, first: from, count }));
     }
   };
-  await Promise.all(Array.from({ length: jobs }, lane));
+  await Promise.all(Array.from({ length: jobs }, loop));
   const all = sumOf(answers);
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);

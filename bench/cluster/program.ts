@@ -43,10 +43,14 @@ async function send({ load, queues, rate, seconds, timed }: Commands["send"]): P
   const startedAt = nowMs();
   for (const { atMs, lastsMs } of arrivals) {
     await sleepUntil(startedAt + atMs);
-    const turn = calls.length;
-    const producer = producers[turn % producers.length] as Producer;
-    const queue = queues[turn % queues.length] as string;
-    const job = { ...randomJobOf(INPUT_BYTES), lastsMs, customer: `customer-${turn % CUSTOMERS}` };
+    const iteration = calls.length;
+    const producer = producers[iteration % producers.length] as Producer;
+    const queue = queues[iteration % queues.length] as string;
+    const job = {
+      ...randomJobOf(INPUT_BYTES),
+      lastsMs,
+      customer: `customer-${iteration % CUSTOMERS}`,
+    };
     const call = producer.send(timed ? { ...job, at: nowMs() } : job, queue);
     // `endRow` reports the error.
     call.catch(() => {});

@@ -26,7 +26,7 @@ export interface Row {
   readonly title: string;
   readonly group: "work" | "opening" | "wire";
   /** It is sensitive to CPU time and needs much of it, so systems take turns. */
-  readonly inTurns?: true;
+  readonly isExclusive?: true;
   readonly measure: Measure;
 }
 
@@ -46,7 +46,7 @@ export const ROWS: readonly Row[] = [
   rowOf("work", "key", "the next task of a key, under `running: 1`", keyPauses),
   {
     ...rowOf("work", "slot", "a slot's pause in a backlog, with ten slots", slotPauses),
-    inTurns: true,
+    isExclusive: true,
   },
   rowOf("opening", "open-app", "opening an app, and the first enqueue", openApp),
   rowOf("opening", "open-worker", "opening a worker, to its first start", openWorker),

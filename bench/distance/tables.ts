@@ -46,7 +46,7 @@ export function measureTables(
   tables: readonly Table[],
   roundTripMs: number,
 ): Promise<Column[]> {
-  const inTurn = createTurns();
+  const exclusively = createMutex();
   return measureSideBySide(systems, async (system, signal) => {
     setMaxListeners(0, signal);
     const trials = tables
@@ -59,7 +59,7 @@ export function measureTables(
     try {
       for (const trial of trials) {
         const measure = () => trial.measure(deployment, trial.workers);
-        const spread = spreadOf(await (trial.inTurns ? inTurn(measure) : measure()));
+        const spread = spreadOf(await (trial.isExclusive ? exclusively(measure) : measure()));
         if (spread === undefined) throw new Error(`${trial.name} has no samples. Raise --rtt.`);
         cells.set(trial, rounded(spread.median));
         say(
@@ -90,7 +90,7 @@ function rounded(value: number): string {
 }
 
 /** Returns a function that runs one action at a time. */
-function createTurns(): <Result>(action: () => Promise<Result>) => Promise<Result> {
+function createMutex(): <Result>(action: () => Promise<Result>) => Promise<Result> {
   let last: Promise<unknown> = Promise.resolve();
   return (action) => {
     const result = last.then(action);

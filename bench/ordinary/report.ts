@@ -1,6 +1,6 @@
 import { row, shown } from "../peers/report/markdown.ts";
+import type { Measured, Series } from "./alternation.ts";
 import type { Slice } from "./deployment.ts";
-import type { Measured, Series } from "./turns.ts";
 
 /** The figures that are compared, with the titles of their columns. */
 const COLUMNS: readonly (readonly [keyof Slice, string])[] = [

@@ -46,7 +46,7 @@ export function enqueueBulk(
   { count, bytes, forMs, progress, lastsMs, at, customers, ...given }: Commands["bulk"],
 ): Promise<Sent> {
   const more = { ...(progress && { progress }), ...(lastsMs && { lastsMs }), ...(at && { at }) };
-  const next = byTurns({ ...jobOf(bytes), ...more }, customers);
+  const next = roundRobin({ ...jobOf(bytes), ...more }, customers);
   const to = destinationOf(given);
   return sendAll({ count, forMs, callers: CHUNKS_IN_FLIGHT, most: CHUNK }, (size) =>
     client.enqueueMany(Array.from({ length: size }, next), to),
@@ -59,12 +59,12 @@ function destinationOf({ queue, dueAt, limit }: Destination): Destination {
 }
 
 /** Gives the job to one customer after the other, where there are some. */
-function byTurns(job: Job, customers: readonly string[] = []): () => Job {
+function roundRobin(job: Job, customers: readonly string[] = []): () => Job {
   const jobs = customers.map((customer): Job => ({ ...job, customer }));
-  let turns = 0;
+  let calls = 0;
   return () => {
-    turns += 1;
-    return jobs[turns % jobs.length] ?? job;
+    calls += 1;
+    return jobs[calls % jobs.length] ?? job;
   };
 }
 
@@ -200,7 +200,7 @@ export async function awaitResults(
 ): Promise<AwaitReply> {
   const { call } = client;
   if (call === undefined) throw new Error("This client cannot wait for results.");
-  const next = byTurns(jobOf(bytes), customers);
+  const next = roundRobin(jobOf(bytes), customers);
   const to = destinationOf(given);
   const results: number[] = [];
   const startedAt = performance.now();

@@ -24,7 +24,7 @@ export async function startRelay(
   let bytes = 0;
   let receivedBytes = 0;
   const forward = (from: Socket, to: Socket, openAt: number) => {
-    const inOrder = createLane();
+    const inOrder = createDelayQueue();
     const later = (act: () => void) => inOrder(link.carry(Math.max(openAt, monotonicMs())), act);
     sockets.add(from);
     from.on("error", () => {});
@@ -61,7 +61,7 @@ export async function startRelay(
 }
 
 /** Returns a function that runs actions in the order of its calls, and none before its time. */
-function createLane(): (at: number, act: () => void) => void {
+function createDelayQueue(): (at: number, act: () => void) => void {
   const waiting: { readonly at: number; readonly act: () => void }[] = [];
   const flush = () => {
     while (waiting[0] && waiting[0].at <= monotonicMs()) waiting.shift()?.act();

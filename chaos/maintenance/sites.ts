@@ -100,7 +100,7 @@ export async function etcdSite(): Promise<Site> {
     await Promise.all(some.map((member) => member.restart()));
     for (const member of some) await insist(() => member.ctl("endpoint", "health"));
   };
-  const restartInTurn = async () => {
+  const restartOneByOne = async () => {
     for (const member of members) await restart([member], RESTARTS_MS[0]);
   };
   return {
@@ -109,7 +109,7 @@ export async function etcdSite(): Promise<Site> {
       { name: "second", store },
     ],
     operations: [
-      { name: "a rolling restart", run: restartInTurn },
+      { name: "a rolling restart", run: restartOneByOne },
       ...restarts((downMs) => restart(members, downMs)),
     ],
     [Symbol.asyncDispose]: async () => cluster[Symbol.asyncDispose](),

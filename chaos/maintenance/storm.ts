@@ -6,7 +6,7 @@
  * the store's role cannot read its rows to prove that they have survived.
  */
 import { type App, createApp } from "etask";
-import { inLanes } from "../../src/base/async/lanes.ts";
+import { mapConcurrent } from "../../src/base/async/map-concurrent.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { insist } from "../places/operator.ts";
 import { Fleet } from "./fleet.ts";
@@ -104,7 +104,7 @@ async function findUnsuccessful(app: App, ids: readonly string[]): Promise<strin
     const { state, reasons } = await insist(() => app.tasks.why(id));
     return state === "succeeded" ? [] : [`${id} is ${state}: ${reasons[0].text}`];
   };
-  return (await inLanes(ids, check)).flat();
+  return (await mapConcurrent(ids, check)).flat();
 }
 
 async function findMisbooked(site: Site, ids: readonly string[]): Promise<string[]> {

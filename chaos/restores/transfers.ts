@@ -7,7 +7,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { type App, createApp } from "etask";
-import { inLanes } from "../../src/base/async/lanes.ts";
+import { mapConcurrent } from "../../src/base/async/map-concurrent.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { fieldsIn } from "../../src/base/values/json.ts";
 import { stepKey } from "../../src/task/keys/step-keys.ts";
@@ -57,9 +57,9 @@ export async function runTransfers(site: Site, plan: TransfersPlan): Promise<str
       plan.say(`restore ${round} of ${plan.restores}`);
     }
     const exists = (id: string) => insist(() => app.tasks.get(id));
-    const lost = (await inLanes(ids, async (id) => ((await exists(id)) ? [] : [id]))).flat();
+    const lost = (await mapConcurrent(ids, async (id) => ((await exists(id)) ? [] : [id]))).flat();
     plan.say(`${lost.length} enqueues were lost, and are repeated`);
-    await inLanes(lost, enqueue);
+    await mapConcurrent(lost, enqueue);
     const wrong = await findWrong(app, site, ids);
     // Otherwise the run has proved nothing.
     return lost.length > 0 ? wrong : [...wrong, "No restore has lost an enqueue."];
@@ -87,7 +87,7 @@ async function findWrong(app: App, site: Site, ids: readonly string[]): Promise<
     }
     return wrong;
   };
-  return (await inLanes(ids, check)).flat();
+  return (await mapConcurrent(ids, check)).flat();
 }
 
 function startWorkers({ url }: Site): Promise<ChildProcess[]> {

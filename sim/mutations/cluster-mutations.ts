@@ -16,7 +16,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.5.0",
     edits: [
       {
-        file: "src/worker/take/turns/own-mark.ts",
+        file: "src/worker/take/arbiter/own-mark.ts",
         find: "if (this.#hasEnded || session",
         replace: "if (!this.#hasEnded || session",
       },
@@ -36,7 +36,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/turns/helping.ts",
+        file: "src/worker/take/arbiter/helping.ts",
         find: "const SEARCH_MS = 1_600;",
         replace: "const SEARCH_MS = 60_000;",
       },
@@ -57,12 +57,12 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.5.0",
     edits: [
       {
-        file: "src/worker/take/turns/helping.ts",
+        file: "src/worker/take/arbiter/helping.ts",
         find: "first === undefined || order < aheadOfOwn(first)",
         replace: "first === undefined",
       },
       {
-        file: "src/worker/take/turns/helping.ts",
+        file: "src/worker/take/arbiter/helping.ts",
         find: "else this.#leads.push(...leads);",
         replace: "",
       },
@@ -86,7 +86,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.5.0",
     edits: [
       {
-        file: "src/worker/take/turns/own-first.ts",
+        file: "src/worker/take/arbiter/own-first.ts",
         find: "const LEAD_MS = 2_000;",
         replace: "const LEAD_MS = 3_600_000;",
       },
@@ -110,7 +110,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/turns/subqueue-choice.ts",
+        file: "src/worker/take/arbiter/subqueue-choice.ts",
         find: "permits.room(limits) < entries.length",
         replace: "permits.room(limits) < 1",
       },

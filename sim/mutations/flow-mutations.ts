@@ -290,12 +290,12 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
       { file: "src/worker/take/next-taker.ts", find: " && helping.nothingWaits", replace: "" },
       // Otherwise the worker finds those tasks between two steps, and follows their shards.
       {
-        file: "src/worker/take/turns/helping.ts",
+        file: "src/worker/take/arbiter/helping.ts",
         find: "    if (!hadRoom || this.#searchingSince !== undefined) return;",
         replace: "    return;",
       },
       {
-        file: "src/worker/take/turns/helping.ts",
+        file: "src/worker/take/arbiter/helping.ts",
         find: "if (isWanted || needed.has(head.shard))",
         replace: "if (false)",
       },

@@ -433,9 +433,9 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "queues with a single list for all customers",
     edits: [
       {
-        file: "src/worker/take/limits/line-turns.ts",
-        find: "    this.#turnsHad += 1;\n",
-        replace: "    if (fair) return;\n    this.#turnsHad += 1;\n",
+        file: "src/worker/take/limits/round-robin.ts",
+        find: "    this.#serial += 1;\n",
+        replace: "    if (fair) return;\n    this.#serial += 1;\n",
       },
     ],
     caughtBy: ["turns"],

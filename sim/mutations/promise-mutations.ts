@@ -119,7 +119,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.7.0",
     edits: [
       {
-        file: "src/worker/take/turns/helping.ts",
+        file: "src/worker/take/arbiter/helping.ts",
         find: "return amongOwn(lead.order) < aheadOfOwn(order);",
         replace: "return false;",
       },

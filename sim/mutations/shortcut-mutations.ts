@@ -57,7 +57,7 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     name: "a worker keeps its permit",
     bug: "A permit goes from task to task of one worker, while a task that it cannot see waits for it.",
     source,
-    edits: [{ file: SUCCESSOR, find: "!turns.candidates.seesAllTasks", replace: "!turns" }],
+    edits: [{ file: SUCCESSOR, find: "!arbiter.candidates.seesAllTasks", replace: "!arbiter" }],
     caughtBy: ["M5"],
     when: "No fault: the queues of two workers share a limit, and one has a backlog.",
     plan: {

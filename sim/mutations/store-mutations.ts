@@ -248,7 +248,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/store/group-commit-store.ts",
-        find: "      if (call.turns.awaited === 0) this.#makeReady(call);",
+        find: "      if (call.locks.awaited === 0) this.#makeReady(call);",
         replace: "      this.#makeReady(call);",
       },
     ],

@@ -147,8 +147,12 @@ async function settle(
   const { scheduler } = scene.network;
   const hasFailed = () => scene.findings.length > 0;
   const until = scheduler.now + SETTLE_MS_MAX;
-  for (let turn = 0; !hasFailed() && left().length > 0 && scheduler.now < until; turn += 1) {
-    if (turn % 10 === 0) act().catch(() => {});
+  for (
+    let iteration = 0;
+    !hasFailed() && left().length > 0 && scheduler.now < until;
+    iteration += 1
+  ) {
+    if (iteration % 10 === 0) act().catch(() => {});
     await scheduler.run(scheduler.now + 200, hasFailed);
   }
   return hasFailed() ? [] : left();

@@ -46,9 +46,9 @@ export function checkOrder(room: Room, verdicts: Verdicts): void {
       if (pass.taken.priority === left.priority) checkAge(room, pass, verdicts);
       else checkPriority(room, pass, verdicts);
     }
-    checkTurns(room, "turns: kinds", equal, (phase) => [String(isPlain(phase))], verdicts);
+    checkRoundRobin(room, "turns: kinds", equal, (phase) => [String(isPlain(phase))], verdicts);
     const keyed = equal.filter(({ taken }) => !isPlain(taken) && !isPlain(left));
-    checkTurns(room, "turns: keys", keyed, keysOf, verdicts);
+    checkRoundRobin(room, "turns: keys", keyed, keysOf, verdicts);
   }
 }
 
@@ -193,7 +193,7 @@ function wasSentLater({ journal: { orders } }: Room, { taken, left }: Pass): boo
  * While a task waits and nothing starts that shares a group with it, the tasks of no other groups
  * have two turns.
  */
-function checkTurns(
+function checkRoundRobin(
   room: Room,
   rule: Rule,
   passes: readonly Pass[],
@@ -206,7 +206,7 @@ function checkTurns(
   const mayBeOwn = (phase: Phase) =>
     groupsOf(phase).some((group) => own.includes(group)) ||
     (isPlain(left) && mayHaveKeptPermits(phase));
-  const ownTurns = room.waits
+  const ownStarts = room.waits
     .filter((wait) => wait.queue === left.queue && mayBeOwn(wait))
     .map(({ until }) => until);
   const others = passes.filter(
@@ -217,16 +217,16 @@ function checkTurns(
   for (const its of byGroup.values()) {
     for (const [index, pass] of its.entries()) {
       const { taken, waited } = pass;
-      const from = its[index - turnLength(room, pass)]?.taken.from;
+      const from = its[index - weightOf(room, pass)]?.taken.from;
       // A key without waiting tasks leaves the turns, and returns to them by age.
       const waitedSince = taken.task.phases.find(({ next }) => next === taken)?.from ?? taken.from;
       if (from === undefined || from < Math.max(waited.from, waitedSince + TOGETHER_MS)) continue;
-      const hadTurn = ownTurns.some(
+      const wasServed = ownStarts.some(
         (at) => from - TOGETHER_MS <= at && at <= taken.from + TOGETHER_MS,
       );
-      verdicts.expect(rule, left.task.id, hadTurn, () => {
-        const lastTurn = Math.max(waited.from, ...ownTurns.filter((at) => at < from));
-        const firstPass = its.find((each) => each.taken.from >= lastTurn)?.taken.from ?? from;
+      verdicts.expect(rule, left.task.id, wasServed, () => {
+        const lastServed = Math.max(waited.from, ...ownStarts.filter((at) => at < from));
+        const firstPass = its.find((each) => each.taken.from >= lastServed)?.taken.from ?? from;
         const isBrief = from - firstPass <= APPROXIMATE_MS;
         return [
           `it has waited from ${timeText(from)} to ${timeText(taken.from)}, while ` +
@@ -260,7 +260,7 @@ function enqueuedAt(room: Room, { id, parent, order, tick }: Task): number {
 }
 
 /** The tasks that a key starts in one turn. */
-function turnLength({ journal }: Room, { taken, waited }: Pass): number {
+function weightOf({ journal }: Room, { taken, waited }: Pass): number {
   const numbers = taken.limits
     .filter(({ kind }) => kind === "ready")
     .flatMap((fair) => valuesIn(limitNumbers(journal, fair), waited));

@@ -177,9 +177,9 @@ function checkUndoOrder({ steps, hasRace, until }: Run, task: Task, verdicts: Ve
   for (const [index, undo] of undos.entries()) {
     const before = undos[index - 1];
     if (!before || before.step === undo.step) continue;
-    const isInTurn =
+    const isReaction =
       before.until <= undo.from && steps.indexOf(undo.step) < steps.indexOf(before.step);
-    verdicts.expect("steps: undo", task.id, isInTurn, () => [
+    verdicts.expect("steps: undo", task.id, isReaction, () => [
       `the undo of ${undo.step.name} has begun after that of ${before.step.name}, or beside it`,
     ]);
   }

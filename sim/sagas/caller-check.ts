@@ -2,7 +2,7 @@
 import type { Writer } from "../network/network.ts";
 import type { Find } from "./check.ts";
 import type { Answer, Call, Diary } from "./diary.ts";
-import type { Lineage, Turn } from "./lineage.ts";
+import type { Lineage, RevisionChanges } from "./lineage.ts";
 
 /** Without faults an operation takes a few round trips, unless it polls. */
 const CALL_MS_MAX = 1_000;
@@ -32,22 +32,22 @@ export class CallerCheck {
   }
 
   /** Checks one revision. */
-  step(turn: Turn, writer: Writer | undefined): void {
+  step(changes: RevisionChanges, writer: Writer | undefined): void {
     // A request that its sender has given up may belong to an earlier operation.
     const call = writer && !writer.late ? this.#diary.calls.get(writer.process.name) : undefined;
     for (const open of this.#diary.calls.values()) {
-      const isRemoved = this.#removing.has(open.id) || (open !== call && removes(turn, open.id));
+      const isRemoved = this.#removing.has(open.id) || (open !== call && removes(changes, open.id));
       const isJoining = isRemoved && !this.#firsts.has(open);
       if (isJoining && open.operation.kind === "remove") this.#finishers.add(open);
     }
-    if (call) this.#checkCommit(turn, call);
-    for (const { id, revision } of turn.runs) {
+    if (call) this.#checkCommit(changes, call);
+    for (const { id, revision } of changes.runs) {
       if (this.#removing.has(id)) this.#find("R2", revision, id, "it runs although half removed");
     }
     this.#removing = new Set(this.#lineage.removing);
     for (const id of this.#removing) {
       if (!this.#lineage.isListed(id) || this.#lineage.now(id)?.spec.parent) continue;
-      this.#find("R3", turn.revision, id, "it is listed as failed although half removed");
+      this.#find("R3", changes.revision, id, "it is listed as failed although half removed");
     }
     call?.committed();
   }
@@ -70,7 +70,7 @@ export class CallerCheck {
     }
   }
 
-  #checkCommit({ revision, events }: Turn, call: Call): void {
+  #checkCommit({ revision, events }: RevisionChanges, call: Call): void {
     const { id, operation } = call;
     const keys = events.map(({ key }) => key).filter((key) => !INCIDENTAL.test(key));
     // Anybody may finish a removal, or delete the signals that a retry has discarded.
@@ -93,12 +93,12 @@ export class CallerCheck {
 }
 
 /** Whether a revision deletes a task. A small one is removed without a recorded intent. */
-function removes({ events }: Turn, id: string): boolean {
+function removes({ events }: RevisionChanges, id: string): boolean {
   return events.some(({ type, key }) => type === "delete" && key === `task/${id}#spec`);
 }
 
 /** Whether a commit makes a step ready that waited for its retry. */
-function endsBackoffBelow(id: string, events: Turn["events"]): boolean {
+function endsBackoffBelow(id: string, events: RevisionChanges["events"]): boolean {
   const has = (type: string, prefix: string) =>
     events.some((event) => event.type === type && event.key.startsWith(prefix));
   const isBelow = has("put", `task/${id}/`) && !has("put", `task/${id}#`);

@@ -5,7 +5,7 @@ import { isNoted, type TaskStep, undoes } from "../oracle/task-step.ts";
 import type { Run } from "../world/ledger.ts";
 import type { Find } from "./check.ts";
 import type { Diary } from "./diary.ts";
-import type { Lineage, Turn } from "./lineage.ts";
+import type { Lineage, RevisionChanges } from "./lineage.ts";
 import { GIVEN_LIMIT } from "./plan-sagas.ts";
 import { costOf, LIMITS, SAGAS, type SagaInput, tenantOf } from "./program.ts";
 
@@ -26,24 +26,24 @@ export class ChangeCheck {
   }
 
   /** Checks one revision. */
-  step(turn: Turn): void {
-    for (const [id, before] of turn.specs) {
+  step(changes: RevisionChanges): void {
+    for (const [id, before] of changes.specs) {
       const { spec } = this.#lineage.now(id) ?? {};
       if (!spec) this.#unready.delete(id);
       if (!spec || !SAGAS.includes(spec.name) || spec.parent) continue;
       if (!before && spec.dueAt !== undefined) this.#unready.add(id);
-      const run = turn.runs.find((step) => step.id === id);
+      const run = changes.runs.find((step) => step.id === id);
       const loops = run !== undefined && this.#loops(run);
       // A call that starts the task brings its own options.
-      const isCalled = turn.events.some(({ key }) => key === `mail/${id}#/~start/input`);
+      const isCalled = changes.events.some(({ key }) => key === `mail/${id}#/~start/input`);
       const last = isCalled ? undefined : before;
       const isNew = !isDeepStrictEqual(last?.input, spec.input) || spec.byName !== undefined;
       if (isNew && !loops) this.#tenants.set(id, tenantOf(spec.input as SagaInput));
-      if (!spec.byName) this.#checkLimits(turn.revision, spec);
-      if (last) this.#checkKept(turn.revision, last, spec, loops);
+      if (!spec.byName) this.#checkLimits(changes.revision, spec);
+      if (last) this.#checkKept(changes.revision, last, spec, loops);
     }
-    for (const step of turn.runs) if (!this.#loops(step)) this.#unready.add(step.id);
-    for (const step of turn.steps) if (!isNoted(step)) this.#checkDeadline(step);
+    for (const step of changes.runs) if (!this.#loops(step)) this.#unready.add(step.id);
+    for (const step of changes.steps) if (!isNoted(step)) this.#checkDeadline(step);
   }
 
   /** A handler starts. A restart may have left it to the worker to add the limits. */

@@ -3,7 +3,7 @@ import type { WatchEvent } from "../../src/store/store.ts";
 import { decodeStep } from "../../src/task/steps/step-record.ts";
 import type { Find } from "./check.ts";
 import type { Work } from "./diary.ts";
-import type { Lineage, Turn } from "./lineage.ts";
+import type { Lineage, RevisionChanges } from "./lineage.ts";
 
 /** Compares the keys that handlers got with the tasks as they were taken. */
 export class KeyCheck {
@@ -26,7 +26,7 @@ export class KeyCheck {
   }
 
   /** Reads one revision. */
-  step({ revision, events, steps, specs }: Turn): void {
+  step({ revision, events, steps, specs }: RevisionChanges): void {
     for (const [id, before] of specs) {
       const { spec } = this.#lineage.now(id) ?? {};
       if (before || !spec || spec.parent) continue;

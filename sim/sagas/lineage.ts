@@ -19,7 +19,7 @@ export interface Edition {
 }
 
 /** A revision, and what it has done to tasks. */
-export interface Turn extends WatchBatch {
+export interface RevisionChanges extends WatchBatch {
   readonly steps: readonly TaskStep[];
   /** The specs that it has written or deleted, as they were before; `undefined` if new. */
   readonly specs: ReadonlyMap<string, SpecRecord | undefined>;
@@ -43,7 +43,7 @@ export class Lineage {
   }
 
   /** Reads one revision, which `HistoryCheck` has replayed already. */
-  step(batch: WatchBatch, steps: readonly TaskStep[]): Turn {
+  step(batch: WatchBatch, steps: readonly TaskStep[]): RevisionChanges {
     const specs = new Map<string, SpecRecord | undefined>();
     for (const event of batch.events) {
       if (event.key.startsWith("removing/")) {

@@ -2,7 +2,7 @@
 import { isFinal } from "../../src/task/records/state.ts";
 import { isNoted, type TaskStep, undoes } from "../oracle/task-step.ts";
 import type { Find } from "./check.ts";
-import type { Lineage, Turn } from "./lineage.ts";
+import type { Lineage, RevisionChanges } from "./lineage.ts";
 
 /** Judges takes and permits by the tasks that were open when a workflow began its run. */
 export class OldWorkCheck {
@@ -19,7 +19,7 @@ export class OldWorkCheck {
   }
 
   /** Checks one revision. */
-  step({ steps, runs, specs }: Turn): void {
+  step({ steps, runs, specs }: RevisionChanges): void {
     const isOpen = (id: string) => this.#lineage.isOpen(id);
     for (const { id, before, next } of steps) {
       if (!next || isFinal(next.state)) this.#repairs.delete(id);

@@ -50,7 +50,7 @@ type Enqueue = (order: Order) => Promise<void>;
 
 const END_MS_MAX = 6_000;
 /** The last operation that each process has begun. */
-const TURNS = new WeakMap<App, Promise<unknown>>();
+const LAST_CALLS = new WeakMap<App, Promise<unknown>>();
 
 /** Executes the operations, whether or not the earlier ones are refused. */
 export async function operate({ id, operations }: OperatorAct, doer: Performer, enqueue: Enqueue) {
@@ -60,9 +60,11 @@ export async function operate({ id, operations }: OperatorAct, doer: Performer, 
       await refusalOf(app.tasks.handle(id).settle({ timeout: END_MS_MAX }));
       continue;
     }
-    const turn = Promise.resolve(TURNS.get(app)).then(() => call(id, operation, doer, enqueue));
-    TURNS.set(app, turn);
-    await turn;
+    const queued = Promise.resolve(LAST_CALLS.get(app)).then(() =>
+      call(id, operation, doer, enqueue),
+    );
+    LAST_CALLS.set(app, queued);
+    await queued;
   }
 }
 

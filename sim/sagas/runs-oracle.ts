@@ -57,11 +57,11 @@ export class RunsOracle {
 
   /** Checks one revision, which the oracle has replayed already. */
   step(batch: WatchBatch, steps: readonly TaskStep[]): void {
-    const turn = this.#lineage.step(batch, steps);
-    this.#callers.step(turn, this.#network.writer);
-    this.#changes.step(turn);
-    for (const check of this.#others) check.step(turn);
-    tally(turn, this.#lineage, this.#diary);
+    const changes = this.#lineage.step(batch, steps);
+    this.#callers.step(changes, this.#network.writer);
+    this.#changes.step(changes);
+    for (const check of this.#others) check.step(changes);
+    tally(changes, this.#lineage, this.#diary);
   }
 
   /** A handler starts. */

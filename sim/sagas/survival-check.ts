@@ -4,7 +4,7 @@ import type { WatchEvent } from "../../src/store/store.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import { type TaskStep, undoes } from "../oracle/task-step.ts";
 import type { Find } from "./check.ts";
-import type { Lineage, Turn } from "./lineage.ts";
+import type { Lineage, RevisionChanges } from "./lineage.ts";
 
 /** The fields of interest in a signal, in the record of its acceptance, or in that of a step. */
 interface Fields {
@@ -45,7 +45,7 @@ export class SurvivalCheck {
   }
 
   /** Checks one revision. */
-  step({ revision, events, steps }: Turn): void {
+  step({ revision, events, steps }: RevisionChanges): void {
     const puts = events.flatMap((event) => {
       if (event.type !== "put" || !/^(mail|step)\//.test(event.key)) return [];
       return [{ ...(decodeJson(event.entry.value) as Fields), key: event.key }];

@@ -225,20 +225,22 @@ async function play(
       if (lateMs === undefined) return ask(ctx, part, name);
       return clock.sleep(lateMs).then(() => ask(ctx, part, name));
     });
-    const { results, turn = "" } = await waitFor(ctx, waits, requests);
+    const { results, branch = "" } = await waitFor(ctx, waits, requests);
     told(`${waits}: ${results}`);
     // The next steps depend on the results.
-    path += turn;
+    path += branch;
   }
   return undefined;
 }
 
-/** Requests the steps of a stage. `turn` is one character that depends on the winner of a race. */
+/**
+ * Requests the steps of a stage. `branch` is one character that depends on the winner of a race.
+ */
 export async function waitFor(
   ctx: TaskContext,
   waits: Stage["waits"],
   requests: readonly (() => Promise<unknown>)[],
-): Promise<{ readonly results: string; readonly turn?: string }> {
+): Promise<{ readonly results: string; readonly branch?: string }> {
   const steps = () => requests.map((request) => request());
   switch (waits) {
     case "all":
@@ -248,19 +250,19 @@ export async function waitFor(
     case "first": {
       const numbered = steps().map(async (step, at) => `${at} ${await outcome(step)}`);
       const results = await Promise.race(numbered);
-      return { results, turn: results.charAt(0) };
+      return { results, branch: results.charAt(0) };
     }
     case "race": {
       // Only bare steps are cancelled when they lose, so the result cannot name the winner.
       const results = await outcome(ctx.race(steps()));
-      return { results, turn: String(results.length % 10) };
+      return { results, branch: String(results.length % 10) };
     }
     case "branches": {
       const race = ctx.race(Object.fromEntries(requests.entries()));
       const results = await outcome(race);
       return {
         results,
-        turn: await race.then(
+        branch: await race.then(
           ({ name }) => String(name),
           () => "f",
         ),

@@ -91,12 +91,12 @@ export class SavedMessage {
     const { ctx, options } = this.turn;
     const store = async () => void (await options.save?.(await messageOf()));
     // One at a time, so that an older message never replaces a newer one.
-    const inTurn = () => {
+    const afterEarlier = () => {
       const stored = this.#saving.then(store);
       this.#saving = stored.catch(() => {});
       return stored;
     };
-    return ctx.step(name, inTurn, { retry: SAVE_RETRY });
+    return ctx.step(name, afterEarlier, { retry: SAVE_RETRY });
   }
 
   async #messageOf(chunks: Chunks): Promise<ai.UIMessage> {

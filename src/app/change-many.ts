@@ -1,5 +1,5 @@
 /** Changes the tasks that match a filter, including those of committed requests. */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import {
   carryOutMatching,
   isDecidedByRequest,
@@ -51,7 +51,7 @@ export async function changeMany(
   const wanted = deletesRequests && isDecidedByRequest(filter) ? stuck.slice(0, room) : [];
   const remove = async ({ id, entry }: StuckRequest) =>
     options.dryRun || (await deleteRequest(writer, entry)) ? [id] : [];
-  const ids = (await inLanes(wanted, remove)).flat();
+  const ids = (await mapConcurrent(wanted, remove)).flat();
   const done = report.done + ids.length;
   const skipped = report.skipped + stuck.length - ids.length;
   options.onProgress?.({ ids, done, skipped, cursor: undefined });

@@ -8,7 +8,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { shownPayload } from "../base/values/envelope.ts";
 import { PastStore } from "../store/past-store.ts";
 import { sizeOf } from "../store/range.ts";
@@ -141,7 +141,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
     nodes.set(stored.id, node);
   }
   const parents = [...nodes.values()].filter(({ stored }) => hasSteps(stored.state));
-  await inLanes(parents, async (node) => {
+  await mapConcurrent(parents, async (node) => {
     const { id } = node.stored;
     const [{ steps, passed }, unread, raced] = await Promise.all([
       readJournal(store, id, revision),
@@ -214,9 +214,9 @@ async function withPayloads(
   return {
     task: await view(task),
     ...rest,
-    steps: await inLanes(steps, async (step) => ({
+    steps: await mapConcurrent(steps, async (step) => ({
       ...step,
-      tasks: await inLanes(step.tasks, (each) => withPayloads(each, view)),
+      tasks: await mapConcurrent(step.tasks, (each) => withPayloads(each, view)),
     })),
   };
 }

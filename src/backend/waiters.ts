@@ -331,10 +331,10 @@ export class Waiters {
   #readEach(tasks: ReadonlyMap<string, ReadonlySet<Waiter>>): Promise<unknown> | undefined {
     if (tasks.size === 0) return undefined;
     const all = tasks.entries();
-    const lane = async () => {
+    const loop = async () => {
       for (const [id, waiters] of all) await this.#read(id, waiters);
     };
-    return Promise.all(Array.from({ length: READS_AT_ONCE }, lane));
+    return Promise.all(Array.from({ length: READS_AT_ONCE }, loop));
   }
 }
 

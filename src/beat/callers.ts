@@ -22,7 +22,7 @@
  * Each step is guarded by the entry and the task as they were read, so any number of these loops is
  * harmless. If the process dies, the next leader checks all agents.
  */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { dropDuePart, promotePart } from "../broker/moves/promote.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
@@ -217,7 +217,7 @@ class Callers implements ActingSink {
   ): Promise<number> {
     const { drained } = agent;
     const { store, clock } = this.#beat;
-    const heads = await inLanes([...waitlists.entries()], async ([index, waitlist]) =>
+    const heads = await mapConcurrent([...waitlists.entries()], async ([index, waitlist]) =>
       drained && index === 0
         ? drained.firstExempt(store, waitlist, most)
         : (await store.range(waitlist, { limit: most })).entries,

@@ -1,5 +1,5 @@
 /** Finds the tasks with `whileDrained` in the line of a drained agent, behind any others. */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { parseCallKey } from "../task/keys/call-keys.ts";
@@ -18,7 +18,7 @@ export class DrainedWaitlist {
     for await (const { entries, revision } of pagesOf(store, range)) {
       oldest = Math.min(oldest, revision);
       const fresh = entries.filter(({ modRevision }) => modRevision > searched);
-      const exempt = await inLanes(fresh, async ({ key }) => {
+      const exempt = await mapConcurrent(fresh, async ({ key }) => {
         const call = parseCallKey(key);
         return call !== undefined && runsWhileDrained(store, call.id);
       });

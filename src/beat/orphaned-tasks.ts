@@ -4,8 +4,9 @@
  * others, so the search reads all tasks. `doctor` and `store repair` share it; the Beat has
  * `damage-scan.ts`.
  */
-import { inLanes } from "../base/async/lanes.ts";
+
 import type { Runtime } from "../base/async/loop.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { idPrefixAt } from "../base/time/ids.ts";
 import { handKeyOf, isUnlisted, listsTask, relist } from "../broker/moves/relist.ts";
 import { isReclaimed } from "../broker/moves/rescue-grace.ts";
@@ -50,7 +51,7 @@ export async function orphansIn(store: Store, { groups }: TasksRead): Promise<Or
     const state = entry && mayBeRunning(entry) ? readOr(entry, decodeState) : undefined;
     return entry && state?.state === "running" ? [{ id, state, revision: entry.modRevision }] : [];
   });
-  const found = await inLanes(running, async ({ id, state, revision }) => {
+  const found = await mapConcurrent(running, async ({ id, state, revision }) => {
     const { worker } = state;
     if (worker === undefined) return [];
     if (listsTask(await getOnce(handKeyOf(state)), id)) {

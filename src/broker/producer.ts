@@ -1,7 +1,7 @@
 import { Breather } from "../base/async/breather.ts";
+import { KeyedMutex } from "../base/async/keyed-mutex.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { PendingCalls } from "../base/async/pending-calls.ts";
-import { TurnByKey } from "../base/async/turn-by-key.ts";
 import type { IdSource } from "../base/time/ids.ts";
 import type { BytesMax } from "../base/values/payload.ts";
 import { BoundedStore, boundedBy } from "../store/bounded-store.ts";
@@ -78,7 +78,7 @@ export class Producer {
   readonly #runtime: Runtime;
   readonly #payloadBytesMax: BytesMax;
   readonly #nextSequence: IdSource;
-  readonly #turns = new TurnByKey();
+  readonly #mutex = new KeyedMutex();
   readonly #tally = new EnqueuedTally();
   readonly #middleware: readonly Middleware[];
   readonly #limits: UsedLimits;
@@ -346,8 +346,8 @@ export class Producer {
       const enqueue = () => enqueueClaimed(store, this.#runtime.clock, encoded, extras);
       // All calls of a debounce change the same task, so concurrent ones would only conflict.
       // Of calls that replace each other, the last one must win.
-      const inTurn = () => this.#turns.pass(claim, enqueue);
-      receipt = await (debounce || spec.replace ? store.until(inTurn) : enqueue());
+      const locked = () => this.#mutex.pass(claim, enqueue);
+      receipt = await (debounce || spec.replace ? store.until(locked) : enqueue());
     }
     if (extras.draft) extras.draft.whenApplied(() => this.#count(spec, receipt));
     else this.#count(spec, receipt);

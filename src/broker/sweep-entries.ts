@@ -53,13 +53,13 @@ export async function sweepEntries(
     await pause(runtime, PAUSE_MS, signal);
   };
   const each = async <T>(items: Generator<T>, work: (item: T) => Promise<void>) => {
-    const lane = async () => {
+    const loop = async () => {
       for (const item of items) {
         if (signal.aborted) return;
         await work(item);
       }
     };
-    await Promise.all(Array.from({ length: atOnce }, lane));
+    await Promise.all(Array.from({ length: atOnce }, loop));
   };
   const sweepWorkflows = async (group: readonly Entry[]) => {
     const small = await readBounded(

@@ -86,7 +86,7 @@ export function play(
       ...policyOf(plan),
     });
   }
-  if ("chain" in plan) return inTurn(plan.chain, input, part);
+  if ("chain" in plan) return inSequence(plan.chain, input, part);
   if ("group" in plan) {
     const names = Object.entries(plan.group);
     return ctx.all(Object.fromEntries(names.map(([name, one]) => [name, part(one, input, name)])));
@@ -120,7 +120,7 @@ function policyOf({ retry, timeout }: TaskPlan): Pick<TaskPlan, "retry" | "timeo
  * Runs one part after the other. Tasks are all requested at once, so that each can start when the
  * one before has ended, without calling the handler in between.
  */
-function inTurn(
+function inSequence(
   parts: readonly Plan[],
   input: unknown,
   play: (part: Plan, input: unknown, name: string) => Promise<unknown>,
@@ -129,7 +129,7 @@ function inTurn(
   const part = parts[done] as Plan;
   const result = play(part, input, String(done + 1));
   if (done + 1 === parts.length) return result;
-  const goOn = (given: unknown) => inTurn(parts, given, play, done + 1);
+  const goOn = (given: unknown) => inSequence(parts, given, play, done + 1);
   return isInput(part) ? goOn(result) : result.then(goOn);
 }
 

@@ -1,6 +1,6 @@
 /** `etask tasks retry` with a filter. */
 import type { OperationInput } from "../app/operations/operation.ts";
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { counted } from "../base/text/counted.ts";
 import { momentMs } from "../base/time/moment.ts";
@@ -147,7 +147,7 @@ export async function retryEach(
 ): Promise<string[]> {
   const { output, clock } = run.cli;
   using stop = catchStopSignals(clock);
-  const retried = await inLanes(inputs, async (input) => {
+  const retried = await mapConcurrent(inputs, async (input) => {
     const { id } = input;
     if (stop.signal.aborted) return [];
     try {

@@ -64,12 +64,12 @@ export async function commitBulk(
       outcomes.fill({ kind: "missing", applied }, from, to);
     }
   };
-  const lane = async () => {
+  const loop = async () => {
     for (let chunk = chunks.next(); !failure && !chunk.done; chunk = chunks.next()) {
       await send(chunk.value.from, chunk.value.to);
     }
   };
-  await Promise.all(Array.from({ length: CHUNKS_IN_FLIGHT }, lane));
+  await Promise.all(Array.from({ length: CHUNKS_IN_FLIGHT }, loop));
   return { outcomes, error: failure?.error };
 }
 

@@ -117,8 +117,8 @@ class LeaseThread {
     this.#clock = clock;
     this.#postgres = isPostgres ? (storeLocationOf(source) as PostgresLocation) : undefined;
     this.#ended = earlier ? earlier.#ended : Promise.resolve();
-    const turn = isPostgres && earlier ? this.#afterEarlierThread(store) : Promise.resolve();
-    this.#ready = turn.then(() => this.#start(source));
+    const previous = isPostgres && earlier ? this.#afterEarlierThread(store) : Promise.resolve();
+    this.#ready = previous.then(() => this.#start(source));
     this.#ready.catch(() => this.#retire());
   }
 

@@ -12,7 +12,7 @@ import {
   withAuthor,
 } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
@@ -126,7 +126,7 @@ async function requireWholeInputs(
   const isOne = "input" in input && "id" in input && !("name" in input);
   if (!isOne && !("input" in Object(input.change))) return;
   const { ids } = isOne ? { ids: [input.id] } : Object(await run({ dryRun: true }));
-  await inLanes(ids as readonly string[], async (id) => {
+  await mapConcurrent(ids as readonly string[], async (id) => {
     const task = await app.tasks.get(id);
     if (!task || !altersInput?.(task)) return;
     throw new InvalidOptionsError(

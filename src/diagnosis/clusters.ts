@@ -4,7 +4,7 @@
  * cluster only if other attempts of their type succeed.
  */
 
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { digestOf } from "../base/values/digest.ts";
@@ -74,7 +74,7 @@ export async function checkClusters(
     (a, b) => sumOfTallies(b.rows).failed - sumOfTallies(a.rows).failed,
   );
   const distinct = [...groupBy(worst, keyOf).values()].slice(0, CLUSTERS_MAX);
-  const found = await inLanes(distinct, async ([first, ...others]) =>
+  const found = await mapConcurrent(distinct, async ([first, ...others]) =>
     first ? [await findingOf(scene, first, others)] : [],
   );
   return found.flat();

@@ -1,5 +1,5 @@
 /** Finds schedules and limits that the store has otherwise than live workers and Beats declare. */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
 import { processOf, readDeclarers } from "../broker/declarations/live-declarers.ts";
 import {
@@ -47,7 +47,7 @@ export async function checkDefinitions(store: Store): Promise<Finding[]> {
     read ??= readWorkers(store);
     return read;
   };
-  const found = await inLanes(declared.slice(0, RECORDS_MAX), async ([key, declarers]) => {
+  const found = await mapConcurrent(declared.slice(0, RECORDS_MAX), async ([key, declarers]) => {
     const subject = { store, name: nameOfKey(key), declarers, workers };
     if (familyOfKey(key) === "schedule") return checkSchedule(subject);
     return familyOfKey(key) === "limit" ? checkLimit(subject) : [];

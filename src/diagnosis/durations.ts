@@ -1,6 +1,6 @@
 /** Finds tasks that take too long, even if nothing waits behind them. */
 
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
@@ -75,7 +75,7 @@ export async function checkDurations(
       ? ofRunning.more || !work.running.complete
       : more || (code === "late" && waiting.length > 0);
   const groups = [...groupBy(late, ({ code, task }) => `${code} ${task.spec.name}`).values()];
-  const found = await inLanes(groups, (own) => lateFinding(scene, own, own.some(isSampled)));
+  const found = await mapConcurrent(groups, (own) => lateFinding(scene, own, own.some(isSampled)));
   const unknown = await checkUnknownTypes(scene, work.workers, { due, more }, tasks);
   const held = await checkHeldCalls(scene, [...tasks, ...ofRunning.inTime], work.running.tasks);
   return { findings: [...found.flat(), ...held, ...unknown, ...slowdowns(types, now)], tasks };
@@ -130,7 +130,7 @@ async function lateFinding(
 
 /** One command for the oldest tasks, if several of them can be cancelled without hitting others. */
 async function cancelOfAll(store: Store, own: readonly Late[]): Promise<CheckedRemedy | undefined> {
-  const harmless = await inLanes(own.slice(0, CANCELS_MAX), async ({ task }) =>
+  const harmless = await mapConcurrent(own.slice(0, CANCELS_MAX), async ({ task }) =>
     (await cancelAdvice(store, task)).cautions.length === 0 ? [task.id] : [],
   );
   const ids = harmless.flat();

@@ -1,5 +1,5 @@
 /** Finds the tasks that have failed or expired lately. */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import type { EndedSelection } from "../broker/why/fix.ts";
 import { because } from "../broker/why/reason.ts";
@@ -30,7 +30,7 @@ export async function ended(scene: Scene): Promise<Group[]> {
     .slice(0, GROUPS_MAX);
   const earlier = await readBeginnings(store, from, ends);
   const firsts = new Set([...groupBy(ends, formerSubjectOf).values()].map(([first]) => first));
-  const groups = await inLanes(alike, async ({ subject, items }) => {
+  const groups = await mapConcurrent(alike, async ({ subject, items }) => {
     const [oldest] = items;
     if (!oldest) return [];
     const beganAt = items.reduce(
@@ -82,7 +82,7 @@ async function groupOf(
   const filter = subject === undefined ? { name, since } : await selectionOf(scene, newest, since);
   const isMixed = subject === undefined || selectsRoutine(filter, newest);
   const needsCheck = items.some(({ isUnknown, hasBegun }) => isUnknown || hasBegun);
-  const others = await inLanes(isMixed || needsCheck ? [] : atOtherSteps(items), ({ id }) =>
+  const others = await mapConcurrent(isMixed || needsCheck ? [] : atOtherSteps(items), ({ id }) =>
     withReason(scene, "failures", { ...group, first: id }),
   );
   const examples = [...found, ...others.flat()].map(({ reason }) => reason);

@@ -1,5 +1,5 @@
 /** Reads the indexes of tasks that have failed or expired. */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { digestOf } from "../base/values/digest.ts";
@@ -74,7 +74,7 @@ export async function readEnds(
     return queue ? [indexOf(queue)] : [];
   });
   let isBesideRoutine = false;
-  const ends = await inLanes([indexOf(undefined), ...failed], async (index) => {
+  const ends = await mapConcurrent([indexOf(undefined), ...failed], async (index) => {
     const { entries, more, hasRoutine } = await readAlerting(
       store,
       index(period.from),
@@ -106,7 +106,7 @@ export async function readBeginnings(
 ): Promise<ReadonlyMap<string, number>> {
   const beginnings = new Map<string, number>();
   const limit = sampleSize(store, BACK_PAGE);
-  await inLanes([...groupBy(ends, ({ queue = "" }) => queue)], async ([queue, own]) => {
+  await mapConcurrent([...groupBy(ends, ({ queue = "" }) => queue)], async ([queue, own]) => {
     const index = indexOf(queue);
     const open = new Set(own.map(({ subject }) => subject));
     // Each step reads the first ends of a period that is as long as all later ones together.

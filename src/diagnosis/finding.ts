@@ -1,4 +1,4 @@
-import { inTurns } from "../base/collections/fair-share.ts";
+import { interleave } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import type { CheckedRemedy, Look } from "../broker/why/changes.ts";
@@ -188,7 +188,7 @@ export function problem(
 export function firstFindings(findings: readonly Finding[], noun: string): Finding[] {
   const newestFirst = findings.toSorted((a, b) => Number(b.since ?? 0) - Number(a.since ?? 0));
   const codes = groupBy(newestFirst, ({ code = "" }) => code);
-  const named = new Set(inTurns(codes.values()).slice(0, NAMED_MAX));
+  const named = new Set(interleave(codes.values()).slice(0, NAMED_MAX));
   const others = findings.filter((finding) => !named.has(finding));
   const [next] = others;
   if (!next) return [...findings];

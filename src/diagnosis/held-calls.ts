@@ -3,7 +3,7 @@
  * drained. Nothing records what a `beforeCall` waits for, so the finding states both facts, and no
  * cause.
  */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { isNodeDown, listNodes } from "../broker/nodes/list.ts";
@@ -43,7 +43,7 @@ export async function checkHeldCalls(
   const newest = unread.sort((a, b) => Number(b.takenAt) - Number(a.takenAt));
   const ids = newest.slice(0, JUST_TAKEN_MAX).map(({ id }) => id);
   const all = [...tasks, ...(await readOutlines(store, ids))];
-  const postponed = await inLanes(all, async (task) =>
+  const postponed = await mapConcurrent(all, async (task) =>
     task && (await isHeldOften(store, now, task)) ? [task] : [],
   );
   const types = [...groupBy(postponed.flat(), ({ spec }) => spec.name)];
@@ -51,7 +51,7 @@ export async function checkHeldCalls(
     isNodeDown(out[0]) ? IF_DOWN : IF_DRAINED,
     `etask agents get ${out[0].name}`,
   );
-  return inLanes(types.slice(0, TYPES_MAX), async ([name, own]) => {
+  return mapConcurrent(types.slice(0, TYPES_MAX), async ([name, own]) => {
     const first = own[0] as StoredTask;
     const read = await readOutlines(store, tasksAbove(first.spec));
     const above = read.flatMap((task) => task?.spec ?? []);

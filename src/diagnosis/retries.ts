@@ -1,11 +1,11 @@
 /** Finds tasks whose attempts fail and will be retried. */
 
-import { inTurns, spreadOver } from "../base/collections/fair-share.ts";
+import { interleave, spreadOver } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readRefusal } from "../broker/why/why-running.ts";
 import { readBounded } from "../store/bounded-reads.ts";
-import { sampleSize, sampleTurn } from "../store/sampling.ts";
+import { sampleIteration, sampleSize } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { IDENTITY_KEY } from "../task/keys/keyspace.ts";
 import { followedTasks } from "../task/read/followed.ts";
@@ -85,11 +85,14 @@ export async function readRetrying(
     rows.flatMap(({ tasks }) => tasks).slice(0, 1),
   );
   const lists = [...ofEachType(store, paused.entries), ...ofEachType(store, survey.entries)];
-  const ids = inTurns(spreadOver([...lists, ...examples], most, sampleTurn(store))).slice(0, most);
+  const ids = interleave(spreadOver([...lists, ...examples], most, sampleIteration(store))).slice(
+    0,
+    most,
+  );
   const followed = followedTasks(store).filter(({ id }) => !ids.includes(id));
   const others = [...followed, ...(await readExisting(store, ids))];
   const asked = new Set([...ids, ...followed.map(({ id }) => id)]);
-  const unasked = inTurns([first, again]).filter((id) => !asked.has(id));
+  const unasked = interleave([first, again]).filter((id) => !asked.has(id));
   const due = await readFirst(store, [...new Set(unasked)], others);
   for (const { id } of due) asked.add(id);
   const tasks = [...others.filter((task) => stillFails(task, now)), ...due];
@@ -120,7 +123,7 @@ function ofEachType(store: Store, entries: readonly IndexedRetry[]): string[][] 
   return [...groupBy(entries, ({ name }) => name).values()].map((own) => {
     const ids = own.map(({ id }) => id).sort();
     const newestFirst = ids.slice(most).reverse();
-    return inTurns([ids.slice(0, most), spreadOver(newestFirst, most, sampleTurn(store))]);
+    return interleave([ids.slice(0, most), spreadOver(newestFirst, most, sampleIteration(store))]);
   });
 }
 
@@ -157,7 +160,7 @@ export async function readBlocked(
   // The first transactional step creates that key.
   if (ids.length === 0 || !(await store.get(IDENTITY_KEY))) return [];
   const followed = followedTasks(store).flatMap(({ id }) => (ids.includes(id) ? id : []));
-  const younger = spreadOver(ids.slice(RUNNING.oldest), RUNNING.others, sampleTurn(store));
+  const younger = spreadOver(ids.slice(RUNNING.oldest), RUNNING.others, sampleIteration(store));
   const some = new Set([...ids.slice(0, RUNNING.oldest), ...younger, ...followed]);
   const found = await readBounded(store, [...some], async (id, store) => {
     const task = await readOutline(store, id);

@@ -2,7 +2,7 @@
  * Chooses the running tasks that may be late. A task's allowance never shrinks with its progress,
  * so the periodic diagnosis reads it once, and again only when that allowance has passed.
  */
-import { inTurns, spreadOver } from "../base/collections/fair-share.ts";
+import { interleave, spreadOver } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { allowanceOf } from "../broker/why/too-long.ts";
 import { SampleNote, sampleSize } from "../store/sampling.ts";
@@ -44,7 +44,7 @@ export async function sampleRunning(
   );
   const spared = new Set(inTime.map(({ id }) => id));
   const doubtful = running.map(({ id }) => id).filter((id) => !spared.has(id));
-  const all = inTurns(groupBy(doubtful, (id) => known.get(id)?.spec.name ?? "").values());
+  const all = interleave(groupBy(doubtful, (id) => known.get(id)?.spec.name ?? "").values());
   const most = sampleSize(store, OLDEST_MAX);
   const ids = [
     ...all.slice(0, most),

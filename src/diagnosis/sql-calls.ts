@@ -1,4 +1,4 @@
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { ageText } from "../base/time/duration.ts";
 import {
   decodeSqlCall,
@@ -21,7 +21,7 @@ const LASTS_MS = { alone: 86_400_000, corrected: 60_000 };
 /** The task types that SQL has recently enqueued without options of their definition. */
 export async function checkSqlCalls({ store, now }: Scene): Promise<Finding[]> {
   const { entries } = await store.range(SQL_CALLS_RANGE, { limit: TYPES_MAX });
-  const found = await inLanes(entries, async (entry): Promise<Finding[]> => {
+  const found = await mapConcurrent(entries, async (entry): Promise<Finding[]> => {
     const call = readOr(entry, decodeSqlCall);
     if (!call || now - call.at >= LASTS_MS[call.corrected ? "corrected" : "alone"]) return [];
     const name = entry.key.slice(SQL_CALLS_RANGE.start.length);

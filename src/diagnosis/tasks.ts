@@ -4,7 +4,7 @@
  * reason (`broker/why/rules.ts`) decides whether the group is a finding.
  */
 
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
@@ -71,18 +71,21 @@ type Source = (scene: Scene, work: HeldWork) => Promise<readonly Group[]>;
 export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[]> {
   const sources: readonly Source[] = [queued, called, overdue, orphaned, retried, ended];
   const [groups, late] = await Promise.all([
-    inLanes(sources, (source) => source(scene, work)),
+    mapConcurrent(sources, (source) => source(scene, work)),
     checkDurations(scene, work),
   ]);
   const deferred = mergeHeld(await stalledDeferrals(scene, late.tasks), scene.now);
   const all = [...groups.flat(), ...deferred.map((each) => ({ ...each, subject: "deferred" }))];
-  return [...(await inLanes(all, (group) => findingOf(scene, group))).flat(), ...late.findings];
+  return [
+    ...(await mapConcurrent(all, (group) => findingOf(scene, group))).flat(),
+    ...late.findings,
+  ];
 }
 
 /** The findings about the attempts that fail in one sample. */
 export async function checkRetries(scene: Scene, page: RetryingPage): Promise<Finding[]> {
   const groups = await failingGroups(scene, page);
-  return (await inLanes(groups, (group) => findingOf(scene, group))).flat();
+  return (await mapConcurrent(groups, (group) => findingOf(scene, group))).flat();
 }
 
 async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
@@ -182,7 +185,7 @@ function groupText(group: Group, waitFor: string | undefined, now: number): stri
 async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
   const { now } = scene;
   const ofQueues = work.queues.flatMap((view) => view.held.map((held) => ({ view, held })));
-  const all = await inLanes(ofQueues, async ({ view, held }) => ({
+  const all = await mapConcurrent(ofQueues, async ({ view, held }) => ({
     ...(await withStalledSubqueue(scene, work, view.queue, held)),
     queue: view.queue,
     subject: `${held.idle}`,
@@ -285,7 +288,7 @@ function pausedGroups({ store, now, see }: Scene, page: RetryingPage): Promise<G
   const { paused, more } = page;
   const lasting = paused.filter(({ view, since }) => !isRoutinePause(view.error, now - since));
   const alike = groupBy(lasting, ({ view }) => `${pausedForKey(view)} ${view.name}`);
-  return inLanes([...alike.values()], async (own) => {
+  return mapConcurrent([...alike.values()], async (own) => {
     const { task, view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
     const { name } = view;
     const reason = await whyPaused(store, now, task, see(view));

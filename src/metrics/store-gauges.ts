@@ -4,7 +4,7 @@
  */
 
 import type { App } from "../app/app.ts";
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { SparingReader } from "../base/async/sparing-reader.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -77,7 +77,7 @@ export class StoreGauges {
     const views = await listQueues(store, this.#clock.now());
     const live = await listWorkers(this.#app.checkedStore);
     const now = this.#clock.now();
-    const failed = await inLanes(views, ({ queue }) => countIn(store, failedRange(queue)));
+    const failed = await mapConcurrent(views, ({ queue }) => countIn(store, failedRange(queue)));
     const usage = await store.upkeep?.usage();
     const names = views.map(({ queue }) => queue);
     const { items } = await limits.list({ limit: LIMITS_MAX });

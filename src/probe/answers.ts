@@ -38,7 +38,7 @@ export class Answers implements Disposable {
   #isReplaced = false;
   readonly #stopListening: () => void;
   /** Ensures that only one reading is under way at a time. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #previous: Promise<unknown> = Promise.resolve();
 
   /** `replaced` is called when `/livez` begins to fail. */
   constructor(app: App, clock: Clock, replaced?: () => void) {
@@ -129,8 +129,8 @@ export class Answers implements Disposable {
   #reader(queue: string, soon: number | undefined): SparingReader<Scale> {
     const key = `${queue} ${soon}`;
     const read = () => {
-      const own = this.#turn.then(() => readScale(this.#app, queue, this.#clock.now(), soon));
-      this.#turn = own.catch(() => {});
+      const own = this.#previous.then(() => readScale(this.#app, queue, this.#clock.now(), soon));
+      this.#previous = own.catch(() => {});
       return own;
     };
     const reader = this.#scales.get(key) ?? new SparingReader(read, this.#clock);

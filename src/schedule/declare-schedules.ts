@@ -16,8 +16,8 @@
  * (`dropped-schedules.ts`).
  */
 
-import { inLanes } from "../base/async/lanes.ts";
 import type { Runtime } from "../base/async/loop.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { publish } from "../base/events/events.ts";
 import { digestOf } from "../base/values/digest.ts";
 import {
@@ -113,7 +113,7 @@ export async function declareSchedules(
     }),
   );
   return () =>
-    inLanes(declarations, async (each) => ({
+    mapConcurrent(declarations, async (each) => ({
       ...comparisonOf(store, runtime, each, await readDeclared(undecoded, each.name)),
       markRun: (judged: DeclaredHistory) => mark(undecoded, each.name, judged, { ran: 1 }),
     }));

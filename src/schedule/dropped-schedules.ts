@@ -10,7 +10,7 @@
  * own tasks that a worker or Beat has declared before. Declaring a schedule again removes the mark.
  * It does not count while a live worker or Beat declares the schedule.
  */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { publish } from "../base/events/events.ts";
 import { type IsDeclared, readDeclarers } from "../broker/declarations/live-declarers.ts";
 import type { Store } from "../store/store.ts";
@@ -96,7 +96,7 @@ async function markDropped(
   dropped: readonly StoredSchedule[],
 ): Promise<void> {
   const news = dropped.filter(({ record }) => record.declared?.droppedAt === undefined);
-  await inLanes(news, ({ name, record }) =>
+  await mapConcurrent(news, ({ name, record }) =>
     amendDeclared(store, name, (declared) =>
       declared.hash === record.declared?.hash ? { droppedAt, ...declared } : undefined,
     ),

@@ -68,14 +68,14 @@ async function* batchesOf<In, Out>(
   atOnce: number,
 ): AsyncGenerator<Out[], void> {
   const share = Math.floor(WINDOW_BYTES / Math.min(atOnce, items.length));
-  const underWay: { readonly turn: Turn; readonly result: Promise<Out> }[] = [];
+  const underWay: { readonly quota: ReadQuota; readonly result: Promise<Out> }[] = [];
   const begin = (item: In) => {
-    const turn = new Turn(underWay.length === 0 ? undefined : share);
-    const view: ItemView = (store) => new ItemStore(store, turn) as Store as typeof store;
+    const quota = new ReadQuota(underWay.length === 0 ? undefined : share);
+    const view: ItemView = (store) => new ItemStore(store, quota) as Store as typeof store;
     const result = (async () => map(item, view))();
     // A failure is thrown when its item is the first.
     result.catch(() => {});
-    underWay.push({ turn, result });
+    underWay.push({ quota, result });
   };
   let batch: Out[] = [];
   let bytes = 0;
@@ -84,9 +84,9 @@ async function* batchesOf<In, Out>(
       for (; next < items.length && underWay.length < atOnce; next += 1) begin(items[next] as In);
       const first = underWay.shift();
       if (!first) break;
-      first.turn.begin();
+      first.quota.begin();
       batch.push(await first.result);
-      bytes += first.turn.bytes;
+      bytes += first.quota.bytes;
       if (bytes < PAGE_BYTES) continue;
       yield batch;
       batch = [];
@@ -94,12 +94,12 @@ async function* batchesOf<In, Out>(
     }
     if (batch.length > 0) yield batch;
   } finally {
-    for (const { turn } of underWay) turn.cancel();
+    for (const { quota } of underWay) quota.cancel();
   }
 }
 
 /** What one item has read, and may read. */
-class Turn {
+class ReadQuota {
   bytes = 0;
   /** The most for one read; `undefined` once the item is the first. */
   share: number | undefined;
@@ -138,28 +138,28 @@ class Turn {
 
 /** Each answer is judged in a function of its own, so that no waiting one refers to it. */
 class ItemStore extends PassingStore {
-  readonly #turn: Turn;
+  readonly #quota: ReadQuota;
 
-  constructor(below: Store, turn: Turn) {
+  constructor(below: Store, quota: ReadQuota) {
     super(below);
-    this.#turn = turn;
+    this.#quota = quota;
   }
 
   override get(key: string): Promise<Entry | undefined> {
     return this.below.get(key).then((entry) => {
-      if (this.#turn.accepts(entry?.value.byteLength ?? 0)) return entry;
-      return this.#turn.wait().then(() => this.get(key));
+      if (this.#quota.accepts(entry?.value.byteLength ?? 0)) return entry;
+      return this.#quota.wait().then(() => this.get(key));
     });
   }
 
   override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    const { share } = this.#turn;
+    const { share } = this.#quota;
     const isOwnBound = share !== undefined && share < (options?.bytesMax ?? Infinity);
     const bounded = isOwnBound ? { ...options, bytesMax: share } : options;
     return this.below.range(range, bounded).then((page) => {
       const isWithheld = isOwnBound && page.more && page.entries.length === 0;
-      if (!isWithheld && this.#turn.accepts(sizeOf(page.entries))) return page;
-      return this.#turn.wait().then(() => this.range(range, options));
+      if (!isWithheld && this.#quota.accepts(sizeOf(page.entries))) return page;
+      return this.#quota.wait().then(() => this.range(range, options));
     });
   }
 }

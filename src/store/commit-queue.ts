@@ -1,4 +1,4 @@
-import type { CallTurns, KeyTurns } from "./key-turns.ts";
+import type { CallLocks, KeyLocks } from "./key-locks.ts";
 import type { Part } from "./part.ts";
 import type { PartResult } from "./store.ts";
 
@@ -11,8 +11,8 @@ export class Call {
   readonly parts: readonly Part[];
   readonly bytes: number;
   readonly arrivedMs: number;
-  readonly lane: Lane;
-  readonly turns: CallTurns<Call>;
+  readonly queue: ReadyCalls;
+  readonly locks: CallLocks<Call>;
   readonly resolve: (results: PartResult[]) => void;
   readonly reject: (error: unknown) => void;
   /** Whether the caller has been told already that this call is not sent. */
@@ -23,25 +23,28 @@ export class Call {
   older: Call | undefined;
   newer: Call | undefined;
 
-  constructor(given: CallFacts, keys: KeyTurns<Call>) {
+  constructor(given: CallFacts, keys: KeyLocks<Call>) {
     this.parts = given.parts;
     this.bytes = given.bytes;
     this.arrivedMs = given.arrivedMs;
-    this.lane = given.lane;
+    this.queue = given.queue;
     this.resolve = given.resolve;
     this.reject = given.reject;
-    this.turns = keys.lock(this, this.parts);
+    this.locks = keys.lock(this, this.parts);
   }
 }
 
 /** The properties that a {@link Call} has from the start. */
-export type CallFacts = Pick<Call, "parts" | "bytes" | "arrivedMs" | "lane" | "resolve" | "reject">;
+export type CallFacts = Pick<
+  Call,
+  "parts" | "bytes" | "arrivedMs" | "queue" | "resolve" | "reject"
+>;
 
 /**
  * Ready calls, in the order in which they became ready, and the number of commits in flight that
  * carry others of this lane.
  */
-export class Lane {
+export class ReadyCalls {
   /** From this many commits in flight on, the next one must be worth a flight of its own. */
   readonly busyFlights: number;
   readonly flightsMax: number;

@@ -3,8 +3,8 @@ import { isEtaskError } from "../base/errors.ts";
 import { outside } from "../base/events/outside.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
-import { Call, Lane, WaitingCalls } from "./commit-queue.ts";
-import { KeyTurns } from "./key-turns.ts";
+import { Call, ReadyCalls, WaitingCalls } from "./commit-queue.ts";
+import { KeyLocks } from "./key-locks.ts";
 import {
   type AllLimits,
   checkedBytes,
@@ -35,7 +35,7 @@ import {
  * **A call** is *waiting for keys*, then *ready*, then *in flight*, then *settled*:
  * 1. The parts of one call stay together: they get one commit, hence one revision.
  * 2. Two calls that name a common key which one of them writes are never in the same commit, nor in
- *    flight at the same time, and keep the order of their arrival (`KeyTurns`). Keys that calls
+ *    flight at the same time, and keep the order of their arrival (`KeyLocks`). Keys that calls
  *    only read are shared, such as the worker's key, which guards all tasks of a worker.
  * 3. So ready calls conflict neither with each other nor with anything in flight, and are packed in
  *    order, without looking ahead. A call that waits for keys delays only those that conflict with
@@ -102,11 +102,11 @@ const ONE_CALLERS_FAULT: readonly string[] = [
 class GroupCommitStore extends PassingStore {
   readonly #clock: Clock;
   readonly #limits: AllLimits;
-  readonly #keys = new KeyTurns<Call>();
-  readonly #puts: Lane;
-  readonly #deletes: Lane;
+  readonly #keys = new KeyLocks<Call>();
+  readonly #puts: ReadyCalls;
+  readonly #deletes: ReadyCalls;
   readonly #waiting = new WaitingCalls();
-  #turnDue = false;
+  #flushDue = false;
   #closing: Promise<void> | undefined;
   #drained: Deferred<void> | undefined;
 
@@ -115,19 +115,19 @@ class GroupCommitStore extends PassingStore {
     const flightsMax = requireInteger("flightsMax", options.flightsMax ?? 4, 1, 64);
     this.#clock = options.clock;
     this.#limits = limitsOf(store);
-    this.#puts = new Lane(BUSY_FLIGHTS, flightsMax);
+    this.#puts = new ReadyCalls(BUSY_FLIGHTS, flightsMax);
     // Few callers wait for deletions, so these accumulate for longer.
-    this.#deletes = new Lane(1, flightsMax);
+    this.#deletes = new ReadyCalls(1, flightsMax);
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
     return new Promise((resolve, reject) => {
       const bytes = this.#admit(parts);
-      const lane = parts.every(onlyDeletes) ? this.#deletes : this.#puts;
+      const queue = parts.every(onlyDeletes) ? this.#deletes : this.#puts;
       const arrivedMs = this.#clock.monotonic();
-      const call = new Call({ parts, bytes, lane, arrivedMs, resolve, reject }, this.#keys);
+      const call = new Call({ parts, bytes, queue, arrivedMs, resolve, reject }, this.#keys);
       this.#waiting.add(call);
-      if (call.turns.awaited === 0) this.#makeReady(call);
+      if (call.locks.awaited === 0) this.#makeReady(call);
     });
   }
 
@@ -154,76 +154,76 @@ class GroupCommitStore extends PassingStore {
   }
 
   readonly #makeReady = (call: Call): void => {
-    call.lane.push(call);
-    this.#scheduleTurn();
+    call.queue.push(call);
+    this.#scheduleFlush();
   };
 
-  #scheduleTurn(): void {
-    if (this.#turnDue) return;
-    this.#turnDue = true;
-    this.#clock.nextTurn(this.#takeTurn);
+  #scheduleFlush(): void {
+    if (this.#flushDue) return;
+    this.#flushDue = true;
+    this.#clock.nextTurn(this.#flush);
   }
 
-  readonly #takeTurn = (): void => {
-    this.#turnDue = false;
-    for (const lane of [this.#puts, this.#deletes]) {
-      lane.sentEarly = 0;
-      while (lane.flights < lane.flightsMax && isWorthSending(lane, this.#limits)) {
-        const batch = this.#takeBatch(lane);
+  readonly #flush = (): void => {
+    this.#flushDue = false;
+    for (const queue of [this.#puts, this.#deletes]) {
+      queue.sentEarly = 0;
+      while (queue.flights < queue.flightsMax && isWorthSending(queue, this.#limits)) {
+        const batch = this.#takeBatch(queue);
         if (batch.length === 0) break;
-        void this.#fly(lane, batch);
+        void this.#fly(queue, batch);
       }
     }
     this.#noticeDrained();
   };
 
   /** The ready calls of a lane that fit into one commit, oldest first. */
-  #takeBatch(lane: Lane): Call[] {
+  #takeBatch(queue: ReadyCalls): Call[] {
     const batch: Call[] = [];
     let parts = 0;
     let bytes = 0;
     const { commitPartsMax } = this.#limits;
-    for (let call = lane.first; call !== undefined; call = lane.first) {
+    for (let call = queue.first; call !== undefined; call = queue.first) {
       if (call.abandoned) {
-        lane.dropFirst();
-        this.#keys.release(call.turns, call.parts, this.#makeReady);
+        queue.dropFirst();
+        this.#keys.release(call.locks, call.parts, this.#makeReady);
         continue;
       }
       parts += call.parts.length;
       bytes += call.bytes;
       if (batch.length > 0 && (parts > commitPartsMax || bytes > TOGETHER_BYTES_MAX)) break;
-      lane.dropFirst();
+      queue.dropFirst();
       this.#waiting.remove(call);
       batch.push(call);
     }
     return batch;
   }
 
-  async #fly(lane: Lane, batch: readonly Call[]): Promise<void> {
-    lane.flights += 1;
+  async #fly(queue: ReadyCalls, batch: readonly Call[]): Promise<void> {
+    queue.flights += 1;
     await this.#send(batch);
-    lane.flights -= 1;
+    queue.flights -= 1;
     // Under load each commit leads to the next, and none is part of this one's request.
-    if (this.#waiting.oldest) outside(() => this.#landed(lane, batch));
-    else this.#landed(lane, batch);
+    if (this.#waiting.oldest) outside(() => this.#landed(queue, batch));
+    else this.#landed(queue, batch);
   }
 
-  #landed(lane: Lane, batch: readonly Call[]): void {
-    for (const call of batch) this.#keys.release(call.turns, call.parts, this.#makeReady);
-    this.#sendEarly(lane);
+  #landed(queue: ReadyCalls, batch: readonly Call[]): void {
+    for (const call of batch) this.#keys.release(call.locks, call.parts, this.#makeReady);
+    this.#sendEarly(queue);
     // In the next turn, because callers that were just answered may add to the same commit.
-    if (lane.first !== undefined || this.#drained !== undefined) this.#scheduleTurn();
+    if (queue.first !== undefined || this.#drained !== undefined) this.#scheduleFlush();
   }
 
   /**
    * Replaces a flight with a full commit at once, so that the store works while the answered
    * callers continue. Bounded per turn, or a store that answers at once would block the event loop.
    */
-  #sendEarly(lane: Lane): void {
-    if (!fillsCommit(lane, this.#limits) || lane.sentEarly >= lane.flightsMax) return;
-    lane.sentEarly += 1;
-    const batch = this.#takeBatch(lane);
-    if (batch.length > 0) void this.#fly(lane, batch);
+  #sendEarly(queue: ReadyCalls): void {
+    if (!fillsCommit(queue, this.#limits) || queue.sentEarly >= queue.flightsMax) return;
+    queue.sentEarly += 1;
+    const batch = this.#takeBatch(queue);
+    if (batch.length > 0) void this.#fly(queue, batch);
   }
 
   /** Commits the calls and settles each one. Never rejects. */
@@ -279,14 +279,14 @@ class GroupCommitStore extends PassingStore {
   }
 }
 
-function fillsCommit({ parts, bytes }: Lane, limits: AllLimits): boolean {
+function fillsCommit({ parts, bytes }: ReadyCalls, limits: AllLimits): boolean {
   return parts >= limits.commitPartsMax || bytes >= TOGETHER_BYTES_MAX;
 }
 
-function isWorthSending(lane: Lane, limits: AllLimits): boolean {
-  const { flights, busyFlights, parts, bytes } = lane;
+function isWorthSending(queue: ReadyCalls, limits: AllLimits): boolean {
+  const { flights, busyFlights, parts, bytes } = queue;
   if (flights < busyFlights) return true;
-  if (flights >= MANY_FLIGHTS) return fillsCommit(lane, limits);
+  if (flights >= MANY_FLIGHTS) return fillsCommit(queue, limits);
   return parts >= WORTH_A_FLIGHT.parts || bytes >= WORTH_A_FLIGHT.bytes;
 }
 

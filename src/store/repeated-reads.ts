@@ -4,7 +4,7 @@
  * The store answers every read, so no answer is outdated. But where the previous round has received
  * large values, the view asks for the keys, and then only for the values that have changed.
  */
-import { inLanes } from "../base/async/lanes.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import type { Epoch } from "./epochs.ts";
 import { OrderedMap } from "./memory/ordered-map.ts";
 import { PassingStore } from "./passing-store.ts";
@@ -86,7 +86,7 @@ export class RepeatedReads extends PassingStore {
       }
     }
     if (stretches.length > STRETCHES_MAX) return this.#read(range, options);
-    await inLanes(stretches, async (stretch) => {
+    await mapConcurrent(stretches, async (stretch) => {
       const { entries } = await this.#read(stretch, { ...options, count: false });
       for (const entry of entries) found.set(entry.key, entry);
     });

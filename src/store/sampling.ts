@@ -9,7 +9,7 @@ import type { Store } from "./store.ts";
 type Notes = Map<object, Map<string, unknown>>;
 
 interface Series {
-  readonly turn: number;
+  readonly iteration: number;
   /** Apart, so that all readers of one check recall the same, and so share their reads. */
   readonly recalled: Notes;
   readonly kept: Notes;
@@ -25,8 +25,8 @@ export interface SampleSizes {
 
 /** Begins a check whose readers take brief samples. Other views of the store are not affected. */
 export function sampleBriefly(view: Store): void {
-  const { turn = -1, kept = new Map() } = brief.get(view) ?? {};
-  brief.set(view, { turn: turn + 1, recalled: kept, kept: new Map() });
+  const { iteration = -1, kept = new Map() } = brief.get(view) ?? {};
+  brief.set(view, { iteration: iteration + 1, recalled: kept, kept: new Map() });
 }
 
 /** Whether the readers of this view take brief samples. */
@@ -40,8 +40,8 @@ export function sampleSize(view: Store, sizes: SampleSizes): number {
 }
 
 /** The number of earlier checks through this view; always 0 for full samples. */
-export function sampleTurn(view: Store): number {
-  return brief.get(view)?.turn ?? 0;
+export function sampleIteration(view: Store): number {
+  return brief.get(view)?.iteration ?? 0;
 }
 
 /** What one brief check leaves for the next. A full sample recalls nothing. */

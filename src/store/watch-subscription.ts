@@ -33,7 +33,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   readonly #news = new Wakeup();
   #over = false;
   #failure: StoreError | undefined;
-  #turn: Promise<unknown> = Promise.resolve();
+  #previous: Promise<unknown> = Promise.resolve();
 
   constructor(
     range: KeyRange,
@@ -70,8 +70,8 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   }
 
   next(): Promise<IteratorResult<WatchBatch>> {
-    const result = this.#turn.then(() => this.#pull());
-    this.#turn = result.catch(() => {});
+    const result = this.#previous.then(() => this.#pull());
+    this.#previous = result.catch(() => {});
     return result;
   }
 

@@ -55,7 +55,7 @@ export class TimeSkipper {
 
   /** Moves on by `ms`. */
   async skip(ms: number): Promise<void> {
-    await this.#inTurn(async () => {
+    await this.#exclusively(async () => {
       const end = this.#clock.now() + ms;
       while (await this.#comesTo(end)) {
         if (await this.#isBusy()) await this.#step(end);
@@ -71,7 +71,7 @@ export class TimeSkipper {
       settled = true;
     };
     promise.then(settle, settle);
-    return this.#inTurn(async () => {
+    return this.#exclusively(async () => {
       const end = this.#clock.now() + ms;
       for (let blindMs = BLIND_MS; (await this.#comesTo(end)) && !settled; ) {
         if (await this.#isBusy()) {
@@ -89,7 +89,7 @@ export class TimeSkipper {
   /** Stops the app's workers, between two moves. */
   stopWorkers(): Promise<void> {
     const stop = () => Promise.all(this.app.ownWorkers.map((worker) => worker.stop()));
-    return this.#inTurn(() => this.#drive(stop()));
+    return this.#exclusively(() => this.#drive(stop()));
   }
 
   /** Ends all moves, and closes these apps. */
@@ -117,7 +117,7 @@ export class TimeSkipper {
   }
 
   /** Moves do not overlap: the next one begins where the last has ended. */
-  async #inTurn<T>(move: () => Promise<T>): Promise<T> {
+  async #exclusively<T>(move: () => Promise<T>): Promise<T> {
     requireRealTimers();
     if (this.#closing) throw new StoreClosedError();
     this.#moves += 1;

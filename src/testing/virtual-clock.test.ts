@@ -34,7 +34,7 @@ describe("virtual clock", () => {
     const clock = createVirtualClock(0);
     const seen: string[] = [];
     const loop = async () => {
-      for (let turn = 0; turn < 3; turn++) {
+      for (let iteration = 0; iteration < 3; iteration++) {
         await clock.sleep(10);
         await new Promise<void>((resolve) => clock.nextTurn(resolve));
         seen.push(`loop ${clock.now()}`);

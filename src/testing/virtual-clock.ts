@@ -138,8 +138,9 @@ export class VirtualClock implements Clock {
   /** Waits until nothing more can happen without time passing. */
   async settle(): Promise<void> {
     let quiet = false;
-    for (let turn = 0; !quiet; turn++) {
-      if (turn > TURNS_MAX) throw new Error(`The program did not become idle at ${this.now()}.`);
+    for (let iteration = 0; !quiet; iteration++) {
+      if (iteration > TURNS_MAX)
+        throw new Error(`The program did not become idle at ${this.now()}.`);
       await nextTurn(systemClock);
       quiet = this.#turnsPending === 0;
     }

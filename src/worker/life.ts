@@ -61,6 +61,9 @@ import { canPreemptIn, preempt } from "./run/preempt.ts";
 import { witnessStrays } from "./run/strays.ts";
 import { StepNews } from "./steps/step-news.ts";
 import { passSurvivors } from "./survivors.ts";
+import { Arbiter } from "./take/arbiter/arbiter.ts";
+import { OwnMark } from "./take/arbiter/own-mark.ts";
+import { RetryHandoff } from "./take/arbiter/retry-handoff.ts";
 import { EndedTrees } from "./take/ended-trees.ts";
 import { Followers } from "./take/following.ts";
 import { PermitView } from "./take/limits/permit-view.ts";
@@ -74,9 +77,6 @@ import { NO_SLOT } from "./take/slot-handle.ts";
 import type { Slots } from "./take/slots.ts";
 import { TakenBatches } from "./take/taken-batches.ts";
 import { Taker, type TakerDeps } from "./take/taker.ts";
-import { OwnMark } from "./take/turns/own-mark.ts";
-import { RetryHandoff } from "./take/turns/retry-handoff.ts";
-import { Turns } from "./take/turns/turns.ts";
 import { wakePaused } from "./wake-paused.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
@@ -139,7 +139,7 @@ export class Incarnation {
   readonly #settings: QueueSettings;
   readonly #inbox: CancelInbox;
   readonly #roster: Roster;
-  readonly #turns: Turns;
+  readonly #arbiter: Arbiter;
   readonly #mark: OwnMark;
   readonly #retries: RetryHandoff;
   readonly #rescuer: Rescuer;
@@ -181,7 +181,7 @@ export class Incarnation {
     this.departure = new Departure({ store, clock: deps.runtime.clock, ...own });
     this.#inbox = this.#createInbox();
     this.#roster = this.#createRoster();
-    this.#turns = this.#createTurns();
+    this.#arbiter = this.#createArbiter();
     this.#mark = this.#createMark();
     this.#retries = this.#createRetryHandoff();
     this.#deferredRuns = new DeferredRuns(store, deps.runtime);
@@ -253,18 +253,18 @@ export class Incarnation {
   #createRoster(): Roster {
     return new Roster(this.worker, {
       changed: () => {
-        this.#turns.workersChanged();
+        this.#arbiter.workersChanged();
         this.#following.assign();
       },
       vanished: (other, known) => this.#rescuer.vanished(other, known),
       listed: () => this.#rescuer.rosterListed(),
-      retryLeft: (other) => this.#turns.retryLeftBy(other),
+      retryLeft: (other) => this.#arbiter.retryLeftBy(other),
       outcomesReported: () => this.#recent?.wake(),
     });
   }
 
-  #createTurns(): Turns {
-    return new Turns({
+  #createArbiter(): Arbiter {
+    return new Arbiter({
       runtime: this.#deps.runtime,
       worker: this.worker,
       queues: this.#deps.options.queues,
@@ -282,7 +282,7 @@ export class Incarnation {
       session: this.#session,
       worker: this.worker,
       queues: this.#deps.options.queues,
-      marks: this.#turns.marks,
+      marks: this.#arbiter.marks,
     });
   }
 
@@ -316,7 +316,7 @@ export class Incarnation {
     return new RetryHandoff({
       clock: this.#deps.runtime.clock,
       awakeMs: this.#deps.options.awakeMs,
-      turns: this.#turns,
+      arbiter: this.#arbiter,
       announce: (handoffs, isUrgent) => {
         if (isUrgent) this.#presence.changeNow({ handoffs });
         else this.#presence.change({ handoffs });
@@ -365,7 +365,7 @@ export class Incarnation {
       following: this.#following,
       mark: this.#mark,
       knows: (entry) => this.#knows(entry),
-      turns: this.#turns,
+      arbiter: this.#arbiter,
       eventLoopDelayMs: () => room.sample?.eventLoopDelayMs ?? 0,
       enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
       hasRoom: () => room.idle,
@@ -387,7 +387,7 @@ export class Incarnation {
       runtime,
       queues: options.queues,
       roster: this.#roster,
-      turns: this.#turns,
+      arbiter: this.#arbiter,
       retries: this.#retries,
       settings: this.#settings,
       permits: this.#permits,
@@ -467,7 +467,7 @@ export class Incarnation {
     const takingEnds = AbortSignal.any([this.#stopTaking.signal, ends]);
     const loops = [
       runLoop("roster", runtime, ends, (signal) => this.#roster.follow(store, signal)),
-      runLoop("marks", runtime, ends, (signal) => this.#turns.marks.follow(store, signal)),
+      runLoop("marks", runtime, ends, (signal) => this.#arbiter.marks.follow(store, signal)),
       runLoop("queues", runtime, ends, (signal) => this.#settings.follow(store, signal)),
       runLoop("inbox", runtime, ends, (signal) => this.#inbox.follow(signal)),
       runLoop("rescuer", runtime, ends, (signal) => this.#rescuer.run(signal)),
@@ -509,7 +509,7 @@ export class Incarnation {
     this.#ending.abort();
     this.#mark.end();
     await Promise.all([...loops, this.#following.ended()]);
-    this.#turns.end();
+    this.#arbiter.end();
     if (!lost) await this.#inbox.clear().catch(() => {});
     if (!lost) await this.#book?.close().catch(() => {});
     if (!lost) await this.#permits.refunded();

@@ -10,8 +10,9 @@
  * So it is if the store has lost the attempt's start; see `survivors.ts`.
  * `test/system/protocols` checks this protocol state by state.
  */
-import { inLanes } from "../base/async/lanes.ts";
+
 import { pause, type Runtime, runLoop } from "../base/async/loop.ts";
+import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { startLeaseKeeper } from "../coordination/lease-keeper.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { keyUnchanged, put } from "../store/part.ts";
@@ -73,7 +74,7 @@ async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<voi
     // A failed read must not end the renewals.
     await runLoop("reclaim", runtime, ends, async () => {
       while (isNeeded(own, ends)) {
-        await inLanes(own.executor.survivors, (run) => abortIfLost(store, run));
+        await mapConcurrent(own.executor.survivors, (run) => abortIfLost(store, run));
         if (lentPermits(own).length < written.length) written = await writeReclaimed(own, lease);
         await pause(runtime, ttlMs / 5, ends);
       }

@@ -17,7 +17,7 @@ export function describeConformance(drivers: readonly StoreDriver[]): void {
       const { store } = harness;
       const large = "x".repeat(5_000);
       const revision = await write(store, putValue("a", large), putValue("b", large));
-      for (let turn = 0; turn < 6; turn += 1) await write(store, putValue("a", "1"));
+      for (let iteration = 0; iteration < 6; iteration += 1) await write(store, putValue("a", "1"));
       // PostgreSQL's driver answers repeated reads of the past in another way.
       for (const at of [{}, ...Array.from({ length: 5 }, () => ({ revision }))]) {
         const { entries } = await store.range(prefixRange(""), { ...at, limit: 5, keysOnly: true });

@@ -1,5 +1,5 @@
 /** Accepts the present code for workflows that a divergence has paused, after showing it. */
-import { inLanes } from "../../src/base/async/lanes.ts";
+import { mapConcurrent } from "../../src/base/async/map-concurrent.ts";
 import { counted } from "../../src/base/text/counted.ts";
 import { firstFew } from "../../src/base/text/first-few.ts";
 import { printable } from "../../src/base/text/printable.ts";
@@ -92,7 +92,7 @@ async function previewOf(tasks: readonly { readonly id: string }[]): Promise<Pre
       return [];
     }
   };
-  const workflows = (await inLanes(tasks, read, REQUESTS_AT_ONCE)).flat();
+  const workflows = (await mapConcurrent(tasks, read, REQUESTS_AT_ONCE)).flat();
   return {
     workflows,
     skipped: refusalText(refusals),
@@ -202,6 +202,6 @@ async function acceptEach(workflows: readonly DivergedWorkflow[]): Promise<void>
     }
     notice.value = { text: `${done()} so far…`, stop };
   };
-  await inLanes(workflows, accept, REQUESTS_AT_ONCE);
+  await mapConcurrent(workflows, accept, REQUESTS_AT_ONCE);
   notice.value = { text: `${done()}. ${refusalText(refusals)}`.trim(), bad: refusals.length > 0 };
 }

@@ -26,8 +26,8 @@ export function useStill<T>(
   items: readonly T[],
   idOf: (item: T) => string,
 ): Still<T> {
-  const [turn, setTurn] = useState(0);
-  const key = `${turn} ${subject}`;
+  const [version, setVersion] = useState(0);
+  const key = `${version} ${subject}`;
   const held = useRef({ key: "", items: new Map<string, T>(), first: 0 });
   if (held.current.key !== key || held.current.first === 0) {
     held.current = { key, items: new Map(), first: items.length };
@@ -38,7 +38,7 @@ export function useStill<T>(
   return {
     standing: [...known].map(([id, item]) => ({ item, isGone: !present.has(id) })),
     added: known.size - first,
-    renew: () => setTurn(turn + 1),
+    renew: () => setVersion(version + 1),
   };
 }
 

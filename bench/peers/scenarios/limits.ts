@@ -21,7 +21,7 @@ const LASTS_MS = 100;
 const STARTS: Limit = { kind: "starts", count: 1_000 };
 const SECOND_MS = 1_000;
 
-const TURNS: Limit = { kind: "ready", count: 1, byCustomer: true };
+const FAIR: Limit = { kind: "ready", count: 1, byCustomer: true };
 /** Tasks of the small customer, and how often they come. */
 const SMALL = { tasks: 10, times: 20 };
 
@@ -104,7 +104,7 @@ export const longSubqueue: Scenario = {
       forMs: fillMsMax + 5_000,
       side: true,
       run: async (stage) => {
-        const filling = { count: line, fillMs: fillMsMax, limit: TURNS, customers: ["large"] };
+        const filling = { count: line, fillMs: fillMsMax, limit: FAIR, customers: ["large"] };
         const { queue, fill } = await makeWholeBacklog(stage, "line", filling);
         const { took, ended, costs } = await passSubqueue(stage, queue);
         if (ended >= line) throw new Error("The line was gone before the others had ended.");
@@ -219,10 +219,10 @@ async function passSubqueue(
   queue: string,
 ): Promise<{ readonly took: number; readonly ended: number; readonly costs: Figures }> {
   const [producer, workers] = await Promise.all([stage.producer(), stage.workers()]);
-  const work = { queue, concurrency: stage.contender.concurrency, limit: TURNS };
+  const work = { queue, concurrency: stage.contender.concurrency, limit: FAIR };
   await Promise.all(workers.map((worker) => worker.ask("work", work, SLACK_MS)));
   await stage.finished(workers, 1, SLACK_MS);
-  const few = { queue, limit: TURNS, customers: ["small"], callers: SMALL.tasks, forMs: 0 };
+  const few = { queue, limit: FAIR, customers: ["small"], callers: SMALL.tasks, forMs: 0 };
   const times: number[] = [];
   const costs = await stage.measure(workers, async () => {
     const before = endedBy(workers).finished;

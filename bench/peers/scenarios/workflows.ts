@@ -175,7 +175,7 @@ async function onWorkers(stage: Stage, act: (play: Play) => Promise<Figures>): P
   const queue = await stage.queue(WORKFLOWS);
   const { concurrency, program } = stage.contender;
   let figures: Figures = {};
-  for (let turn = program.stays ? 1 : 2; turn <= 2; turn += 1) {
+  for (let iteration = program.stays ? 1 : 2; iteration <= 2; iteration += 1) {
     const work = { queue, concurrency };
     await Promise.all(workers.map((worker) => worker.ask("work", work, SLACK_MS)));
     let begun = 0;
@@ -185,7 +185,7 @@ async function onWorkers(stage: Stage, act: (play: Play) => Promise<Figures>): P
     });
     const calls = (await stage.stop(workers)).reduce((sum, { calls = 0 }) => sum + calls, 0);
     if (calls > 0) figures = { ...figures, calls: calls / begun };
-    if (turn === 1) await stage.settle();
+    if (iteration === 1) await stage.settle();
   }
   return figures;
 }

@@ -1,5 +1,5 @@
 /** Decides whether an alert whose finding has stayed away is resolved, and says what is left. */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { readAftermath } from "../../diagnosis/aftermath.ts";
 import type { Finding, Scene } from "../../diagnosis/finding.ts";
@@ -21,7 +21,7 @@ export async function withLastPosts(
 ): Promise<AlertLedger> {
   const search = new LeftoverSearch(scene);
   const news = new Set(newsIn(ledger));
-  const alerts = await inLanes(ledger.alerts, async (alert) => {
+  const alerts = await mapConcurrent(ledger.alerts, async (alert) => {
     if (alert.status !== "resolved") return alert;
     const earlier = before.alerts.find(({ id }) => id === alert.id) ?? alert;
     const wasOpen = earlier.status !== "resolved";

@@ -11,7 +11,7 @@
  */
 
 import { Breather } from "../../base/async/breather.ts";
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { durationMs } from "../../base/time/duration.ts";
@@ -176,12 +176,12 @@ class Erasure {
       if ((await deleteRequest(this.#store, entry)) && !task) ids.add(id);
     };
     // Without its task, a signal would be refused, and kept as a failed task that lacks the tag.
-    await inLanes(
+    await mapConcurrent(
       wanted.filter(({ isChange }) => isChange),
       remove,
       PAGE,
     );
-    await inLanes(
+    await mapConcurrent(
       wanted.filter(({ isChange }) => !isChange),
       remove,
       PAGE,
@@ -206,7 +206,7 @@ class Erasure {
     let waits = false;
     for await (const page of this.#topLevelPages()) {
       const wanted = page.tasks.filter((task) => !this.#whySpared(task));
-      const tasks = await inLanes(wanted, (task) => this.#cancelled(task), PAGE);
+      const tasks = await mapConcurrent(wanted, (task) => this.#cancelled(task), PAGE);
       const calls = await this.#calls();
       const remove = async (task: StoredTask | undefined, store: Store) => {
         if (!task) return [];

@@ -24,7 +24,7 @@ import {
 import { witnessStrays } from "../../worker/run/strays.ts";
 import type { AppPlan } from "../app-options.ts";
 import { isTestApp } from "../open-tests.ts";
-import { inReplayLanes } from "./lanes.ts";
+import { replayConcurrent } from "./replay-concurrent.ts";
 import type { ReplayCheckOptions, ReplayReport } from "./report.ts";
 import { StandIns } from "./stand-ins.ts";
 import { Tally } from "./tally.ts";
@@ -82,7 +82,7 @@ export async function replayAll(
   try {
     for await (const ids of pagesOf(app, selection)) {
       stop.signal.throwIfAborted();
-      await inReplayLanes(ids, check);
+      await replayConcurrent(ids, check);
     }
     return tally.report;
   } finally {

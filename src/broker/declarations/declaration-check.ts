@@ -5,8 +5,9 @@
  * While code and store agree, a check reads only the declared records. It writes only to mark a
  * definition as run, once.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import { pause, type Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Store } from "../../store/store.ts";
@@ -116,7 +117,7 @@ export class DeclarationCheck {
   }
 
   async #markRun(compared: readonly Comparison[], signal: AbortSignal): Promise<void> {
-    await inLanes(compared, async ({ hash, stored, markRun }) => {
+    await mapConcurrent(compared, async ({ hash, stored, markRun }) => {
       if (signal.aborted || stored?.hash !== hash || stored.ran) return;
       await markRun?.(stored).catch((error) => reportFailure(error, signal));
     });

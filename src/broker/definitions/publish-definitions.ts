@@ -5,7 +5,7 @@
  * `declarations/rule.ts` says whose definition is stored. A difference is not reported: workers of
  * two apps may serve one type for good, and a call by name warns of what it misses.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { CANVAS } from "../../base/values/canvas-names.ts";
 import { digestOf } from "../../base/values/digest.ts";
@@ -75,7 +75,7 @@ export async function publishDefinitions(
     const facts = factsOf(task, coder.encodes);
     return { name: task.name, key: definitionKey(task.name), facts, hash: digestOf(facts) };
   });
-  await inLanes(types, (type) =>
+  await mapConcurrent(types, (type) =>
     untilHeld(
       () => publish(type),
       () => new StoreBusyError(`The definition of ${type.name} kept changing. Try again.`),

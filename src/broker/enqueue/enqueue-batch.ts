@@ -1,5 +1,5 @@
-import { inLanes } from "../../base/async/lanes.ts";
-import { TurnByKey } from "../../base/async/turn-by-key.ts";
+import { KeyedMutex } from "../../base/async/keyed-mutex.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { commitBulk } from "../../coordination/commit-bulk.ts";
@@ -145,11 +145,11 @@ export class EnqueueBatch {
       }
     };
     // Where the last call wins, none is sent after a failed one, which `resume()` would send later.
-    const turns = new TurnByKey();
-    await inLanes(this.#open(), (index) => {
+    const mutex = new KeyedMutex();
+    await mapConcurrent(this.#open(), (index) => {
       const spec = this.#spec(index);
       if (!spec.replace && !spec.debounce) return send(index);
-      return turns.pass(claimOf(spec) ?? "", () => send(index));
+      return mutex.pass(claimOf(spec) ?? "", () => send(index));
     });
     return failure;
   }

@@ -9,7 +9,7 @@
  * higher number.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { publish } from "../../base/events/events.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import type { Epoch } from "../../store/epochs.ts";
@@ -69,7 +69,7 @@ export async function declareLimits(
       await markLimit(store, limit, declared, marks).catch(reportDeclarationFailure);
     }),
   );
-  return () => inLanes(limits, (limit) => compareLimit(store, limit));
+  return () => mapConcurrent(limits, (limit) => compareLimit(store, limit));
 }
 
 /** Reads the store as it will be after {@link declareLimits}, and writes nothing. */

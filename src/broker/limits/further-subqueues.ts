@@ -2,11 +2,11 @@
  * Finds the lines that a sample of the first ones misses. Pauses and permits name their keys, so
  * the lines behind them are read directly, however many others there are.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { spreadOver } from "../../base/collections/fair-share.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { afterKey, type KeyRange, prefixRange } from "../../store/range.ts";
-import { SampleNote, sampleSize, sampleTurn } from "../../store/sampling.ts";
+import { SampleNote, sampleIteration, sampleSize } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import {
   limitNamesIn,
@@ -54,10 +54,12 @@ export async function furtherSubqueues(
   seen: readonly LimitedSubqueue[],
 ): Promise<SubqueueSeen[]> {
   const kinds = [...groupBy(seen, ({ range }) => limitNamesIn(range.start) ?? "")];
-  const paused = await inLanes(kinds, ([, own]) => pausedIn(store, now, own[0]?.limits ?? []));
+  const paused = await mapConcurrent(kinds, ([, own]) =>
+    pausedIn(store, now, own[0]?.limits ?? []),
+  );
   const followed = followedTasks(store).map(({ spec, state }) => openLimits(spec, state));
   const named = await readSubqueues(store, queue, [...paused.flat(), ...followed]);
-  const next = await inLanes(kinds, ([names, own]) =>
+  const next = await mapConcurrent(kinds, ([names, own]) =>
     nextSubqueues(store, subqueuesOf(queue, names), own.at(-1)?.range.end),
   );
   const found = new Map(
@@ -90,7 +92,7 @@ export async function readBehindHolders(
   const chosen = [
     ...byAge.slice(0, atEnd),
     ...byAge.slice(-atEnd),
-    ...spreadOver(keys, sampleSize(store, OTHER_KEYS), sampleTurn(store)),
+    ...spreadOver(keys, sampleSize(store, OTHER_KEYS), sampleIteration(store)),
   ];
   return readSubqueues(
     store,
@@ -102,12 +104,12 @@ export async function readBehindHolders(
 /** The same limits for each paused key of one of them. */
 async function pausedIn(store: Store, now: number, limits: Limits): Promise<Limits[]> {
   const keyed = limits.filter(({ key }) => key !== undefined);
-  const found = await inLanes(keyed, async (limit) => {
+  const found = await mapConcurrent(keyed, async (limit) => {
     const { settings } = await readLimit(store, limit.name);
     const keys = Object.keys(settings?.paused ?? {}).filter(
       (key) => key !== "" && pauseOf(settings, key, now),
     );
-    const some = spreadOver(keys, sampleSize(store, PAUSED_MAX), sampleTurn(store));
+    const some = spreadOver(keys, sampleSize(store, PAUSED_MAX), sampleIteration(store));
     return some.map((key) => withKey(limits, limit, key));
   });
   return found.flat();
@@ -125,7 +127,7 @@ async function readSubqueues(
   all: readonly Limits[],
 ): Promise<SubqueueSeen[]> {
   const subqueues = new Set(all.filter(({ length }) => length > 0).map(subqueueOf));
-  const pages = await inLanes([...subqueues], (subqueue) =>
+  const pages = await mapConcurrent([...subqueues], (subqueue) =>
     store.range(prefixRange(subqueuePrefix(queue, subqueue)), { limit: 1 }),
   );
   return pages.flatMap(({ entries, more }) => entries.map((head) => subqueueAt(head, more)));

@@ -11,7 +11,7 @@
  * version frees it. Only {@link releaseHolds} does. The Beat calls that regularly, and others call
  * it when they have removed a reason.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
@@ -58,7 +58,7 @@ export async function holdingPermits(store: Store, owner: PermitOwner, part: Par
   const isCertain = calls === "at node" || (await stopsSiblings(store, spec, to));
   const mayBeAtNode = steps || calls !== "none";
   if (!isCertain && !(mayBeAtNode && (await hasNodes(store)))) return part;
-  const holds = await inLanes(freed, async ({ key }): Promise<HoldRecord[]> => {
+  const holds = await mapConcurrent(freed, async ({ key }): Promise<HoldRecord[]> => {
     // A workflow takes a `running` permit each time it resumes, so its steps are older than that.
     const isResumed = steps && to?.state !== "succeeded" && from?.permits?.includes(key);
     const takenAt = isResumed ? 0 : ((await store.get(key))?.createRevision ?? 0);

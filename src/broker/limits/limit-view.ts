@@ -1,5 +1,5 @@
 /** Limits as shown to people: their settings, who holds their permits, and how many tasks wait. */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -107,7 +107,7 @@ export async function viewLimits(
   const { end } = beforeHeartbeat(LIMITS_RANGE);
   const page = await new PageReader(store).range({ start, end }, { limit });
   const waiting = await countWaiting(store);
-  const views = await inLanes(page.entries, async (entry) => {
+  const views = await mapConcurrent(page.entries, async (entry) => {
     const settings = readOr(entry, decodeLimit);
     if (!settings) return [];
     const name = nameOfKey(entry.key);
@@ -131,7 +131,7 @@ export async function viewLimit(
 
 /** When the next pause or rate-limit permit expires, among limits with waiting tasks. */
 export async function nextRoomAt(store: Store, now: number): Promise<number | undefined> {
-  const times = await inLanes([...(await countWaiting(store)).keys()], async (name) => {
+  const times = await mapConcurrent([...(await countWaiting(store)).keys()], async (name) => {
     const { settings } = await readLimit(store, name);
     const budgets =
       !settings || settings.budget ? roomTimes(await readBudgets(store, name, settings, now)) : [];
@@ -160,7 +160,7 @@ async function viewDetail(
   const { keys = {} } = settings;
   const { permits, complete } = await permitsOf(store, name, settings, now);
   const kinds = (await subqueueKinds(store)).filter(({ names }) => names.split("+").includes(name));
-  const counts = await inLanes(kinds, ({ queue, names }) =>
+  const counts = await mapConcurrent(kinds, ({ queue, names }) =>
     countIn(store, subqueuesOf(queue, names)),
   );
   const subqueues = await waitingByKey(store, name, kinds);
@@ -214,7 +214,7 @@ async function waitingByKey(
 ): Promise<{ readonly waiting: ReadonlyMap<string, number>; readonly complete: boolean }> {
   const { subqueues, complete } = await sampleKinds(store, kinds, true);
   const waiting = new Map<string, number>();
-  await inLanes(subqueues, async ({ range, heads, long }) => {
+  await mapConcurrent(subqueues, async ({ range, heads, long }) => {
     const key = limitKeyIn(range.start, name);
     if (key === undefined) return;
     const count = long ? await countIn(store, range) : heads.length;
@@ -312,7 +312,7 @@ async function permitsOf(
 /** Number of waiting tasks that have each limit, by its name. */
 async function countWaiting(store: Store): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  await inLanes(await subqueueKinds(store), async ({ queue, names }) => {
+  await mapConcurrent(await subqueueKinds(store), async ({ queue, names }) => {
     const count = await countIn(store, subqueuesOf(queue, names));
     for (const name of names.split("+")) counts.set(name, (counts.get(name) ?? 0) + count);
   });

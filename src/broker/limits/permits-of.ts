@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
@@ -26,17 +26,17 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
   for (const { name, key = "" } of limits) {
     keysOf.set(name, (keysOf.get(name) ?? new Set()).add(key));
   }
-  await inLanes([...keysOf], async ([name, keys]) => {
+  await mapConcurrent([...keysOf], async ([name, keys]) => {
     const settings = await store.get(limitKey(name));
     book.set(name, settings);
     const apart = keys.size <= sampleSize(store, KEYS_APART) ? [...keys] : [undefined];
-    await inLanes(apart, async (key) => {
+    await mapConcurrent(apart, async (key) => {
       const { entries, revision } = await listAll(store, permitRange({ name, key }));
       book.seen(revision);
       for (const entry of entries) book.taken(entry);
     });
   });
-  await inLanes([...new Set(book.budgetsOf(limits).map(semaphoreOf))], async (semaphore) => {
+  await mapConcurrent([...new Set(book.budgetsOf(limits).map(semaphoreOf))], async (semaphore) => {
     const entry = await store.get(budgetKey(semaphore));
     if (entry) book.taken(entry);
   });

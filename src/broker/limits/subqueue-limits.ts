@@ -6,7 +6,7 @@
  * numbers (`PermitBook.inForce`). Tasks must be read only if a limit is not stored, if it is a
  * budget, or if it has become a rate limit while they wait.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { isBrief } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -88,7 +88,7 @@ async function readSettings(
 ): Promise<SettingsByName | undefined> {
   const names = new Set(kinds.flatMap((kind) => kind.names.split("+")));
   const found = new Map<string, LimitSettings>();
-  await inLanes([...names], async (name) => {
+  await mapConcurrent([...names], async (name) => {
     const { settings } = await readLimit(store, name);
     if (settings && !settings.budget) found.set(name, settings);
   });
@@ -119,7 +119,7 @@ async function predatesRate(
   };
   const doubtful = subqueues.filter(({ limits }) => limits?.some(isRedefinedRate));
   const kinds = groupBy(doubtful, ({ range }) => limitNamesIn(range.start) ?? "");
-  const found = await inLanes([...kinds.values()], async (own) => {
+  const found = await mapConcurrent([...kinds.values()], async (own) => {
     const oldest = own.flatMap(({ heads }) => heads).reduce(olderOf);
     const limits = limitsIn(await store.get(oldest.key));
     return !limits || limits.some((limit) => isRedefinedRate(limit) && limit.kind !== "starts");

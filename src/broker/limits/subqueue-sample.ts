@@ -9,7 +9,7 @@
  *
  * A brief sample has only the first lines of each kind; `further-subqueues.ts` finds others.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -87,7 +87,7 @@ export async function sampleKinds(
   kinds: readonly SubqueueKind[],
   keysOnly: boolean,
 ): Promise<SubqueueSample> {
-  const first = await inLanes(kinds, ({ queue, names }) =>
+  const first = await mapConcurrent(kinds, ({ queue, names }) =>
     sampleFirst(store, subqueuesOf(queue, names), NAMES_WHOLE, keysOnly),
   );
   const cut = kinds.filter((_, index) => first[index]?.complete === false);
@@ -95,10 +95,10 @@ export async function sampleKinds(
   const buckets = searched.flatMap(({ queue, names }) =>
     Array.from({ length: SUBQUEUE_BUCKETS }, (_, bucket) => subqueuesOf(queue, names, bucket)),
   );
-  const counts = await inLanes(buckets, (bucket) => countIn(store, bucket));
+  const counts = await mapConcurrent(buckets, (bucket) => countIn(store, bucket));
   const fullest = [...buckets.entries()].sort(([a], [b]) => (counts[b] ?? 0) - (counts[a] ?? 0));
   let cost = 0;
-  const found = await inLanes(fullest, ([, bucket]) =>
+  const found = await mapConcurrent(fullest, ([, bucket]) =>
     sampleBucket(store, bucket, { limit: PAGE, keysOnly }, (entries) => {
       cost += READ_COST + entries.reduce((sum, entry) => sum + costOf(entry), 0);
       return cost < COST_MAX ? MUCH : SOME;
@@ -118,7 +118,7 @@ export async function sampleFirstSubqueues(
   kinds: readonly SubqueueKind[],
 ): Promise<SubqueueSample> {
   const page = { limit: BRIEF.page, keysOnly: false };
-  const looks = await inLanes(kinds, ({ queue, names }) =>
+  const looks = await mapConcurrent(kinds, ({ queue, names }) =>
     sampleBucket(store, subqueuesOf(queue, names), page, () => BRIEF.most),
   );
   return joined(looks);

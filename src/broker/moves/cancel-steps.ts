@@ -9,8 +9,9 @@
  * Each part is guarded by the state of the ended task, so nothing is cancelled once that task runs
  * again.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -121,7 +122,7 @@ async function endWaiting(
   const parent: ParentSeen = { id, state, revision: stateRevision };
   const facts = orphaned(id, runtime.clock.now());
   const kept = new Map<string, ReturnType<typeof readRetention>>();
-  const parts = await inLanes(tasks, async (task) => {
+  const parts = await mapConcurrent(tasks, async (task) => {
     const { queue } = positionOf(task.spec, task.state);
     const read = task.spec.retention ? undefined : kept.get(queue);
     const retention = read ?? readRetention(store, task.spec, queue);

@@ -1,4 +1,4 @@
-import { TurnByKey } from "../../base/async/turn-by-key.ts";
+import { KeyedMutex } from "../../base/async/keyed-mutex.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
@@ -17,7 +17,7 @@ const KNOWN_MAX = 1_000;
 export class Parents {
   readonly #readEntry: (key: string) => Promise<Entry | undefined>;
   readonly #known = new Map<string, Promise<ParentSeen>>();
-  readonly #joins = new TurnByKey();
+  readonly #joins = new KeyedMutex();
 
   /** `read` reads an entry; it retries while the store is away. */
   constructor(read: (key: string) => Promise<Entry | undefined>) {
@@ -41,7 +41,7 @@ export class Parents {
    * Calls `end`, which ends step `id`. The ends of steps that a next one waits for together take
    * turns: each is guarded by the states of the others, so of two at once one would be refused.
    */
-  async inTurn<T>(parent: string, id: string, end: () => Promise<T>): Promise<T> {
+  async exclusively<T>(parent: string, id: string, end: () => Promise<T>): Promise<T> {
     const seen = await (this.#known.get(parent) ?? this.#read(parent));
     return othersOf(seen, id).length === 0 ? end() : this.#joins.pass(parent, end);
   }

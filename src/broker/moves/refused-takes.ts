@@ -11,8 +11,9 @@
  * left to this worker, whose handler might still run (`permits.ts`). No handler has begun, so they
  * are freed here, and so is its start.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
@@ -84,7 +85,7 @@ export async function settleRefused(
       : Math.max(...held.map((each) => each.revision));
   if (revision === undefined) return { ...nothing, isGone: true };
   const read = (key: string) => untilAnswered(() => store.get(key), runtime, lost);
-  const attempts = await inLanes(resent, async ({ entry, mayHavePermits }) => {
+  const attempts = await mapConcurrent(resent, async ({ entry, mayHavePermits }) => {
     const state = await read(taskKey(entry.record.id, "state"));
     const attempt = take.attemptIn(entry, state);
     if (attempt || !mayHavePermits) return attempt ?? [];
@@ -102,7 +103,7 @@ export async function settleRefused(
   const [session, guard, entries] = await Promise.all([
     read(taker.alive.key),
     read(refusedKey(taker.worker)),
-    inLanes(keys, async (key) => [key, await read(key)] as const),
+    mapConcurrent(keys, async (key) => [key, await read(key)] as const),
   ]);
   const [refusedAt, found] = [guard?.modRevision ?? 0, new Map(entries)];
   return { refusedAt, attempts: attempts.flat(), found, foundAt: revision, isGone: !session };

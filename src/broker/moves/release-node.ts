@@ -1,6 +1,6 @@
 /** Ends the calls of a node that is forgotten, and frees its permits. */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyAbsent } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -48,7 +48,7 @@ export async function releaseNode(store: Store, agent: string): Promise<void> {
     const calls = await listAcceptances(store, agent);
     const open = calls.filter((call) => isUnderWay(call) || isDown(call));
     if (open.length === 0 || (await store.get(agentKey(agent)))) return true;
-    await inLanes(open, end);
+    await mapConcurrent(open, end);
     return AGAIN;
   };
   await untilHeld(endAll, () => new StoreBusyError(`The calls of node ${agent} kept changing.`));

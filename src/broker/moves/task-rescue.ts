@@ -14,8 +14,8 @@
  * read, so only one of them applies.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { publish } from "../../base/events/events.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { readInBatches } from "../../store/bounded-reads.ts";
@@ -119,7 +119,7 @@ export class TaskRescue {
   /** Returns the ids of the tasks that must be judged again. */
   async #perform(rescues: readonly Rescue[]): Promise<string[]> {
     const atNodes = rescues.flatMap((each) => ("atNode" in each ? [each.atNode] : []));
-    const refused = (await inLanes(atNodes, (each) => this.#adopt(each))).flat();
+    const refused = (await mapConcurrent(atNodes, (each) => this.#adopt(each))).flat();
     const returned = rescues.filter((each) => "part" in each);
     for (let index = 0; index < returned.length; index += PARTS_AT_ONCE) {
       refused.push(...(await this.#commit(returned.slice(index, index + PARTS_AT_ONCE))));

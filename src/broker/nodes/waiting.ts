@@ -1,6 +1,6 @@
 /** The tasks that wait for a node: in its line, in a queue, for a limit, or for a time. */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -99,7 +99,9 @@ async function readLabelled(store: Store, agent: string): Promise<string[]> {
   const own = waitlists.filter(
     ({ selector }) => selector.after === agent || (node && selects(selector, agent, node)),
   );
-  const heads = await inLanes(own, ({ callee }) => readWaitlist(store, callee, SHOWN_MAX + 1));
+  const heads = await mapConcurrent(own, ({ callee }) =>
+    readWaitlist(store, callee, SHOWN_MAX + 1),
+  );
   const first = heads.flat().sort((a, b) => (a.order < b.order ? -1 : 1));
   return first.slice(0, SHOWN_MAX + 1).map(({ id }) => id);
 }

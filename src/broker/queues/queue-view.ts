@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -197,7 +197,9 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
     if (cut !== undefined) long.push(cut);
     start = cut === undefined ? last && afterKey(last.key) : readyRange(cut).end;
   }
-  await inLanes(long, async (queue) => depths.set(queue, await readDepth(store, queue, mayStart)));
+  await mapConcurrent(long, async (queue) =>
+    depths.set(queue, await readDepth(store, queue, mayStart)),
+  );
   return depths;
 }
 
@@ -282,8 +284,8 @@ async function sampleDepth(
   const lined = subqueues.flatMap(({ heads, long, limits }) =>
     long ? [] : waitingIn(heads, keysOnly, limits),
   );
-  const oldest = await inLanes(places, (place) => oldestOfLevels(store, place));
-  const idle = await inLanes([...places.entries()], async ([index, { prefix }]) =>
+  const oldest = await mapConcurrent(places, (place) => oldestOfLevels(store, place));
+  const idle = await mapConcurrent([...places.entries()], async ([index, { prefix }]) =>
     oldest[index]?.some(({ idle: isIdle }) => isIdle)
       ? countIn(store, prefixRange(idlePrefix(prefix)))
       : 0,

@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, pagesOf } from "../../store/range.ts";
@@ -40,7 +40,7 @@ export async function startableNow(
   if ((await countIn(store, subqueuesRange(queue))) === 0) {
     return { count: waiting - waitingIdle, exact: true };
   }
-  const counts = await inLanes(shardsOf(queue), ({ prefix }) =>
+  const counts = await mapConcurrent(shardsOf(queue), ({ prefix }) =>
     countIn(store, { start: prefix, end: idlePrefix(prefix) }),
   );
   const free = counts.reduce((sum, count) => sum + count, 0);
@@ -73,7 +73,7 @@ export async function startableSoon(
 /** Counts the tasks with limits that could get their permits now, excluding idle tasks. */
 async function startableIn(store: Store, queue: string, now: number): Promise<Startable> {
   const { subqueues, complete } = await sampleSubqueues(store, queue);
-  const waiting = await inLanes(subqueues, async (subqueue) => {
+  const waiting = await mapConcurrent(subqueues, async (subqueue) => {
     const { limits } = subqueue;
     return limits ? [{ limits, count: await lengthOf(store, subqueue) }] : [];
   });

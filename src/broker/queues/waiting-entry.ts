@@ -4,7 +4,7 @@
  * No task is ready before the time in its key, and most are ready since then. So a search reads
  * tasks in the order of these times, and ends when no other key can beat what it has found.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { parseReadyKey, type ReadyPosition, sequenceTime } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -88,7 +88,9 @@ export async function readWaiting<Task extends WaitingEntry>(
 ): Promise<Task[]> {
   const keys = tasks.flatMap(({ unread }) => unread ?? []);
   if (keys.length > SINGLES_MAX) throw new TooManyUnread();
-  const entries = new Map(await inLanes(keys, async (key) => [key, await store.get(key)] as const));
+  const entries = new Map(
+    await mapConcurrent(keys, async (key) => [key, await store.get(key)] as const),
+  );
   return tasks.flatMap((task) => {
     if (task.unread === undefined) return [task];
     const entry = entries.get(task.unread);

@@ -6,7 +6,7 @@
  * A search returns only the first of many requests. They depend on no later one, so a backlog is
  * carried out page by page.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { REQUEST_PREFIX, type StoreRequests, type WaitingRequest } from "../../store/inbox.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -66,7 +66,9 @@ async function carryOutStored(
 ): Promise<void> {
   const places = page.flatMap(({ stored }) => stored ?? []);
   // The search is no read of the store, so `fresh-reads.ts` has not seen these revisions.
-  const read = await inLanes(places, ({ key, revision }) => getSince(deps.store, key, revision));
+  const read = await mapConcurrent(places, ({ key, revision }) =>
+    getSince(deps.store, key, revision),
+  );
   const entries = read.flatMap((entry) => entry ?? []);
   await carryOutEntries(deps, entries, signal);
   signal.throwIfAborted();

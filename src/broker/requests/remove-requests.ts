@@ -1,5 +1,5 @@
 /** Deletes waiting requests without carrying them out. That needs no codec. */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { REQUEST_PREFIX } from "../../store/inbox.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
@@ -29,7 +29,7 @@ export async function removeRequests(store: Store, id: string): Promise<boolean>
   const places = (await store.range(markers)).entries.map(
     ({ key }) => REQUEST_PREFIX + key.slice(markers.start.length),
   );
-  const deleted = await inLanes(
+  const deleted = await mapConcurrent(
     id.startsWith(REQUEST_PREFIX) ? [id, ...places] : places,
     async (place) => {
       const [request] = (await store.range(prefixRange(`${place}#`))).entries;

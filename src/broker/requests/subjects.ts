@@ -2,7 +2,7 @@
  * What a request or a call concerns: the id of a task, and perhaps a claim. Those that concern the
  * same task must keep their order, although one may name it by its id and another by its key.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import { PAYLOAD_BYTES_MAX } from "../../base/values/payload.ts";
 import type { NewValue, RequestFilter } from "../../store/inbox.ts";
@@ -82,8 +82,8 @@ export class SubjectSet {
       const { id } = fieldsIn((await store.get(key))?.value);
       if (isId(id)) this.add(subjectsOfChange(id));
     };
-    await inLanes([...this.#claims, ...[...this.#changed].map(joinedKey)], addNamed);
-    await inLanes([...this.#changed], async (id) => {
+    await mapConcurrent([...this.#claims, ...[...this.#changed].map(joinedKey)], addNamed);
+    await mapConcurrent([...this.#changed], async (id) => {
       const [entry, joined] = await Promise.all([
         store.get(taskKey(id, "spec")),
         joinedIds(store, id),

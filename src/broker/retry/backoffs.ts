@@ -6,7 +6,7 @@
  * its own commit. If the caller dies between two, the remaining backoffs run out by themselves.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -83,7 +83,7 @@ export async function endBackoffs(
     if (!waits || !hasBackoff) return { answer: undefined };
     return { part: await dueNowPart(store, task, now), answer: undefined };
   };
-  await inLanes(ids, (id) =>
+  await mapConcurrent(ids, (id) =>
     changeTask(store, id, decide).catch((error) => {
       if (!(error instanceof TaskNotFoundError)) throw error;
     }),

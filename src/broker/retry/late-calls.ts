@@ -6,7 +6,7 @@
  * record, and deletes it with the outcome that has used it.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -68,7 +68,7 @@ export async function lateCallsOf(store: Store, tasks: readonly StoredTask[]): P
   const runs = async (call: Acceptance) =>
     isUnderWay(call) &&
     (await readRestart(store, call.agent, call.id))?.edition !== call.record.edition;
-  const read = await inLanes(tasks, async (task) => {
+  const read = await mapConcurrent(tasks, async (task) => {
     const { calls } = await readLateCalls(store, task);
     const pending = calls.some((call) => isUnderWay(call) || isDown(call));
     const hasResult = calls.some(({ record }) => record.end?.is === "result");

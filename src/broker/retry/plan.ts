@@ -3,7 +3,7 @@
  * together with those for the child workflows that it retries.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
@@ -266,7 +266,7 @@ function encryptedChunksWarning(path: readonly string[]): string {
 }
 
 async function forgottenNodeWarnings(store: Store, steps: readonly StoredTask[]) {
-  const found = await inLanes(steps, async ({ id, spec: { agent }, createRevision }) => {
+  const found = await mapConcurrent(steps, async ({ id, spec: { agent }, createRevision }) => {
     const forgotten = agent === undefined ? undefined : await store.get(forgottenNodeKey(agent));
     if (!forgotten || forgotten.modRevision < createRevision) return [];
     return [

@@ -2,7 +2,7 @@
  * Finds workers that are still registered, but have not renewed their leases for half of their
  * time. A live worker renews after a third. Each worker costs a call, so read only those in doubt.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { ageText } from "../../base/time/duration.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -30,7 +30,7 @@ async function silentAmong(
   { leaseTimes }: Store,
   entries: readonly (Entry | undefined)[],
 ): Promise<SilentWorker[]> {
-  const found = await inLanes(entries, async (entry) => {
+  const found = await mapConcurrent(entries, async (entry) => {
     if (entry?.lease === undefined) return [];
     const time = await leaseTimes?.read(entry.lease).catch((error: unknown) => {
       // A role that may read only the keys still gets the rest of its answer.
@@ -73,7 +73,7 @@ export async function findSilent(
 ): Promise<SilentWorker | undefined> {
   if (!store.leaseTimes) return undefined;
   const ids = [...new Set(workers)].slice(0, READS_MAX);
-  return (await silentAmong(store, await inLanes(ids, (id) => store.get(workerKey(id)))))[0];
+  return (await silentAmong(store, await mapConcurrent(ids, (id) => store.get(workerKey(id)))))[0];
 }
 
 /** One of these workers whose lease has ended, and which has not reclaimed its tasks. */
@@ -82,7 +82,7 @@ export async function findGone(
   workers: readonly string[],
 ): Promise<string | undefined> {
   const ids = [...new Set(workers)].slice(0, READS_MAX);
-  const found = await inLanes(
+  const found = await mapConcurrent(
     ids,
     async (id) => (await store.get(workerKey(id))) ?? store.get(reclaimedKey(id)),
   );

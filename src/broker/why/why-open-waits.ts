@@ -4,7 +4,7 @@
  * state then has no waits, so they are read from the records of its steps.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Store } from "../../store/store.ts";
 import { mailRange } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -40,7 +40,9 @@ export async function whyOpenWaits(
     .map(([key, { record }]) => ({ name: key, ...record }))
     .filter((step) => isOpenWait(step, generationOf(state), now))
     .sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
-  const texts = await inLanes(open.slice(0, WAITS_MAX), (step) => waitText(store, id, step, now));
+  const texts = await mapConcurrent(open.slice(0, WAITS_MAX), (step) =>
+    waitText(store, id, step, now),
+  );
   // With a signal that has arrived, the workflow may continue at once.
   if (texts.length === 0 || texts.includes(undefined)) return [];
   if (open.length > WAITS_MAX) texts.push(`It has ${open.length} open waits in all`);

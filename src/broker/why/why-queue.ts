@@ -4,13 +4,13 @@
  * judged as `why` judges it, so a queue and its tasks never give different reasons.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
-import { inTurns, spreadOver } from "../../base/collections/fair-share.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { interleave, spreadOver } from "../../base/collections/fair-share.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { canRun } from "../../base/values/canvas-names.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
-import { sampleSize, sampleTurn } from "../../store/sampling.ts";
+import { sampleIteration, sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
 import { onceMoreName } from "../../task/define/limit-options.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
@@ -66,7 +66,7 @@ export interface HeldWork extends WorkView {
 /** Reads them with what holds back the waiting tasks. */
 export async function viewHeldWork(store: Store, now: number): Promise<HeldWork> {
   const work = await viewWork(store, now);
-  const queues = await inLanes(work.queues, async (queue) => ({
+  const queues = await mapConcurrent(work.queues, async (queue) => ({
     ...queue,
     held: queue.waiting === 0 ? [] : await heldIn(store, now, queue, work),
   }));
@@ -92,9 +92,9 @@ async function heldIn(
     .filter((group) => isHeld(group) || waitsForKey(group))
     .toSorted((a, b) => a.first.readyAt - b.first.readyAt);
   const sorts = groupBy(byAge, ({ first, sort }) => (isKnown(first) ? sort : "unknown"));
-  const chosen = new Set(inTurns(sorts.values()).slice(0, GROUPS_MAX));
+  const chosen = new Set(interleave(sorts.values()).slice(0, GROUPS_MAX));
   const groups = byAge.filter((group) => chosen.has(group));
-  const found = await inLanes(groups, async ({ first, limit, sort: _sort, ...group }) => {
+  const found = await mapConcurrent(groups, async ({ first, limit, sort: _sort, ...group }) => {
     const task = await readTask(store, first.id);
     if (!task) return [];
     const verdict = await judge(task, limit);
@@ -221,7 +221,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
     [...free, ...kept],
     ({ idle, name, limit, sort }) => `${idle === true} ${sort} ${limit ?? name}`,
   );
-  const groups = await inLanes([...alike.values()], async (own) => {
+  const groups = await mapConcurrent([...alike.values()], async (own) => {
     const [first] = await earliest(store, own, "readyAt");
     if (!first) return [];
     const count = own.reduce((sum, task) => sum + task.count, 0);
@@ -245,7 +245,7 @@ async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: See
   const younger = heads.slice(OLDEST_KEYS);
   const some = [
     ...heads.slice(0, OLDEST_KEYS),
-    ...spreadOver(younger, sampleSize(store, OTHER_KEYS), sampleTurn(store)),
+    ...spreadOver(younger, sampleSize(store, OTHER_KEYS), sampleIteration(store)),
   ];
   return (await readWaiting(store, some)).flatMap(({ id }) => id || []);
 }
@@ -253,7 +253,9 @@ async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: See
 /** The same for keys whose lines may not have been read, but whose permits are held. */
 async function firstOfUnseen(store: Store, { queue, limits }: Seen): Promise<string[]> {
   const keyed = limits.filter((limit) => hasHolders(limit) && limit.key !== undefined);
-  const subqueues = await inLanes(keyed, (limit) => readBehindHolders(store, queue, limits, limit));
+  const subqueues = await mapConcurrent(keyed, (limit) =>
+    readBehindHolders(store, queue, limits, limit),
+  );
   const heads = subqueues.flat().flatMap((subqueue) => waitingIn(subqueue.heads, false));
   return heads.flatMap(({ id }) => id || []);
 }
@@ -279,7 +281,7 @@ async function seenIn(
   }
   const rare = await store.range(rareRange(queue), { limit: 1, keysOnly: true });
   const used = shardsOf(queue).filter(({ shard }) => rare.entries[0] || !isRareShard(shard));
-  const shards = await inLanes(used, ({ prefix }) =>
+  const shards = await mapConcurrent(used, ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: HEADS }),
   );
   const { subqueues, keysOnly, complete } = await sampleSubqueues(store, queue, prefersKeys);
@@ -297,7 +299,7 @@ async function seenInSubqueues(
   subqueues: readonly (SubqueueSeen & Partial<LimitedSubqueue>)[],
   keysOnly: boolean,
 ): Promise<Seen[]> {
-  const seen = await inLanes(subqueues, async ({ range, heads, long, limits }) =>
+  const seen = await mapConcurrent(subqueues, async ({ range, heads, long, limits }) =>
     seenOf(waitingIn(heads, keysOnly, limits), long ? await countIn(store, range) : heads.length),
   );
   return seen.flat();

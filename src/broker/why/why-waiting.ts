@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { counted } from "../../base/text/counted.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -218,7 +218,10 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
   const countBefore = (start: string) =>
     store.range({ start, end: `${start}${order}` }, { limit: 1, count: true, keysOnly: true });
   const inSubqueue = own === undefined ? undefined : await countBefore(own);
-  const pages = [...(await inLanes(starts, countBefore)), ...(inSubqueue ? [inSubqueue] : [])];
+  const pages = [
+    ...(await mapConcurrent(starts, countBefore)),
+    ...(inSubqueue ? [inSubqueue] : []),
+  ];
   const [first] = pages
     .flatMap(({ entries }) => entries)
     .sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1));

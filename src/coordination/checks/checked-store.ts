@@ -11,7 +11,7 @@
  * for it.
  */
 import { onAbort } from "../../base/async/aborted.ts";
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { PassingStore } from "../../store/passing-store.ts";
@@ -104,7 +104,7 @@ class CheckedStore extends PassingStore {
     const mayBeEmpty = watches.filter(({ isEmptyBacklog }) => isEmptyBacklog);
     const needless = this.#emptyAmong(mayBeEmpty).catch(() => new Set(mayBeEmpty));
     const activity = new RoundActivity(this.below, this.#clock);
-    await inLanes(watches, async (watch) => {
+    await mapConcurrent(watches, async (watch) => {
       const isEmpty = watch.isEmptyBacklog && (await needless).has(watch);
       if (!isEmpty) await watch.check(activity).catch(() => {});
       if (this.#roundOf.has(watch)) this.#schedule(watch);

@@ -9,7 +9,7 @@
  * it cannot, because only the events tell what has happened, the watch gets until the next round to
  * deliver them. After that its history counts as lost.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyRange } from "../../store/range.ts";
@@ -109,7 +109,7 @@ export class TopicChecks<Listener> {
     for (const topic of wide()?.topics.keys() ?? []) this.#due.add(topic);
     if (this.#due.size === 0) return;
     const activity = await readActivity(store);
-    await inLanes([...this.#due].slice(0, TOPICS_PER_ROUND_MAX), async (topic) => {
+    await mapConcurrent([...this.#due].slice(0, TOPICS_PER_ROUND_MAX), async (topic) => {
       this.#due.delete(topic);
       const isDone = await this.#check(topic, activity).catch(() => false);
       if (!isDone) this.#due.add(topic);

@@ -1,7 +1,7 @@
 /** The page's actions on selected tasks, on all that match a filter, and on a group of errors. */
 import { TASK_FILTER } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import {
@@ -203,7 +203,7 @@ async function toEach<T extends SeenTask>(
   act: (task: T) => unknown,
 ): Promise<Acted> {
   const refused: { id: string; why: string }[] = [];
-  const outcomes = await inLanes(tasks, async (task) => {
+  const outcomes = await mapConcurrent(tasks, async (task) => {
     try {
       await act(task);
       return [task.id];

@@ -5,7 +5,7 @@
  */
 
 import type { App } from "../../app/app.ts";
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
@@ -100,7 +100,7 @@ export class TagList implements ListListener {
     while (!hasNews()) {
       await this.#wakeup.waitFor(RECHECK_MS, clock, signal);
       if (hasNews()) return;
-      await inLanes([...this.#fits], async ([id, [task, before]]) => {
+      await mapConcurrent([...this.#fits], async ([id, [task, before]]) => {
         const fit = await budgetFit(this.#app.services.store, task).catch(() => before);
         if (fit !== before) this.#changed.add(id);
       });
@@ -124,7 +124,7 @@ export class TagList implements ListListener {
   async #readRows(): Promise<boolean> {
     const stale = [...this.#rows].filter(([id, row]) => !row || this.#changed.has(id));
     this.#changed.clear();
-    await inLanes(stale, async ([id]) => {
+    await mapConcurrent(stale, async ([id]) => {
       const task = await readTask(this.#app.services.store, id);
       const isOwn = task && covers(this.#grant, viewOf(task));
       const fit = isOwn ? await budgetFit(this.#app.services.store, task) : "unaffected";

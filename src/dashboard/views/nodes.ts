@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, shown } from "../../base/values/options.ts";
@@ -182,7 +182,7 @@ async function pageOf(
     const others = listed.length < nodes.length ? nodes.slice(0, briefLeft) : [];
     briefLeft -= others.length;
     const brief = others.map(({ node, status }) => ({ name: node.name, status }));
-    const rows = await inLanes(listed, (each) => rowOf(deps, each));
+    const rows = await mapConcurrent(listed, (each) => rowOf(deps, each));
     groups.push({ value, counts: countsOf(nodes), rows, brief });
   }
   return { groups, next: (only ?? all).length > end ? end : undefined };

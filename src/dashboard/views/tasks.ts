@@ -3,7 +3,7 @@
  * are.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, requireOneOf } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
@@ -47,7 +47,10 @@ async function stepsAwaited(
     const held = view.state === "pending" ? (await judge(step))?.waitFor : undefined;
     return [waitsFor, ...(held ? [held] : await awaitedBy(view, depth + 1))];
   };
-  const found = await inLanes(tasks, async (task) => [task.id, await awaitedBy(task)] as const);
+  const found = await mapConcurrent(
+    tasks,
+    async (task) => [task.id, await awaitedBy(task)] as const,
+  );
   return new Map(found.flatMap(([id, all]) => (all.length > 0 ? [[id, all.join(": ")]] : [])));
 }
 

@@ -8,8 +8,9 @@
  * A task whose start was lost looks new, and a worker would not search for its call. So the agent's
  * key lists these tasks as `recalls` until a worker has come for them; see `recalled-calls.ts`.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
 import type { CallBook } from "./call-book.ts";
@@ -94,7 +95,7 @@ export class CallRecovery {
     this.#rounds += 1;
     // While the key is that of an earlier life, a worker would take any new record for lost.
     if (!(await this.#report())) return;
-    const remains = await inLanes(calls, (call) => this.#restore(call));
+    const remains = await mapConcurrent(calls, (call) => this.#restore(call));
     if (calls !== this.#calls) return;
     const left = calls.filter((_, index) => remains[index]);
     this.#calls = left;

@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
@@ -49,7 +49,7 @@ export async function listAgents(
   requireKnownKeys("listAgents", options, ["tls", "within"]);
   const timeoutMs = durationMs("within", options.within ?? 1_000, 50, 60_000);
   const tls = options.tls && readTls(options.tls);
-  return inLanes(await readAgents(store), async (agent) => ({
+  return mapConcurrent(await readAgents(store), async (agent) => ({
     ...agent,
     running: await runningAt(agent, tls, timeoutMs),
   }));

@@ -8,8 +8,9 @@
  * The store no longer shows these calls as open. So the agent's key lists them as `strays` until
  * they end, or an attempt takes them over.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import type { Store } from "../../store/store.ts";
 import { isUnderWay, readAcceptance } from "../../task/nodes/acceptances.ts";
@@ -70,7 +71,7 @@ export class StrayCalls {
     const suspects = this.#suspects;
     const isInDoubt = this.#deps.clock.monotonic() < this.#returnedAt + DOUBT_MS;
     const running = suspects.filter(({ state }) => state === "begun");
-    const isStray = await inLanes(running, (call) => this.#checkCall(call));
+    const isStray = await mapConcurrent(running, (call) => this.#checkCall(call));
     const strays = running.filter((_, index) => isStray[index]);
     if (suspects === this.#suspects) this.#suspects = isInDoubt ? running : strays;
     await this.#report(strays.slice(0, STRAYS_MAX).map(({ request }) => request.task));

@@ -11,7 +11,7 @@
  * worker, or is cancelled meanwhile, holds up the others. If a call has been held up that long by a
  * succession of such tasks, all that come before it lose their places.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { remember } from "../../base/collections/remember.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -175,7 +175,9 @@ export class Waitlist {
       this.#byLabels = { callees: own.map(({ callee }) => callee), until };
     }
     return (
-      await inLanes(this.#byLabels.callees, (waitlist) => readWaitlist(this.#store, waitlist, HEAD))
+      await mapConcurrent(this.#byLabels.callees, (waitlist) =>
+        readWaitlist(this.#store, waitlist, HEAD),
+      )
     ).flat();
   }
 

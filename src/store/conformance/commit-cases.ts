@@ -231,8 +231,8 @@ export const partCases: StoreCases = {
     await write(store, putValue("a", "0"), putValue("b", "0"));
     let done = false;
     const writing = (async () => {
-      for (let turn = 1; turn <= 60; turn++) {
-        await write(writer, putValue("a", String(turn)), putValue("b", String(turn)));
+      for (let iteration = 1; iteration <= 60; iteration++) {
+        await write(writer, putValue("a", String(iteration)), putValue("b", String(iteration)));
       }
     })().finally(() => {
       done = true;

@@ -84,7 +84,7 @@ export const leaseCases: StoreCases = {
     const { store, elapse } = harness;
     const { id, ttlMs } = await store.grant(2 * LEASE_TTL_MS_MIN);
     const at = await write(store, putValue("a", "1", id));
-    for (let turn = 0; turn < 3; turn++) {
+    for (let iteration = 0; iteration < 3; iteration++) {
       await elapse(ttlMs / 2);
       assert.equal((await store.get("a"))?.createRevision, at);
       await store.keepAlive(id);

@@ -40,10 +40,10 @@ export const rangeCases: StoreCases = {
   },
   "get: it sees every commit that resolved before": async ({ store, another }) => {
     const reader = await another();
-    for (let turn = 0; turn < 50; turn++) {
-      await write(store, putValue("a", String(turn)));
-      assert.equal(await textAt(store, "a"), String(turn));
-      assert.equal(await textAt(reader, "a"), String(turn));
+    for (let iteration = 0; iteration < 50; iteration++) {
+      await write(store, putValue("a", String(iteration)));
+      assert.equal(await textAt(store, "a"), String(iteration));
+      assert.equal(await textAt(reader, "a"), String(iteration));
     }
   },
   "range: an empty store has an empty page with a revision": async ({ store }) => {
@@ -178,13 +178,13 @@ export const pastCases: StoreCases = {
     let page = await store.range(prefixRange("k"), options);
     const seen: Entry[] = [...page.entries];
     const { revision } = page;
-    for (let turn = 0; page.more; turn++) {
-      assert.ok(turn < 20);
+    for (let iteration = 0; page.more; iteration++) {
+      assert.ok(iteration < 20);
       await write(
         writer,
-        putValue(`k0000-${turn}`, "new"),
+        putValue(`k0000-${iteration}`, "new"),
         putValue("k0099", "new"),
-        del(`k00${50 + turn}`),
+        del(`k00${50 + iteration}`),
       );
       const start = afterKey(page.entries.at(-1)?.key ?? "");
       page = await store.range({ start, end: "l" }, { ...options, revision });

@@ -22,8 +22,8 @@ const everything = prefixRange("");
 /** Puts one key this many times and returns the events that a watch must deliver for it. */
 async function putTimes(store: Store, times: number): Promise<string[]> {
   const expected: string[] = [];
-  for (let turn = 1; turn <= times; turn++) {
-    expected.push(`${await write(store, putValue("a", String(turn)))} put a=${turn}`);
+  for (let iteration = 1; iteration <= times; iteration++) {
+    expected.push(`${await write(store, putValue("a", String(iteration)))} put a=${iteration}`);
   }
   return expected;
 }
@@ -172,7 +172,8 @@ export const watchCases: StoreCases = {
   "watch: a quiet range finally gets its change": async ({ store }) => {
     const before = await revisionOf(store);
     const seen = collect(store, prefixRange("quiet"), before, 1);
-    for (let turn = 0; turn < 100; turn++) await write(store, putValue("loud", String(turn)));
+    for (let iteration = 0; iteration < 100; iteration++)
+      await write(store, putValue("loud", String(iteration)));
     const at = await write(store, putValue("quiet", "1"));
     assert.deepEqual(lines(await seen), [`${at} put quiet=1`]);
   },

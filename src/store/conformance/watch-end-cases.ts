@@ -58,7 +58,7 @@ export const watchEndCases: StoreCases = {
   "watch: breaking out of the loop ends it, and another may begin": async ({ store }) => {
     const before = await revisionOf(store);
     await write(store, putValue("a", "1"));
-    for (let turn = 0; turn < 8; turn++) {
+    for (let iteration = 0; iteration < 8; iteration++) {
       assert.equal((await collect(store, everything, before, 1)).length, 1);
     }
     assert.equal(await textAt(store, "a"), "1");

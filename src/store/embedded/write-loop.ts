@@ -59,7 +59,7 @@ const TEND_MS = 500;
 /**
  * Checks between two searches for readers that died within a read and keep LMDB from reusing pages.
  */
-const READER_CHECK_TURNS = 20;
+const READER_CHECK_EVERY = 20;
 
 /** Most leases ended in one transaction. */
 const EXPIRED_MAX = 100;
@@ -72,8 +72,8 @@ export class WriteLoop {
   readonly #tables: Tables;
   readonly #options: WriteLoopOptions;
   readonly #inbox: Request[] = [];
-  #turnPending = false;
-  #turns = 0;
+  #isScheduled = false;
+  #iterations = 0;
   #closed = false;
   #cancelTending: CancelTimer = () => {};
 
@@ -105,10 +105,10 @@ export class WriteLoop {
   }
 
   #schedule(): void {
-    if (this.#turnPending || this.#inbox.length === 0) return;
-    this.#turnPending = true;
+    if (this.#isScheduled || this.#inbox.length === 0) return;
+    this.#isScheduled = true;
     this.#options.clock.nextTurn(() => {
-      this.#turnPending = false;
+      this.#isScheduled = false;
       if (this.#inbox.length > 0) this.#write();
       this.#schedule();
     });
@@ -191,9 +191,10 @@ export class WriteLoop {
     const { clock, historyMs } = this.#options;
     const tables = this.#tables;
     let due: { leases: boolean; history: boolean };
-    this.#turns += 1;
+    this.#iterations += 1;
     try {
-      if (this.#turns % READER_CHECK_TURNS === 0) snapshot(tables, () => tables.root.readerCheck());
+      if (this.#iterations % READER_CHECK_EVERY === 0)
+        snapshot(tables, () => tables.root.readerCheck());
       due = snapshot(tables, () => ({
         leases: expiredLeases(tables, clock.monotonic()).length > 0,
         history: trimIsDue(tables, clock.now(), historyMs),
@@ -204,7 +205,7 @@ export class WriteLoop {
     }
     if (due.leases) this.#endLeases();
     // Opening does not wait for this.
-    if (due.history && this.#turns > 1) this.#trim();
+    if (due.history && this.#iterations > 1) this.#trim();
   }
 
   #endLeases(): void {

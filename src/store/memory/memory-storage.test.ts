@@ -18,7 +18,8 @@ function setup() {
 describe("memory storage", () => {
   test("the log holds every revision, and a compaction cuts it", () => {
     const { storage, write } = setup();
-    for (let turn = 0; turn < 5; turn++) write(put("a", ONE), put(`b${turn}`, ONE));
+    for (let iteration = 0; iteration < 5; iteration++)
+      write(put("a", ONE), put(`b${iteration}`, ONE));
     assert.deepEqual(
       storage.log.map(({ revision, events }) => [revision, events.length]),
       [2, 3, 4, 5, 6].map((revision) => [revision, 2]),
@@ -33,7 +34,7 @@ describe("memory storage", () => {
 
   test("an older compaction does nothing, and one ahead of the store is refused", () => {
     const { storage, write } = setup();
-    for (let turn = 0; turn < 5; turn++) write(put("a", ONE));
+    for (let iteration = 0; iteration < 5; iteration++) write(put("a", ONE));
     storage.compact(4);
     storage.compact(3);
     assert.equal(storage.compactRevision, 4);

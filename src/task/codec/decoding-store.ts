@@ -6,7 +6,7 @@
  * they need no key and call no codec.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { mayHaveEnvelope } from "../../base/values/envelope.ts";
 import { encodeJson } from "../../base/values/json.ts";
 import type { NewValue, StoreInbox } from "../../store/inbox.ts";
@@ -77,7 +77,7 @@ class DecodingStore extends PassingStore {
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
     return this.below.commit(parts).then((results) => {
       if (!results.some(({ reads }) => reads.some(isEncoded))) return results;
-      return inLanes(results, async (each) => ({
+      return mapConcurrent(results, async (each) => ({
         ...each,
         reads: await this.#decodeAll(each.reads),
       }));
@@ -86,7 +86,7 @@ class DecodingStore extends PassingStore {
 
   override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
     for await (const { revision, events } of this.below.watch(range, options)) {
-      const decoded = await inLanes(events, async (event) =>
+      const decoded = await mapConcurrent(events, async (event) =>
         event.type === "put" ? { ...event, entry: await this.#decode(event.entry) } : event,
       );
       yield { revision, events: decoded };
@@ -94,7 +94,7 @@ class DecodingStore extends PassingStore {
   }
 
   #decodeAll<Each extends NewValue | undefined>(entries: readonly Each[]): Promise<Each[]> {
-    return inLanes(entries, (entry) => this.#decode(entry));
+    return mapConcurrent(entries, (entry) => this.#decode(entry));
   }
 
   async #decode<Each extends NewValue | undefined>(entry: Each): Promise<Each> {

@@ -9,8 +9,8 @@
  * If the codec fails, nothing is written, and the error is that of an outage.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { NEXT_STAGE } from "../../base/async/next-stage.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -78,7 +78,7 @@ class EncodingStore extends PassingStore {
       requests: inbox.requests,
       read: (tx, keys) => inbox.read(tx, keys),
       put: async (tx, deposits) =>
-        inbox.put(tx, await inLanes(deposits, (each) => this.#encodeDeposit(each))),
+        inbox.put(tx, await mapConcurrent(deposits, (each) => this.#encodeDeposit(each))),
       pending: (key, tx) => {
         const found = inbox.pending(key, tx);
         const value = found && this.#deposited.get(found.value);
@@ -113,10 +113,10 @@ class EncodingStore extends PassingStore {
     if (encoded && earlier.length === 0) return this.below.commit(encoded);
 
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
-    const turn = Promise.allSettled([encoding, ...earlier]);
-    for (const key of keys) this.#unsent.set(key, turn);
-    const [own] = await turn;
-    for (const key of keys) if (this.#unsent.get(key) === turn) this.#unsent.delete(key);
+    const settled = Promise.allSettled([encoding, ...earlier]);
+    for (const key of keys) this.#unsent.set(key, settled);
+    const [own] = await settled;
+    for (const key of keys) if (this.#unsent.get(key) === settled) this.#unsent.delete(key);
     if (own.status === "rejected") return this.#commitIfStale(drafts, own.reason);
     return this.below.commit(drafts.map((each) => this.#encoded(each) as Part));
   }

@@ -10,7 +10,7 @@
  * Every deletion is guarded by the entry, which goes last. So any number of processes may clean up
  * at once, and one that dies leaves the rest to the Beat (`beat/cleaner.ts`).
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { deleteRange } from "../../store/delete-range.ts";
@@ -90,7 +90,7 @@ async function entriesIn(source: RangeSource, ranges: readonly KeyRange[]): Prom
   if (!more) return [...entries];
   const rest = { ...span, start: afterKey(entries.at(-1)?.key ?? "") };
   const found = [...entries];
-  await inLanes(
+  await mapConcurrent(
     ranges.filter(({ end }) => end > rest.start),
     async (range) => {
       for await (const page of pagesOf(source, overlap(range, rest))) found.push(...page.entries);

@@ -3,7 +3,7 @@
  * many tasks there are.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -99,7 +99,7 @@ async function* nextTakenFirst(listing: Listing): Slices {
   const subqueues = subqueuesRange(queue);
   let { cursor } = listing;
   while (cursor === undefined || !inRange(subqueues, cursor)) {
-    const pages = await inLanes(shardsOf(queue), ({ prefix }) => {
+    const pages = await mapConcurrent(shardsOf(queue), ({ prefix }) => {
       const start = cursor === undefined ? prefix : afterKey(prefix + cursor);
       const range = { start, end: prefixEnd(prefix) };
       return new PageReader(store).range(range, { limit: limit + 1, keysOnly: true });
@@ -108,7 +108,7 @@ async function* nextTakenFirst(listing: Listing): Slices {
     const first = all
       .sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1))
       .slice(0, limit);
-    const found = await inLanes(first, async ({ key }) => {
+    const found = await mapConcurrent(first, async ({ key }) => {
       const entry = await store.get(key);
       const id = entry && readyId(entry);
       return id === undefined ? [] : [{ id, cursor: readyOrder(key) }];
@@ -139,7 +139,7 @@ async function* newestFailureFirst(listing: Listing): Slices {
   if (queues.length > QUEUES_MAX) return yield* byQueue();
   for (let after = cursor; ; ) {
     const last = placeIn(after) ?? { ms: clock.now() + FUTURE_MS, id: "" };
-    const found = await inLanes(queues, (each) => {
+    const found = await mapConcurrent(queues, (each) => {
       const rangeOf = (from: number, to: number) => ({
         start: failedKey(each, from, ""),
         end: to > last.ms ? failedKey(each, last.ms, last.id) : failedKey(each, to, ""),

@@ -22,7 +22,7 @@
  * nothing older (`partial`).
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -136,7 +136,7 @@ export function cursorFrom({ id, createdAt }: Pick<TaskView, "id" | "createdAt">
 async function surveyRare(listing: Search): Promise<Survey | undefined> {
   const rare = await rareTasks(listing, listing.range);
   if (!rare || rare.ids.length > RARE_MAX) return undefined;
-  const reads = await inLanes(rare.ids, (id) =>
+  const reads = await mapConcurrent(rare.ids, (id) =>
     readTaskKeys(listing.store, taskRange(id), TASK_KEYS_MAX),
   );
   return { seen: reads.flatMap(candidatesOf), runs: [], revision: rare.revision };

@@ -7,8 +7,9 @@
  *
  * Where watches need checks, one key is checked in each period, however many there are.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { TopicWatches } from "../../coordination/topic-watches.ts";
 import { afterKey, type KeyRange, prefixRange } from "../../store/range.ts";
@@ -39,7 +40,7 @@ export class AwaitedKeys implements AsyncDisposable {
   readonly #checkMs: number;
   readonly #byWaiter = new Map<string, ReadonlyMap<string, Wait>>();
   /** All waits, in the order of their next check. */
-  readonly #turns = new Set<Wait>();
+  readonly #rotation = new Set<Wait>();
   /** The waits whose watch has not seen all revisions. */
   readonly #unsure = new Set<Wait>();
   readonly #watchesByFamily = new Map<string, TopicWatches<Wait>>();
@@ -97,13 +98,13 @@ export class AwaitedKeys implements AsyncDisposable {
     const watch = watches.of(wait.key);
     watch?.start(wait.after);
     if (watch && watch.position > wait.after) this.#doubt(wait);
-    this.#turns.add(wait);
+    this.#rotation.add(wait);
     return wait;
   }
 
   #end(wait: Wait): void {
     this.#watchesOf(wait.key).delete(wait.key, wait);
-    this.#turns.delete(wait);
+    this.#rotation.delete(wait);
     this.#unsure.delete(wait);
   }
 
@@ -149,17 +150,17 @@ export class AwaitedKeys implements AsyncDisposable {
   /** Doubts the wait whose turn it is. Each watch asks for that, and one in each period counts. */
   #doubtNext(): void {
     const now = this.#runtime.clock.monotonic();
-    const [next] = this.#turns;
+    const [next] = this.#rotation;
     if (!next || now - this.#doubtedAt < this.#checkMs / 2) return;
     this.#doubtedAt = now;
-    this.#turns.delete(next);
-    this.#turns.add(next);
+    this.#rotation.delete(next);
+    this.#rotation.add(next);
     this.#doubt(next);
   }
 
   async #checkUntil(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      await inLanes([...this.#unsure], (wait) => this.#check(wait));
+      await mapConcurrent([...this.#unsure], (wait) => this.#check(wait));
       await this.#wakeup.wait(signal);
     }
   }
@@ -169,9 +170,9 @@ export class AwaitedKeys implements AsyncDisposable {
     try {
       const { entries } = await this.#store.range(rangeOf(wait.key), { keysOnly: true });
       const isSame = entries.length > 0 && entries.every((each) => each.modRevision <= wait.after);
-      if (!isSame && this.#turns.has(wait)) this.#changed(wait.waiter);
+      if (!isSame && this.#rotation.has(wait)) this.#changed(wait.waiter);
     } catch (error) {
-      if (this.#turns.has(wait)) this.#doubt(wait);
+      if (this.#rotation.has(wait)) this.#doubt(wait);
       throw error;
     }
   }

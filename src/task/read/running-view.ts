@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { handKey, handRange, taskKey, workerOfHandKey } from "../keys/keyspace.ts";
@@ -49,7 +49,7 @@ export async function listRunning(
   const held = hands.entries
     .flatMap(heldIn)
     .filter((each) => queue === undefined || each.queue === queue);
-  const found = await inLanes(held.slice(0, looks), (each) => pollAt(store, each));
+  const found = await mapConcurrent(held.slice(0, looks), (each) => pollAt(store, each));
   return {
     tasks: found.filter((task) => task !== undefined),
     complete: held.length <= looks,

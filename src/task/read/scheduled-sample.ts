@@ -1,5 +1,5 @@
-import { inLanes } from "../../base/async/lanes.ts";
-import { inTurns } from "../../base/collections/fair-share.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { interleave } from "../../base/collections/fair-share.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { prefixEnd } from "../../store/range.ts";
@@ -36,9 +36,9 @@ export async function sampleScheduled(
     .map((from) => laterDueRange(from, INSTANT_MS_MAX - 1))
     // The others would return the first page again.
     .filter(({ start }) => start > (first.entries[0]?.key ?? ""));
-  const later = await inLanes(ranges, (range) => store.range(range, { limit }));
+  const later = await mapConcurrent(ranges, (range) => store.range(range, { limit }));
   const entries = [first, ...later].flatMap((page) => page.entries);
-  return { due: byTypeInTurns(recordsIn(entries)), more: first.more };
+  return { due: interleaveTypes(recordsIn(entries)), more: first.more };
 }
 
 /**
@@ -57,7 +57,7 @@ export async function widenSample(
   for (let left = PROBES_MAX; left > 0 && periods.length > 0; ) {
     const round = periods.splice(0, left);
     left -= round.length;
-    const rests = await inLanes(round, async ({ start, until }) => {
+    const rests = await mapConcurrent(round, async ({ start, until }) => {
       const page = await store.range({ start, end: dueRange(until).end }, { limit });
       found.push(...recordsIn(page.entries));
       const key = page.entries.at(-1)?.key ?? "";
@@ -75,7 +75,7 @@ export async function widenSample(
     });
     periods.push(...rests.flat());
   }
-  return byTypeInTurns(found);
+  return interleaveTypes(found);
 }
 
 /** Rounds a time down by up to 1/16 of `spanMs`, so that repeated samples read the same ranges. */
@@ -96,8 +96,8 @@ function recordsIn(entries: readonly Entry[]): DueRecord[] {
   );
 }
 
-function byTypeInTurns(found: readonly DueRecord[]): DueRecord[] {
+function interleaveTypes(found: readonly DueRecord[]): DueRecord[] {
   const records = [...new Map(found.map((record) => [record.id, record])).values()];
   records.sort((a, b) => (a.id < b.id ? -1 : 1));
-  return inTurns(groupBy(records, ({ name }) => name).values());
+  return interleave(groupBy(records, ({ name }) => name).values());
 }

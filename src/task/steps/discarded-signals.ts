@@ -6,7 +6,7 @@
  * its handler runs. Their ids go with them, so that a sender can deliver them again.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
@@ -40,7 +40,7 @@ export async function deleteDiscarded(
   if (entries.length === 0) return;
   const sent = await listAll(store, sentRange(id));
   const ids = new Map(sent.entries.map((entry) => [readOr(entry, decodeSent)?.key, entry.key]));
-  await inLanes(entries, ({ key, modRevision }) => {
+  await mapConcurrent(entries, ({ key, modRevision }) => {
     const writes = [key, ids.get(key) ?? []].flat().map(del);
     return store.commit([{ guards: [keyUnchanged(key, modRevision)], writes }]);
   });

@@ -4,8 +4,8 @@
  * again. Any attempt does so before it removes such a wait, so none is missed.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -35,7 +35,7 @@ export async function refuseAsks(
   { id }: Pick<Attempt, "id">,
   asks: readonly string[],
 ): Promise<void> {
-  await inLanes(asks, async (ask) => {
+  await mapConcurrent(asks, async (ask) => {
     const key = sentKey(id, ask);
     const sent = await store.get(key);
     if (!sent || readOr(sent, decodeSent)?.answer) return;

@@ -6,7 +6,7 @@
  * that is below it. If the child counts again, it gets a new link, and so its parts get new ids.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
@@ -123,7 +123,7 @@ export class ShownTask {
       }
       const links = [...this.#staleLinks];
       this.#staleLinks.clear();
-      const found = await inLanes(links, async (id) =>
+      const found = await mapConcurrent(links, async (id) =>
         this.children.get(id)?.refresh(patiently, read),
       );
       const missing = links.filter((_, index) => found[index]);
@@ -208,7 +208,7 @@ export class ShownTask {
    */
   async #mayHaveRemoved(patiently: PatientRead, links: readonly string[]): Promise<boolean> {
     const headKey = streamHeadKey(this.prefix ?? "");
-    const changes = await inLanes(links, async (id) => {
+    const changes = await mapConcurrent(links, async (id) => {
       const entry = await patiently((store) => store.get(headKey + id));
       return entry?.modRevision !== this.streams?.records.get(id)?.modRevision;
     });

@@ -3,9 +3,9 @@
  * of such a run when it defers one, ends one of its old tasks, or is refused the take of one.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { pause } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { cancelSteps } from "../../broker/moves/cancel-steps.ts";
 import { startDeferred } from "../../broker/retry/deferral.ts";
@@ -51,7 +51,7 @@ export class DeferredRuns {
         this.#runs.clear();
         this.#due.clear();
       } else {
-        await inLanes([...this.#due], (id) => this.#advance(id, awaited));
+        await mapConcurrent([...this.#due], (id) => this.#advance(id, awaited));
         await pause(this.#runtime, PAUSE_MS, signal);
       }
     }

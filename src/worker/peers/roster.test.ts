@@ -3,7 +3,7 @@ import type { Entry, WatchEvent } from "../../store/store.ts";
 import { workerKey } from "../../task/keys/keyspace.ts";
 import { QUEUE_SHARDS } from "../../task/keys/ready-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import { Candidates } from "../take/turns/candidates.ts";
+import { Candidates } from "../take/arbiter/candidates.ts";
 import { Roster } from "./roster.ts";
 
 const SHARDS = Array.from({ length: QUEUE_SHARDS }, (_, shard) => shard);

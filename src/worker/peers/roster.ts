@@ -8,8 +8,8 @@ import { takesFrom } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
 import type { OutcomeCounts, WorkerRecord } from "../../task/records/member-records.ts";
-import type { Peer } from "../take/turns/candidates.ts";
-import { weigh } from "../take/turns/shares.ts";
+import type { Peer } from "../take/arbiter/candidates.ts";
+import { weigh } from "../take/arbiter/shares.ts";
 
 /** Callbacks of a {@link Roster}. */
 export interface RosterEvents {

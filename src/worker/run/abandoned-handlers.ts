@@ -6,8 +6,9 @@
  * is woken: its handler is called again, and stays awake for longer. A worker that stops will not
  * see that happen, so it wakes all tasks that it has put to sleep in the last minute (rule 9).
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import { pause, type Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { within } from "../../base/async/within.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -83,7 +84,7 @@ export class AbandonedHandlers {
     const recent = [...this.#recent].filter(([, { since }]) => since >= oldest).reverse();
     this.#recent.clear();
     if (recent.length === 0) return;
-    const woken = inLanes(recent, async ([id, sleeper]) => {
+    const woken = mapConcurrent(recent, async ([id, sleeper]) => {
       if (clock.monotonic() > now + STOP_MS_MAX) return;
       // The task is gone, or the store is away.
       await wakeAfter(store, clock, id, sleeper).catch(() => {});

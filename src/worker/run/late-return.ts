@@ -1,5 +1,5 @@
 /** A child workflow with undos that returns after a cancel is cancelled all the same (rule 8). */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { orphaned } from "../../broker/moves/cancel.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
@@ -22,7 +22,7 @@ export async function lateReturn(
   const { store, runtime, spec, attempt } = host;
   if (!spec.parent || !attempt.state.undo) return undefined;
   const above = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), overKey(id)]);
-  const [own, ...others] = await inLanes([taskKey(spec.id, "cancel"), ...above], (key) =>
+  const [own, ...others] = await mapConcurrent([taskKey(spec.id, "cancel"), ...above], (key) =>
     journal.patiently(() => store.get(key)),
   );
   if (!own && !others.some(Boolean)) return undefined;

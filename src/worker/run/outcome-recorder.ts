@@ -52,10 +52,10 @@ import type { AttemptEnding } from "../../task/records/statistics.ts";
 import { isRoutinePause } from "../../task/steps/paused.ts";
 import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
 import type { StepNews } from "../steps/step-news.ts";
+import type { RetryHandoff } from "../take/arbiter/retry-handoff.ts";
 import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { TakenBatches } from "../take/taken-batches.ts";
-import type { RetryHandoff } from "../take/turns/retry-handoff.ts";
 import { onlyOnce } from "./at-most-once.ts";
 import { RecordChanged } from "./attempt-calls.ts";
 import { holdingCommit, mayHoldPermits, releaseAfterCalls } from "./attempt-permits.ts";
@@ -189,7 +189,7 @@ export class OutcomeRecorder {
     const end = () => endAttempt(commit, attempt, outcome, facts);
     const { parent } = attempt.ready;
     if (!parent || outcome.kind !== "succeeded") return end();
-    const ended = this.parents.inTurn(parent.id, attempt.id, end);
+    const ended = this.parents.exclusively(parent.id, attempt.id, end);
     this.#deps.news.succeeds(taskKey(attempt.id, "state"), ended);
     return ended;
   }

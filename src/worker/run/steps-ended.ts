@@ -9,8 +9,9 @@
  * Nothing relies on these counts. They are dropped when the task has woken up, because it then
  * knows its progress itself, and when the store is away or this worker stops.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { keyUnchanged } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -66,7 +67,7 @@ export class StepsEnded {
     const counted = [...this.#counted];
     this.#counted = new Map();
     this.#isArmed = false;
-    await inLanes(counted, ([id, each]) => this.#bringOn(id, each).catch(() => {}));
+    await mapConcurrent(counted, ([id, each]) => this.#bringOn(id, each).catch(() => {}));
   }
 
   async #bringOn(id: string, counted: Counted): Promise<void> {

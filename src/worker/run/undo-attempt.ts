@@ -1,6 +1,6 @@
 /** An attempt of a workflow that only undoes its steps; see `broker/moves/begin-undo.ts`. */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { undoesFirst } from "../../broker/moves/begin-undo.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";
@@ -95,6 +95,6 @@ function isUndoFailureOf(task: string, { undoOf, message }: TaskFailure): boolea
 /** The error of a child workflow that could not undo its own steps. */
 async function failedBelow(journal: Journal): Promise<TaskFailure | undefined> {
   const keys = [...journal.tasks].filter(([, { state }]) => state?.undo).map(([key]) => key);
-  const reads = await inLanes(keys, (key) => journal.readTask(key));
+  const reads = await mapConcurrent(keys, (key) => journal.readTask(key));
   return reads.find(({ state }) => state?.state === "failed" && isUndoing(state))?.state?.error;
 }

@@ -17,7 +17,7 @@ test("awake: Buffers count as memory, and the handler that holds them falls asle
   // Other tests of this process must not find its memory short.
   held.length = 0;
   setFlagsFromString("--expose-gc");
-  for (let turn = 0; turn < 2; turn += 1) runInNewContext("gc")();
+  for (let iteration = 0; iteration < 2; iteration += 1) runInNewContext("gc")();
   expect(evicted).toEqual(["first", "large"]);
   begin("small");
   expect(evicted).toHaveLength(2);

@@ -2,8 +2,9 @@
  * Keeps an undo or a hook from starting below a task that was cancelled without undos
  * (`broker/moves/terminate.ts`). Nothing else stops them, so their workers look for such a mark.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { terminateBelow } from "../../broker/moves/terminate.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
@@ -26,7 +27,7 @@ export function isTerminated(
   spec: SpecRecord,
 ): Promise<boolean> {
   const check = async () => {
-    await inLanes(possibleMarks(spec), (id) => terminateBelow(store, runtime.clock, id));
+    await mapConcurrent(possibleMarks(spec), (id) => terminateBelow(store, runtime.clock, id));
     const entry = await store.get(taskKey(spec.id, "state"));
     const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
     const own = attempt.state;

@@ -15,7 +15,7 @@ const SHOWN_LENGTH_MAX = 200;
 interface Request {
   readonly step: Step;
   /** How many events the handler had received. */
-  readonly turn: number;
+  readonly delivered: number;
   /** A copy; `undefined` if it is not JSON, such as a promise or an iterator. */
   readonly input: { readonly value: unknown } | undefined;
 }
@@ -35,7 +35,7 @@ export class CallTrace {
     // A replay need not read the source of a map again.
     if (call) return;
     const given = step.facts.kind === "tasks" ? Object(input).inputs : input;
-    this.#requests.set(step.key, { step, turn: history.turn, input: copyOf(given) });
+    this.#requests.set(step.key, { step, delivered: history.delivered, input: copyOf(given) });
   }
 
   /** The error for the first difference. Both calls must have ended, or wait only for steps. */
@@ -54,17 +54,18 @@ export class CallTrace {
     const { history } = this.#flow;
     // A replay does not wait for the losers of a race.
     const losers = losersIn(history);
-    for (const [key, { step, turn, input }] of earlier.#requests) {
+    for (const [key, { step, delivered, input }] of earlier.#requests) {
       if (step.isLost || losers.has(key)) continue;
       const again = this.#requests.get(key);
-      if (!again && turn <= history.turn) yield `no longer requested the step ${step.name}`;
+      if (!again && delivered <= history.delivered)
+        yield `no longer requested the step ${step.name}`;
       if (!input || !again?.input || isDeepStrictEqual(input, again.input)) continue;
       const [now, before] = [textOf(again.input), textOf(input)];
       yield `gave the step ${step.name} the input ${now} instead of ${before}`;
     }
-    for (const [key, { step, turn }] of this.#requests) {
+    for (const [key, { step, delivered }] of this.#requests) {
       if (step.isLost || step.stored || earlier.#requests.has(key)) continue;
-      if (turn <= earlier.#flow.history.turn) yield `requested the new step ${step.name}`;
+      if (delivered <= earlier.#flow.history.delivered) yield `requested the new step ${step.name}`;
     }
   }
 }

@@ -15,7 +15,7 @@
  * be proven to have that row, no further record is applied, and the task is given back. Its next
  * attempt reads the row through the application's connection.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import { permitsMoved } from "../../broker/moves/permits.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
@@ -114,7 +114,7 @@ export class StepCommits implements HostCommits {
     // The task's state must say that there are steps before the first one starts.
     await this.commit({ guards: [], writes: [] });
     const { attempt } = this.#run;
-    const answers = await inLanes([...chunksOf(tasks)], (chunk) => {
+    const answers = await mapConcurrent([...chunksOf(tasks)], (chunk) => {
       const parts = chunk.map(({ part, specKey }): Part => {
         const guards = [attemptHolds(attempt), ...part.guards];
         return { ...part, guards, otherwise: [specKey, ADMISSION_KEY] };

@@ -365,7 +365,7 @@ export class AttemptStreams implements HostStreams {
 
   #placeIn(scope: Scope | undefined): HandlerPlace {
     const { history, steps, lastDelivered: event = "" } = this.#run.workflow ?? {};
-    const isLate = Boolean(steps?.size) && !history?.isInTurn;
+    const isLate = Boolean(steps?.size) && !history?.isReacting;
     return { scope: scope?.path ?? "", event, position: history?.last ?? START, isLate };
   }
 

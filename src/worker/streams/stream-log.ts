@@ -7,8 +7,8 @@
  * copy of it changes nothing. Deletions need no guard, because no key is ever used again.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -265,7 +265,7 @@ export class StreamLog {
       for (let [first] = this.#queue; first; [first] = this.#queue) {
         if (first.is === "copy") await this.#readCopy(first.part, first.from);
         while (this.#unmeasured.length > 0) {
-          await inLanes(this.#unmeasured.splice(0), (part) => this.#measure(part));
+          await mapConcurrent(this.#unmeasured.splice(0), (part) => this.#measure(part));
         }
         await this.#commit(this.#nextWrites(taken));
         for (const change of taken.splice(0)) if (change.is === "flush") change.done.resolve();

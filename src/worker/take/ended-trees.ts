@@ -8,8 +8,8 @@
  * whether the tree is still over.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import { pause, type Runtime } from "../../base/async/loop.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { endedBy } from "../../broker/moves/over.ts";
 import type { HeldBack, ReadyEntry } from "../../broker/moves/take.ts";
@@ -71,7 +71,7 @@ export class EndedTrees {
       await this.#wakeup.wait(signal);
       const ids = [...this.#due].filter((id) => this.#known.has(id));
       this.#due.clear();
-      const over = await inLanes(ids, (id) => this.#watchIfOver(id, awaited));
+      const over = await mapConcurrent(ids, (id) => this.#watchIfOver(id, awaited));
       const others = ids.filter((_, index) => !over[index]);
       for (const id of others) {
         this.#known.delete(id);

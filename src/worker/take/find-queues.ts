@@ -10,7 +10,7 @@ import { afterKey } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
 
-const TURN_MS = 5_000;
+const ROTATION_MS = 5_000;
 /** Each queue costs the worker up to nine watches. */
 const FOUND_MAX = 1_000;
 
@@ -44,7 +44,7 @@ export async function findQueues(
       followed = new Set(queues);
       follow(followed);
     }
-    if (next !== undefined) return pause(runtime, TURN_MS, ends);
+    if (next !== undefined) return pause(runtime, ROTATION_MS, ends);
     for await (const { events } of store.watch(ALL, { after, signal: ends })) {
       if (!add(events.flatMap(queueOf))) return;
     }

@@ -1,7 +1,8 @@
 /**
  * Follows what one worker takes from: the shards that it owns, all shards of a queue with strict
  * order, and the lines of tasks with limits where there are any. This changes with the live workers
- * and with the settings of the queues. `turns/helping.ts` adds shards of other workers for a while.
+ * and with the settings of the queues. `arbiter/helping.ts` adds shards of other workers for a
+ * while.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -14,17 +15,17 @@ import type { Revision, Store } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
+import type { Arbiter } from "./arbiter/arbiter.ts";
+import { HelpedShard } from "./arbiter/helped-shard.ts";
+import type { RetryHandoff } from "./arbiter/retry-handoff.ts";
+import type { SearchedShard, ShardToRead } from "./arbiter/shard-search.ts";
+import { isInShare, type Share, WHOLE } from "./arbiter/shares.ts";
 import { findQueues } from "./find-queues.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import { SubqueueFollower } from "./limits/subqueue-follower.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 import { ShardFollower, type ShardHead } from "./shard-follower.ts";
 import type { TakingSource } from "./taking-source.ts";
-import { HelpedShard } from "./turns/helped-shard.ts";
-import type { RetryHandoff } from "./turns/retry-handoff.ts";
-import type { SearchedShard, ShardToRead } from "./turns/shard-search.ts";
-import { isInShare, type Share, WHOLE } from "./turns/shares.ts";
-import type { Turns } from "./turns/turns.ts";
 
 const CLOCK_CHECK_MS = 30_000;
 /** Less than this is no correction of the clock, but a late timer or rounding. */
@@ -41,7 +42,7 @@ interface FollowersDeps {
   readonly queues: readonly string[];
   /** Whether the workers were read at least once. */
   readonly roster: { readonly known: boolean };
-  readonly turns: Turns;
+  readonly arbiter: Arbiter;
   readonly settings: QueueSettings;
   readonly permits: PermitView;
   readonly retries: Pick<RetryHandoff, "waitMs">;
@@ -229,14 +230,14 @@ export class Followers {
 
   /** Starts and stops followers as the current workers and settings require. */
   assign(): void {
-    const { store, runtime, roster, turns, settings, changed } = this.#deps;
+    const { store, runtime, roster, arbiter, settings, changed } = this.#deps;
     if (!roster.known || !settings.known || this.#ends.aborted) return;
     for (const shard of this.#names()) {
       const name = nameOf(shard);
       const followed = this.#shards.get(name);
       const share = this.#isStrict(shard.queue)
         ? WHOLE
-        : turns.candidates.shareOf(shard.queue, shard.shard);
+        : arbiter.candidates.shareOf(shard.queue, shard.shard);
       if (share?.part === followed?.share.part && share?.count === followed?.share.count) continue;
       followed?.stop.abort();
       if (share) this.#shards.set(name, this.#follow(shard, share));
@@ -282,11 +283,11 @@ export class Followers {
   }
 
   #shardDeps(queue: string) {
-    const { retries, turns } = this.#deps;
+    const { retries, arbiter } = this.#deps;
     return {
       ...this.#deps,
       hiddenMs: (entry: ReadyEntry) => (this.#isStrict(queue) ? 0 : retries.waitMs(entry, "shard")),
-      seen: (revision: Revision) => turns.sightings.note(revision),
+      seen: (revision: Revision) => arbiter.sightings.note(revision),
     };
   }
 

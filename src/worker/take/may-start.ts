@@ -17,13 +17,13 @@ import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import type { ObstacleCode } from "../../task/records/member-records.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts";
+import type { RetryHandoff } from "./arbiter/retry-handoff.ts";
 import type { EndedTrees } from "./ended-trees.ts";
 import type { OldHandlers } from "./old-handlers.ts";
 import type { Probation } from "./probation.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 import type { Slots } from "./slots.ts";
 import type { Fit } from "./task-batches.ts";
-import type { RetryHandoff } from "./turns/retry-handoff.ts";
 
 /** Why a task does not start. */
 export interface StartObstacle {

@@ -182,9 +182,9 @@ export class NextTaker {
 
   /** Whether the task needs only a slot, and may have one of this worker now. */
   #mayStart(next: ReadyEntry, replaces: boolean): boolean {
-    const { slots, tasks, followers, batches, retries, turns } = this.#deps;
+    const { slots, tasks, followers, batches, retries, arbiter } = this.#deps;
     const { record, position } = next;
-    if ((!replaces || this.#isCrowded()) && turns.hasPeerFor(next)) return false;
+    if ((!replaces || this.#isCrowded()) && arbiter.hasPeerFor(next)) return false;
     if (position.idle || tasks.find(record.name)?.batch) return false;
     if (isSuspect(record) || isStrict(position.queue, this.#deps)) return false;
     if (!followers().some(({ queue }) => queue === position.queue)) return false;

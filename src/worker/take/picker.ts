@@ -8,18 +8,18 @@
  * skipped if it is paused, or if this worker runs as many of its tasks as it may.
  *
  * Whether the next task may start is decided by `may-start.ts`, and whether this worker takes it by
- * `turns/`. If a task waits for a slot, no other task that needs one goes before it.
+ * `arbiter/`. If a task waits for a slot, no other task that needs one goes before it.
  */
 
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { idlePrefix, isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
+import type { Arbiter } from "./arbiter/arbiter.ts";
+import type { Helping } from "./arbiter/helping.ts";
 import { type Here, isStrict, obstacleTo, roomIn } from "./may-start.ts";
-import type { KindTurns, NextTask, TakingSource, TakingWindow } from "./taking-source.ts";
+import type { KindAlternation, NextTask, TakingSource, TakingWindow } from "./taking-source.ts";
 import type { Fit, TaskBatches } from "./task-batches.ts";
-import type { Helping } from "./turns/helping.ts";
-import type { Turns } from "./turns/turns.ts";
 
 /** Most tasks per take. With the `hand/` entry they leave a third of a commit for outcomes. */
 export function pickedMax(store: Store): number {
@@ -36,14 +36,14 @@ export interface Picked {
 export interface PickerDeps extends Here {
   readonly store: Store;
   readonly batches: TaskBatches;
-  readonly turns: Turns;
+  readonly arbiter: Arbiter;
   readonly helping: Pick<Helping, "mayFindBefore" | "nothingWaits">;
   /** The shards and lines that this worker follows now. */
   followers(): readonly TakingSource[];
 }
 
 /** A worker of all queues meets any number of them. */
-const TURNS_MAX = 10_000;
+const QUEUES_MAX = 10_000;
 const IDLE_LEVEL = idlePrefix("");
 
 /** Tasks that are not idle and wait for a slot, because the worker or their queue has none left. */
@@ -58,8 +58,8 @@ export interface Pressure {
 export class Picker {
   readonly #deps: PickerDeps;
   /** Number of each queue's last turn. */
-  readonly #turns = new Map<string, number>();
-  #turn = 0;
+  readonly #lastPicks = new Map<string, number>();
+  #picks = 0;
 
   constructor(deps: PickerDeps) {
     this.#deps = deps;
@@ -111,7 +111,7 @@ export class Picker {
         queues = open();
         continue;
       }
-      if (!isOver && !this.#isTurnOf(window, head, fit)) {
+      if (!isOver && !this.#isEligible(window, head, fit)) {
         passed.add(queue);
         queues = open();
         continue;
@@ -124,9 +124,9 @@ export class Picker {
         hasSkipped = true;
         continue;
       }
-      const undoTurn = alternation && !joinsBatch(entry, fit) && alternation.count(entry);
+      const uncount = alternation && !joinsBatch(entry, fit) && alternation.count(entry);
       const putBack = () => {
-        if (undoTurn) undoTurn();
+        if (uncount) uncount();
         window.putBack(entry);
       };
       // A moved task may be seen at both positions for a moment, but one commit takes it only once.
@@ -135,9 +135,9 @@ export class Picker {
         break;
       }
       picked.set(entry.record.id, { entry, putBack });
-      this.#turn += 1;
-      if (this.#turns.size > TURNS_MAX) this.#turns.clear();
-      this.#turns.set(queue, this.#turn);
+      this.#picks += 1;
+      if (this.#lastPicks.size > QUEUES_MAX) this.#lastPicks.clear();
+      this.#lastPicks.set(queue, this.#picks);
       fit.add(entry);
       if (!isOpen(queue)) queues = open();
     }
@@ -147,14 +147,14 @@ export class Picker {
   }
 
   /** Whether this worker takes the head of a window now, rather than another worker. */
-  #isTurnOf(window: NextTask, head: ReadyEntry, fit: Fit): boolean {
-    const { turns, slots } = this.#deps;
+  #isEligible(window: NextTask, head: ReadyEntry, fit: Fit): boolean {
+    const { arbiter, slots } = this.#deps;
     if (!window.claimAbove) {
-      return turns.isOwnersTurn(head) || isStrict(head.position.queue, this.#deps);
+      return arbiter.isEligibleAsOwner(head) || isStrict(head.position.queue, this.#deps);
     }
     // A task that is taken ahead would wait here, beside the free slot of another worker.
     const hasSlot = fit.places < slots.free || joinsBatch(head, fit);
-    return hasSlot || !window.isHeadOfOthers || !turns.hasPeerWithRoom(head);
+    return hasSlot || !window.isHeadOfOthers || !arbiter.hasPeerWithRoom(head);
   }
 
   /** The window to take from, after the `shared` ones have claimed what must go before it. */
@@ -180,9 +180,9 @@ export class Picker {
       const { window, order = "", knownBefore, alternation } = firstInOrder(windows, fit);
       if (window?.headOrder !== undefined) {
         const level = readyLevel(window.headOrder);
-        const turn = this.#turns.get(queue) ?? 0;
-        if (!next || level < next.level || (level === next.level && turn < next.turn)) {
-          next = { window, order, level, turn, alternation };
+        const lastPick = this.#lastPicks.get(queue) ?? 0;
+        if (!next || level < next.level || (level === next.level && lastPick < next.lastPick)) {
+          next = { window, order, level, lastPick, alternation };
         }
       } else if (knownBefore !== undefined) {
         const level = readyLevel(knownBefore);
@@ -240,8 +240,8 @@ interface Choice {
   readonly order: string;
   readonly level: string;
   /** Number of the queue's last turn. */
-  readonly turn: number;
-  readonly alternation: KindTurns | undefined;
+  readonly lastPick: number;
+  readonly alternation: KindAlternation | undefined;
 }
 
 function joinsBatch(entry: ReadyEntry, fit: Fit): boolean {
@@ -252,7 +252,7 @@ interface First {
   /** The window with the first task, if that is known to be the first. */
   readonly window: NextTask | undefined;
   readonly order: string | undefined;
-  readonly alternation: KindTurns | undefined;
+  readonly alternation: KindAlternation | undefined;
   /** Everything before this position in taking order is known; `undefined`: everything is. */
   readonly knownBefore: string | undefined;
 }
@@ -260,7 +260,7 @@ interface First {
 /** Finds the first task of one queue. */
 function firstInOrder(windows: readonly TakingWindow[], fit: Fit): First {
   let window: NextTask | undefined;
-  let alternation: KindTurns | undefined;
+  let alternation: KindAlternation | undefined;
   let order: string | undefined;
   let knownBefore: string | undefined;
   for (const each of windows) {

@@ -34,12 +34,12 @@ import type { Session } from "../../coordination/session.ts";
 import type { Part } from "../../store/part.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { EndedTrees } from "./ended-trees.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 import type { Reservation, ReservationDeps } from "./reservation.ts";
 import type { TakeGuards } from "./take-guards.ts";
 import type { TakenBatches } from "./taken-batches.ts";
-import type { Turns } from "./turns/turns.ts";
 
 const FAILED_PAUSE_MS = 1_000;
 
@@ -51,7 +51,7 @@ export interface TakeCommitDeps extends ReservationDeps {
   readonly guards: TakeGuards;
   readonly takenBatches: TakenBatches;
   readonly endedTrees: EndedTrees;
-  readonly turns: Turns;
+  readonly arbiter: Arbiter;
 }
 
 /** A commit that the store has answered. */
@@ -117,14 +117,14 @@ export class TakeCommit {
   }
 
   async #commit(entries: readonly ReadyEntry[]): Promise<Answered> {
-    const { store, runtime, session, guards, takenBatches, turns } = this.#deps;
+    const { store, runtime, session, guards, takenBatches, arbiter } = this.#deps;
     const settingsRevision = (queue: string) => this.#pickedUnder.get(queue) ?? 0;
     const taker = { ...guards.current(), settingsRevision };
     const hand = takenBatches.begin();
     try {
       const take = takeBatch(taker, hand, entries, runtime.clock.now());
       const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
-      turns.storeTimes.took(runtime.clock.monotonic() - this.#pickedAt);
+      arbiter.storeTimes.took(runtime.clock.monotonic() - this.#pickedAt);
       return { taker, hand, take, results };
     } catch (error) {
       takenBatches.failed(hand);

@@ -3,7 +3,7 @@
  *
  * 1. picks tasks for the free slots (`picker.ts`), idle ones last, reserves what they need
  *    (`reservation.ts`) and sends their takes (`take-commit.ts`);
- * 2. helps other workers, and tells them whether this one has room (`turns/`);
+ * 2. helps other workers, and tells them whether this one has room (`arbiter/`);
  * 3. makes idle tasks give back the slots and permits that other tasks wait for;
  * 4. reports why a slot stays free (`unused-slots.ts`).
  *
@@ -20,6 +20,8 @@ import { nextTurn } from "../../base/time/clock.ts";
 import { startedTogether } from "../../broker/moves/suspects.ts";
 import { takenTogether } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
+import { Helping, type HelpingDeps } from "./arbiter/helping.ts";
+import type { OwnMark } from "./arbiter/own-mark.ts";
 import { PermitAsks } from "./limits/permit-asks.ts";
 import { fullQueues, hasSlotForIdle, isStrict, roomIn } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
@@ -29,8 +31,6 @@ import { Reservation } from "./reservation.ts";
 import { TakeCommit, type TakeCommitDeps } from "./take-commit.ts";
 import { TakeGuards, type TakeGuardsDeps } from "./take-guards.ts";
 import { TaskBatches } from "./task-batches.ts";
-import { Helping, type HelpingDeps } from "./turns/helping.ts";
-import type { OwnMark } from "./turns/own-mark.ts";
 import { UnusedSlots, type UnusedSlotsDeps } from "./unused-slots.ts";
 
 /** Quick handlers have few, large takes. After a slow one, the slot stays empty until its take. */

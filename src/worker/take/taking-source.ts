@@ -24,7 +24,7 @@ export interface TakingWindow {
   /** Forgets a removed task that no worker should take. */
   pass(entry: ReadyEntry): void;
   /** Only lines have this. Without it, their keyed tasks come last in their priority. */
-  readonly alternation?: KindTurns;
+  readonly alternation?: KindAlternation;
   /** Whether another worker was to take {@link head}. */
   readonly isHeadOfOthers?: boolean;
   /**
@@ -45,7 +45,7 @@ export interface TakingWindow {
   /** The limits of those tasks that are not idle, in order. */
   neededOf?(semaphore: string): Iterable<readonly LimitRecord[]>;
   /** The limits of such tasks whose permits are free by now, while it is another worker's turn. */
-  awaitingTurn?(): Iterable<readonly LimitRecord[]>;
+  leftToOthers?(): Iterable<readonly LimitRecord[]>;
 }
 
 /** The part of a window that is needed to take its head. */
@@ -55,7 +55,7 @@ export type NextTask = Pick<
 >;
 
 /** The turns of keyed and plain tasks in one queue; see `limits/alternation.ts`. */
-export interface KindTurns {
+export interface KindAlternation {
   /**
    * Returns `first`, the first task of the queue, or a keyed task that goes before it. `order` is
    * the position of `first`, or the earliest that it can have if it has not been read yet.

@@ -44,7 +44,7 @@ test.each(Object.entries(THINGS))("memory: %s is kept by nobody", async (_what, 
   await using app = await createApp({ store: "memory:", tasks: [echo], beat: false });
   const made = new WeakRef(await make(app));
   // What was awaited last may still be on the stack's way out.
-  for (let turn = 0; turn < 10 && made.deref(); turn += 1) {
+  for (let iteration = 0; iteration < 10 && made.deref(); iteration += 1) {
     await systemClock.sleep(1);
     collect();
   }

@@ -27,8 +27,10 @@ test.each(ETCD_LINES)(
     await using place = await makePlace(`${server.url}/shop`);
     const busy = new AbortController();
     const writing = place.within(async ({ store }) => {
-      for (let turn = 0; !busy.signal.aborted; turn += 1) {
-        await store.commit([{ guards: [], writes: [put("others", Buffer.from(String(turn)))] }]);
+      for (let iteration = 0; !busy.signal.aborted; iteration += 1) {
+        await store.commit([
+          { guards: [], writes: [put("others", Buffer.from(String(iteration)))] },
+        ]);
         await systemClock.sleep(20);
       }
       return keysIn(store);

@@ -10,12 +10,12 @@ const accepted = (response: ServerResponse, body: unknown = null, headers = {}) 
 
 /** Accepts every POST, and answers the questions after it in turn; the last answer stays. */
 function openAccepting(
-  ...turns: ((response: ServerResponse, request: Arrived) => void)[]
+  ...responders: ((response: ServerResponse, request: Arrived) => void)[]
 ): Promise<HttpServer> {
   let asked = 0;
   return HttpServer.open((request, response) => {
     if (request.method === "POST") accepted(response, null, { location: "/jobs/1" });
-    else turns[Math.min(asked++, turns.length - 1)]?.(response, request);
+    else responders[Math.min(asked++, responders.length - 1)]?.(response, request);
   });
 }
 

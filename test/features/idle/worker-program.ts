@@ -26,8 +26,8 @@ const grind = defineTask({
   run: async (ms: number, { signal }) => {
     const end = Date.now() + ms;
     while (Date.now() < end) {
-      const turn = Date.now() + 10;
-      while (Date.now() < turn);
+      const until = Date.now() + 10;
+      while (Date.now() < until);
       await wait(0, undefined, { signal });
     }
   },

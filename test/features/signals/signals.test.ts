@@ -9,7 +9,7 @@ import { createWrongClock } from "../../support/wrong-clock.ts";
 const message = defineSignal<string>("message");
 const work = defineTask({ name: "work", run: (n: number) => n });
 
-type Wait = (ctx: TaskContext, turn: number) => Promise<string | undefined>;
+type Wait = (ctx: TaskContext, iteration: number) => Promise<string | undefined>;
 
 /** Waits for the name of a step that comes after a race was lost. */
 async function isIn(app: App, id: string, step: string): Promise<boolean> {
@@ -20,27 +20,27 @@ async function isIn(app: App, id: string, step: string): Promise<boolean> {
 test.each<[string, Wait]>([
   [
     "of steps alone",
-    (ctx, turn) =>
+    (ctx, iteration) =>
       Promise.race([
-        ctx.waitFor(message, { as: `message-${turn}` }),
-        ctx.sleep(`pause-${turn}`, "5s").then(() => undefined),
+        ctx.waitFor(message, { as: `message-${iteration}` }),
+        ctx.sleep(`pause-${iteration}`, "5s").then(() => undefined),
       ]),
   ],
   [
     "of what is made of them",
-    async (ctx, turn) => {
+    async (ctx, iteration) => {
       const { got } = await Promise.race([
-        ctx.waitFor(message, { as: `message-${turn}` }).then((got) => ({ got })),
-        ctx.sleep(`pause-${turn}`, "5s").then(() => ({ got: undefined })),
+        ctx.waitFor(message, { as: `message-${iteration}` }).then((got) => ({ got })),
+        ctx.sleep(`pause-${iteration}`, "5s").then(() => ({ got: undefined })),
       ]);
       return got;
     },
   ],
   [
     "of all of several",
-    async (ctx, turn) => {
-      const both = ctx.all([ctx.waitFor(message, { as: `message-${turn}` })]);
-      const won = await Promise.race([both, ctx.sleep(`pause-${turn}`, "5s")]);
+    async (ctx, iteration) => {
+      const both = ctx.all([ctx.waitFor(message, { as: `message-${iteration}` })]);
+      const won = await Promise.race([both, ctx.sleep(`pause-${iteration}`, "5s")]);
       return won?.[0];
     },
   ],
@@ -49,11 +49,11 @@ test.each<[string, Wait]>([
   const inbox = defineTask({
     name: "inbox",
     run: async (_input: undefined, ctx) => {
-      for (let turn = 0; turn < 5; turn += 1) {
-        const got = await wait(ctx, turn);
-        if (got !== undefined) return { turn, got };
+      for (let iteration = 0; iteration < 5; iteration += 1) {
+        const got = await wait(ctx, iteration);
+        if (got !== undefined) return { iteration, got };
         // The signal comes meanwhile.
-        await ctx.sleep(`rest-${turn}`, "10s");
+        await ctx.sleep(`rest-${iteration}`, "10s");
       }
       return "nothing came";
     },
@@ -63,7 +63,7 @@ test.each<[string, Wait]>([
   const task = await inbox.delay(undefined);
   await world.until(() => isIn(app, task.id, "rest-0"));
   await task.signal(message, "hello");
-  expect(await world.drive(task.result())).toEqual({ turn: 1, got: "hello" });
+  expect(await world.drive(task.result())).toEqual({ iteration: 1, got: "hello" });
 });
 
 test("signals: one wait may be in a race after the other", async () => {

@@ -239,8 +239,8 @@ test.each(["update", "remove"] as const)(
       const [app, other] = [await world.app([task]), await world.app([echo()])];
       await task.delay(1, { id: "a" });
       await other.broker.dequeue("none").catch(() => {});
-      const delayed = async <T>(turns: number, act: () => Promise<T>) => {
-        for (let turn = 0; turn < turns; turn += 1) await Promise.resolve();
+      const delayed = async <T>(iterations: number, act: () => Promise<T>) => {
+        for (let iteration = 0; iteration < iterations; iteration += 1) await Promise.resolve();
         return act();
       };
       const change = (): Promise<unknown> =>

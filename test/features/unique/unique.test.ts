@@ -214,14 +214,14 @@ test("a task that is to be kept for no time frees its key when it ends", async (
 test("of a hundred producers that race one creates the task, at every turn", async () => {
   await using world = createWorld();
   const apps = await Promise.all(Array.from({ length: 10 }, () => world.app()));
-  for (let turn = 0; turn < 5; turn += 1) {
+  for (let iteration = 0; iteration < 5; iteration += 1) {
     const racing = apps.flatMap((app) =>
       Array.from({ length: 10 }, (_, n) => app.enqueue("scan", n, KEY)),
     );
     const handles = await world.drive(Promise.all(racing));
     expect(handles.filter(({ created }) => created)).toHaveLength(1);
     expect(new Set(handles.map(({ id }) => id)).size).toBe(1);
-    await apps[turn]?.broker.cancel(handles[0]?.id ?? "");
+    await apps[iteration]?.broker.cancel(handles[0]?.id ?? "");
   }
   expect(findings(world)).toEqual([]);
 });

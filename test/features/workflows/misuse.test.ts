@@ -43,11 +43,11 @@ const MISUSES: readonly Misuse[] = [
   [
     "what a catch swallows before other steps",
     async (ctx) => {
-      for (let turn = 0; turn < 3; turn += 1) {
+      for (let iteration = 0; iteration < 3; iteration += 1) {
         try {
-          await ctx.run(child, turn);
+          await ctx.run(child, iteration);
         } catch {
-          await ctx.sleep(`turn ${turn}`, "1m");
+          await ctx.sleep(`turn ${iteration}`, "1m");
         }
       }
     },

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
+import { alternate, type Series } from "../../../bench/ordinary/alternation.ts";
 import type { Slice } from "../../../bench/ordinary/deployment.ts";
 import { tableOf } from "../../../bench/ordinary/report.ts";
-import { type Series, takeTurns } from "../../../bench/ordinary/turns.ts";
 import { dbos } from "../../../bench/peers/contenders/dbos.ts";
 import { pgBoss } from "../../../bench/peers/contenders/pg-boss.ts";
 
@@ -24,21 +24,21 @@ function report(...series: readonly Series[]): string {
   return tableOf({ title: "A load", series }, 2);
 }
 
-async function turnsOf(rate: number, slices: number) {
-  const turns: { readonly name: string; readonly atMs: readonly number[] }[] = [];
+async function slicesOf(rate: number, slices: number) {
+  const sent: { readonly name: string; readonly atMs: readonly number[] }[] = [];
   const deployments = [pgBoss, dbos].map((contender) => ({
     contender,
     slice: async (atMs: readonly number[]) => {
-      turns.push({ name: contender.name, atMs });
-      return { ...CALM, all: turns.length };
+      sent.push({ name: contender.name, atMs });
+      return { ...CALM, all: sent.length };
     },
   }));
   const signal = new AbortController().signal;
-  return { turns, series: await takeTurns(deployments, rate, { slices, signal }) };
+  return { sent, series: await alternate(deployments, rate, { slices, signal }) };
 }
 
 test("contenders take turns in alternating order, and the first round is not counted", async () => {
-  const { series } = await turnsOf(50, 2);
+  const { series } = await slicesOf(50, 2);
   expect(series.map(({ name, slices }) => [name, slices.map(({ all }) => all)])).toEqual([
     ["pg-boss", [4, 5]],
     ["dbos", [3, 6]],
@@ -46,13 +46,13 @@ test("contenders take turns in alternating order, and the first round is not cou
 });
 
 test("arrivals differ between rounds, but not between contenders or runs", async () => {
-  const { turns } = await turnsOf(50, 1);
-  const [first, second, third, fourth] = turns.map(({ atMs }) => atMs);
+  const { sent } = await slicesOf(50, 1);
+  const [first, second, third, fourth] = sent.map(({ atMs }) => atMs);
   expect(first).toHaveLength(50);
   expect(second).toEqual(first);
   expect(third).not.toEqual(first);
   expect(fourth).toEqual(third);
-  expect((await turnsOf(50, 1)).turns).toEqual(turns);
+  expect((await slicesOf(50, 1)).sent).toEqual(sent);
 });
 
 test("a ratio is the median of paired slices, with its quartiles", () => {

@@ -145,8 +145,8 @@ describe("embedded store, several processes", () => {
     const gate = join(place.directory, "until");
     await using program = new Program("block", place.directory, gate);
     await program.said(1);
-    for (let turn = 0; turn < 50; turn++) {
-      await store.commit([{ guards: [], writes: [put("mine", Buffer.from(String(turn)))] }]);
+    for (let iteration = 0; iteration < 50; iteration++) {
+      await store.commit([{ guards: [], writes: [put("mine", Buffer.from(String(iteration)))] }]);
     }
     const { revision } = await store.range(everything, { limit: 1 });
     if ((await store.get("pending")) === undefined) await nextChange(store, "pending", revision);

@@ -44,7 +44,8 @@ async function refused(directory: string, message: RegExp): Promise<void> {
 /** A directory with a store of some size in it that nobody has open. */
 async function makeStore(directory: string): Promise<string> {
   const store = await openEmbeddedStore({ directory, inline: true });
-  for (let turn = 0; turn < 40; turn++) await write(store, put(`k${turn}`, new Uint8Array(50_000)));
+  for (let iteration = 0; iteration < 40; iteration++)
+    await write(store, put(`k${iteration}`, new Uint8Array(50_000)));
   await store.close();
   return join(directory, "etask.mdb");
 }
@@ -222,7 +223,7 @@ describe("embedded store, commits and history", () => {
     const random = createSeededRandom(7);
     const pick = (count: number) => Math.floor(random.next() * count);
     const shown: { revision: Revision; entries: readonly Entry[] }[] = [];
-    for (let turn = 0; turn < 150; turn++) {
+    for (let iteration = 0; iteration < 150; iteration++) {
       const keys = new Set(Array.from({ length: 1 + pick(5) }, () => `k${pick(30)}`));
       const writes = [...keys].map((key) =>
         pick(3) === 0 ? del(key) : put(key, new Uint8Array(pick(8) === 0 ? 20_000 : pick(50))),
@@ -246,7 +247,8 @@ describe("embedded store, commits and history", () => {
     await using env = await setup(60_000);
     const { store, clock } = env;
     const first = await write(store, put("a", ONE));
-    for (let turn = 0; turn < 1_500; turn++) await write(store, put("a", ONE), put("b", ONE));
+    for (let iteration = 0; iteration < 1_500; iteration++)
+      await write(store, put("a", ONE), put("b", ONE));
     await clock.advance(50_000);
     const young = await write(store, put("c", ONE));
     assert.equal((await store.range(everything, { revision: first })).entries.length, 1);
@@ -310,8 +312,8 @@ describe("embedded store, commits and history", () => {
       return seen;
     };
     const watches = [read("k", 0), read("", 50)];
-    for (let turn = 0; turn < total; turn += 500) {
-      const batch = Array.from({ length: 500 }, (_, index) => `k${turn + index}`);
+    for (let iteration = 0; iteration < total; iteration += 500) {
+      const batch = Array.from({ length: 500 }, (_, index) => `k${iteration + index}`);
       await Promise.all(batch.map((key) => write(store, put(key, ONE))));
     }
     const expected = Array.from({ length: total }, (_, index) => index + 2);

@@ -186,9 +186,9 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
         proxy.mode = "pass";
       }
     })();
-    const lanes = Array.from({ length: 8 }, async (_, lane) => {
+    const loops = Array.from({ length: 8 }, async (_, loop) => {
       for (let n = 0; n < 120; n += 1) {
-        const key = `random/${lane}/${n}`;
+        const key = `random/${loop}/${n}`;
         const part: Part = { guards: [keyAbsent(key)], writes: [put(key, Buffer.from("1"))] };
         const outcome = store.commit([part]).then(
           ([result]) => (result?.applied ? "yes" : "wrong"),
@@ -197,7 +197,7 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
         said.set(key, await outcome);
       }
     });
-    await Promise.all(lanes);
+    await Promise.all(loops);
     breaking = false;
     await breaker;
     // A write of unknown outcome may land until its connection is surely gone.

@@ -100,14 +100,14 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
     /** One catch-up for each cut, several at a time; each is cut once, at its place. */
     async function cutOnceAt(cuts: readonly Cut[]): Promise<void> {
       const left = [...cuts];
-      const lanes = Array.from({ length: 8 }, async () => {
+      const loops = Array.from({ length: 8 }, async () => {
         for (let cut = left.shift(); cut; cut = left.shift()) {
           const here = cut;
           const connections = await catchUp("catch/", after, (n) => (n === 0 ? here : undefined));
           expect(connections, JSON.stringify(cut)).toBeGreaterThan(1);
         }
       });
-      await Promise.all(lanes);
+      await Promise.all(loops);
     }
 
     test("loses none and repeats none when it is cut once, after any number of bytes", async () => {

@@ -158,7 +158,7 @@ test("a server without room for more connections serves on those that it has", a
   );
   await using store = await openStore(url);
   const writer = async (n: number) => {
-    for (let turn = 0; turn < 30; turn += 1)
+    for (let iteration = 0; iteration < 30; iteration += 1)
       await Promise.all([putText(store, `k${n}`), store.get("k0")]);
   };
   await Promise.all([0, 1, 2, 3].map(writer));

@@ -35,7 +35,7 @@ export function runMap(
       };
       new Tries(agenda, place, {}, resolve);
     });
-  const lane = async () => {
+  const loop = async () => {
     while (waiting.length > 0 && !hasStopped()) {
       let failed: Outcome | undefined;
       const part = waiting.shift() ?? [];
@@ -48,7 +48,7 @@ export function runMap(
       failure ??= failed;
     }
   };
-  void Promise.all(Array.from({ length: Math.min(open, waiting.length) }, lane)).then(() => {
+  void Promise.all(Array.from({ length: Math.min(open, waiting.length) }, loop)).then(() => {
     const values = indexes.filter((index) => results.has(index)).map((index) => results.get(index));
     const failed = inputs.length - values.length;
     const value: MapResults = { count: inputs.length, failed, toArray: async () => values };

@@ -59,7 +59,7 @@ export class Workflow {
   /** The place of the last event that this call has received. */
   #last = 0;
   /** Whether the handler is reacting to its call or to an event, and not to I/O of its own. */
-  #isInTurn = false;
+  #isReacting = false;
   /** The end of its handler is not stored yet. */
   #isLeaving = false;
   #isRestarting = false;
@@ -67,7 +67,7 @@ export class Workflow {
   #planned: { readonly choice: string; readonly callOff: () => void } | undefined;
   #earlier = new Traces([]);
   /** The failures that the handler is responding to. The end of a race only adds to them. */
-  #turn: readonly unknown[] = [];
+  #reaction: readonly unknown[] = [];
   /** A run that ends before its handler is called leaves the next take to a later run. */
   #callOffTake = () => {};
   #onEnd: (ending: Ending) => void = () => {};
@@ -84,7 +84,7 @@ export class Workflow {
       isCancelled: () => this.#cancelled,
       beganAt: () => this.#beganAt ?? 0,
       last: () => this.#last,
-      now: () => (this.#isInTurn ? this.#now : sim.agenda.now),
+      now: () => (this.#isReacting ? this.#now : sim.agenda.now),
       request: (...given) => this.#request(...given),
       record: (...given) => this.#record(...given),
       stop: (step) => this.#stop(step),
@@ -205,9 +205,9 @@ export class Workflow {
     this.#mail.rewind(inherited.length > 0);
     const call = async () => {
       if (!this.#isLive || steps !== this.#steps) return;
-      this.#isInTurn = true;
+      this.#isReacting = true;
       this.#beganAt ??= agenda.now;
-      [this.#now, this.#turn] = [this.#beganAt, []];
+      [this.#now, this.#reaction] = [this.#beganAt, []];
       const run = () => this.#handler(this.#input, this.#ctx());
       const outcome = await scopes.run(new Scope(), () => outcomeOf(run));
       // Rule 11: a handler that has not waited for a race still has its losers undone.
@@ -308,7 +308,7 @@ export class Workflow {
 
   /** Does what needs no engine, and returns whether it has. Otherwise plans the next delivery. */
   advance(): boolean {
-    this.#isInTurn = false;
+    this.#isReacting = false;
     const steps = this.#isLive ? this.#steps.filter((step) => this.#mayReceive(step)) : [];
     const recorded = nextInHistory(steps);
     const events = recorded ? [] : this.#allowed(steps);
@@ -397,9 +397,10 @@ export class Workflow {
     if (step.kind === "race") this.#races.notePlace(step, fact.place);
     this.#last = fact.place;
     this.#now = Math.max(this.#now, fact.at ?? 0);
-    const before = step.kind === "race" ? this.#turn : step.kind === "cleanup" ? fact.after : [];
-    this.#turn = [...before, ...failuresIn(errorOf(fact))];
-    this.#isInTurn = true;
+    const before =
+      step.kind === "race" ? this.#reaction : step.kind === "cleanup" ? fact.after : [];
+    this.#reaction = [...before, ...failuresIn(errorOf(fact))];
+    this.#isReacting = true;
     step.deliver();
   }
 
@@ -491,7 +492,7 @@ export class Workflow {
       kind,
       path,
       event: this.#last,
-      after: this.#turn,
+      after: this.#reaction,
       results: new Map(),
       busy: new Set(),
     };

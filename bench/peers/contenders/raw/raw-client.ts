@@ -167,16 +167,16 @@ class RawWorker {
 
   /** Works until it is stopped. */
   async run(concurrency: number): Promise<void> {
-    const lanes = Math.ceil(concurrency / this.#work.store.partsMax);
-    const batch = Math.ceil(concurrency / lanes);
-    const lane = async () => {
+    const loops = Math.ceil(concurrency / this.#work.store.partsMax);
+    const batch = Math.ceil(concurrency / loops);
+    const loop = async () => {
       while (!this.#stopped) {
         const ids = await this.#next(batch);
         if (ids.length === 0) await new Promise((resolve) => setTimeout(resolve, IDLE_MS));
         else await this.#attempt(ids);
       }
     };
-    await Promise.all(Array.from({ length: lanes }, lane));
+    await Promise.all(Array.from({ length: loops }, loop));
     await Promise.all(this.#ending);
   }
 

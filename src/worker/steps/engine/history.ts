@@ -19,9 +19,9 @@ export class History {
   /** The highest revision at which a delivered event was stored. */
   revision: Revision = 0;
   /** Number of delivered events. */
-  turn = 0;
+  delivered = 0;
   /** True while the handler is reacting to the last event, before any timer or I/O can run. */
-  isInTurn = false;
+  isReacting = false;
   /** True if the last event is only the end of a race that a branch has won without a step. */
   followsNoStep = false;
   /** The steps whose failures the handler is receiving in this turn. */
@@ -93,20 +93,20 @@ export class History {
    */
   deliver(event: StepEvent, failures: readonly string[], settle: () => void): Promise<void> {
     return new Promise((resolve) => {
-      const turn = () => {
-        this.isInTurn = !this.isInTurn;
-        this.failures = this.isInTurn ? failures : [];
-        if (!this.isInTurn) return resolve();
+      const toggle = () => {
+        this.isReacting = !this.isReacting;
+        this.failures = this.isReacting ? failures : [];
+        if (!this.isReacting) return resolve();
         this.last = latest(this.last, event.position);
         this.revision = Math.max(this.revision, event.revision);
         this.#time = Math.max(this.#time, event.time);
-        this.turn += 1;
+        this.delivered += 1;
         this.moved();
         settle();
       };
       // The first call begins the turn and the second ends it. No timer or I/O runs in between.
-      this.#clock.nextTurn(turn);
-      this.#clock.nextTurn(turn);
+      this.#clock.nextTurn(toggle);
+      this.#clock.nextTurn(toggle);
     });
   }
 }

@@ -8,7 +8,7 @@
  */
 
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PART_OPS_MAX, partBytes } from "../../../store/limits.ts";
 import { keyUnchanged, put, type Write } from "../../../store/part.ts";
@@ -147,7 +147,7 @@ export class Journal {
     if (!this.#host.isDry) await this.patiently(() => deleteDiscarded(store, spec));
     for (const [key, stored] of records) this.#keep(key, stored);
     const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
-    await inLanes(tasks, ([key]) => this.readTask(key));
+    await mapConcurrent(tasks, ([key]) => this.readTask(key));
     this.isLoaded = true;
     // An undo replays the generation that it undoes, however often it is retried itself.
     const { generation } = spec.ending ?? this;

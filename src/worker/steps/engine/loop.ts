@@ -5,7 +5,7 @@
  */
 
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
@@ -94,7 +94,7 @@ export class Loop implements StepLoop {
   /** Called when the handler's own code has done something. */
   onHandlerActivity(): void {
     if (this.#isAsleep) this.#flow.host.slot.onLateActivity(this.#flow.history.idleMs);
-    this.#hasHandlerActivity ||= !this.#flow.history.isInTurn;
+    this.#hasHandlerActivity ||= !this.#flow.history.isReacting;
     this.wake();
   }
 
@@ -225,7 +225,7 @@ export class Loop implements StepLoop {
     if ("rests" in action && action.rests) this.#flow.host.slot.rest();
     switch (action.do) {
       case "check":
-        return inLanes(action.steps, async (step) => step.work.check?.());
+        return mapConcurrent(action.steps, async (step) => step.work.check?.());
       case "start":
         this.#flow.history.moved();
         for (const step of action.steps) step.work.start?.();
@@ -281,7 +281,7 @@ export class Loop implements StepLoop {
         return shared.get(name) as Promise<never>;
       },
     };
-    return inLanes(steps, async (step) => step.work.read?.(reading));
+    return mapConcurrent(steps, async (step) => step.work.read?.(reading));
   }
 
   async #record(step: Step, cause: "timer" | "arrival"): Promise<void> {

@@ -114,12 +114,12 @@ function replay<S extends StepStatus>(
   run: RunStatus,
 ): Action<S> | undefined {
   const decided = inState(steps, "decided");
-  const race = decided.find(({ state }) => state.inTurn) ?? decided[0];
+  const race = decided.find(({ state }) => state.isReaction) ?? decided[0];
   const record = race && ({ do: "record", step: race, cause: "arrival" } as const);
   const step = earliest(inState(all, "ended"));
   if (!step || compare(step.state.position, run.historyEnd) > 0) return record;
   const isNext = compare(step.state.position, following(run.last)) <= 0;
-  if (race?.state.inTurn && !isNext) return record;
+  if (race?.state.isReaction && !isNext) return record;
   const ms = run.holdMs(step.state.position);
   return ms === 0 ? { do: "deliver", step } : (record ?? { do: "wait", ms, rests: false });
 }

@@ -30,7 +30,7 @@ export class OwnReads {
   }
 
   /** Whether only such reads lie between the last event and the running code. */
-  get continuesTurn(): boolean {
+  get continuesReaction(): boolean {
     return this.#resumedIn?.isOver === false;
   }
 
@@ -49,13 +49,13 @@ export class OwnReads {
     const { history, call, isClosed, loop } = this.#flow;
     // The function of a step runs beside the handler.
     if (call || isClosed) return source.next();
-    const isInTurn = history.isInTurn || this.continuesTurn;
+    const isReacting = history.isReacting || this.continuesReaction;
     this.#pending += 1;
     try {
       return await source.next();
     } finally {
       this.#pending -= 1;
-      if (isInTurn) this.#resumedIn = currentMicrotasks();
+      if (isReacting) this.#resumedIn = currentMicrotasks();
       history.moved();
       loop.onHandlerActivity();
     }

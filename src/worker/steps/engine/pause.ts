@@ -113,6 +113,6 @@ function comparableRecords({
   const { generation } = host.spec.ending ?? journal;
   const isCurrent = ({ record }: StoredStep) => generationOf(record) >= generation;
   const hasRerun = open.size > 0 || [...journal.recordsOf("").values()].some(isCurrent);
-  const mayDiffer = history.turn > 0 && hasRerun;
+  const mayDiffer = history.delivered > 0 && hasRerun;
   return [...history.records].filter(([, stored]) => !mayDiffer || isCurrent(stored));
 }

@@ -43,8 +43,8 @@ export type StepState =
   | { readonly is: "open"; readonly seenAt: Revision; readonly seenTime: number }
   /** The store has its signal, or the end of its last task. Its event is not recorded yet. */
   | { readonly is: "arrived"; readonly revision: Revision; readonly time: number }
-  /** A branch of this race has settled; `inTurn`: as a direct result of the last event. */
-  | { readonly is: "decided"; readonly inTurn: boolean }
+  /** A branch of this race has settled; `isReaction`: as a direct result of the last event. */
+  | { readonly is: "decided"; readonly isReaction: boolean }
   /** Its event is recorded and can be delivered. */
   | ({ readonly is: "ended" } & StepEvent)
   /** Its event was delivered, or its scope was closed. */

@@ -256,11 +256,11 @@ export class Workflow implements Engine {
   /** `before`: the step's record. A replay may be quicker, so the first measurement stays. */
   whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
     const { history, host } = this;
-    const isLate = !history.isInTurn && !host.isCalling;
+    const isLate = !history.isReacting && !host.isCalling;
     const sinceCall = () => Math.max(1, Math.ceil(host.runtime.clock.monotonic() - host.calledAt));
     const late = before?.late ?? (isLate ? sinceCall() : 0);
     const followsIo = before?.late ? before.after !== undefined : late > 0 && !host.isBeforeIo;
-    const isOwnRead = before?.late ? before.ownRead === 1 : this.reads.continuesTurn;
+    const isOwnRead = before?.late ? before.ownRead === 1 : this.reads.continuesReaction;
     // If a deploy has removed the steps before this one, it still follows them.
     const isSameRun = generationOf(before) === this.journal.generation;
     const earliest = (isSameRun && before?.askedAfter) || START;
@@ -391,7 +391,7 @@ export class Workflow implements Engine {
       this.#undoing.add(step);
       const resume = () => {
         // What the handler requests next responds to the race, not to the last undo (rule 10).
-        if (this.history.isInTurn) this.history.failures = failures;
+        if (this.history.isReacting) this.history.failures = failures;
         step.settle(result);
       };
       before.then(resume, (failure) => step.settle({ error: failure }));

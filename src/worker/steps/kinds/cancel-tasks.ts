@@ -1,5 +1,5 @@
 /** Cancels the tasks of steps that no longer matter. Tasks that have ended stay as they are. */
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { releaseHolds } from "../../../broker/limits/held-permits.ts";
 import { cancelledPart, cancelTask } from "../../../broker/moves/cancel.ts";
 import { readRetention } from "../../../broker/queues/queue-settings.ts";
@@ -20,10 +20,10 @@ export async function cancelTasks(engine: Engine, keys: readonly string[]): Prom
   const reason = `Task ${attempt.id} is no longer waiting for it`;
   const cancel = (id: string) =>
     journal.patiently(() => cancelTask(store, runtime, id, { reason }));
-  await inLanes(keys, async (key) => {
+  await mapConcurrent(keys, async (key) => {
     if (!journal.mayRun(key)) return;
     if (journal.tasks.has(key)) await cancel(`${attempt.id}/${key}`);
-    else await inLanes(await cancelUnstarted(engine, key, reason), cancel);
+    else await mapConcurrent(await cancelUnstarted(engine, key, reason), cancel);
   });
 }
 

@@ -191,7 +191,7 @@ class RaceWork implements StepWork {
       // A step's event that was recorded already goes before a branch that has settled by itself.
       if (this.#first && (at.late || engine.history.followsNoStep || !this.#first.at.late)) return;
       this.#first = { branch, at };
-      this.step.state = { is: "decided", inTurn: !at.late };
+      this.step.state = { is: "decided", isReaction: !at.late };
     }
     this.step.engine.loop.onHandlerActivity();
   }

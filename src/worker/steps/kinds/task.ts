@@ -7,7 +7,7 @@
  */
 
 import { AsyncResource } from "node:async_hooks";
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import { madeNow } from "../../../base/values/made-now.ts";
 import { type BytesMax, enlarged } from "../../../base/values/payload.ts";
@@ -314,7 +314,7 @@ export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Pr
   const { host, journal } = engine;
   await journal.flush();
   if (engine.isClosed || host.cancel) return;
-  const starts = await inLanes(steps, (step) => step.prepare());
+  const starts = await mapConcurrent(steps, (step) => step.prepare());
   const ready = steps.filter((_, index) => starts[index]);
   if (ready.length === 0 || engine.isClosed || host.cancel) return;
   // The attempt may end before the answer comes, and must know that these tasks may exist.

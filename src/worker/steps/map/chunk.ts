@@ -17,7 +17,7 @@
  * task: only an input that had the whole time for itself was too slow.
  */
 
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { encodeJson } from "../../../base/values/json.ts";
 import { allowedBytes } from "../../../base/values/payload.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
@@ -250,7 +250,7 @@ class ChunkMemory {
   /** Stores the items in memory separately. The next record refers to them. */
   async storeItems(): Promise<void> {
     const steps = this.#steps;
-    await inLanes([...this.items.entries()], async ([index, item]) => {
+    await mapConcurrent([...this.items.entries()], async ([index, item]) => {
       if (item === null || typeof item === "number") return;
       const write = itemWrite(steps.attempt.id, index, item);
       await steps.commits.commit({ guards: [], writes: [write], witness: write.key });

@@ -7,7 +7,7 @@
  */
 
 import { AsyncResource } from "node:async_hooks";
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { InvalidOptionsError, RecordMalformedError } from "../../../base/errors.ts";
 import { madeNow } from "../../../base/values/made-now.ts";
 import { requireInteger, requireOneOf } from "../../../base/values/options.ts";
@@ -279,7 +279,7 @@ export class MapWork implements StepWork {
 
   async #startAgain(tasks: readonly StoredTask[]): Promise<void> {
     const { host } = this.step.engine;
-    await inLanes(tasks, async (task) => {
+    await mapConcurrent(tasks, async (task) => {
       const input = this.#list[indexInStep(task)] ?? task.spec;
       await redriveChild(host, this.step.key, task, input, this.#draft?.() as EnqueueRequest);
     });

@@ -1,5 +1,5 @@
 /** Removes the rows of removed tasks and forgotten steps. `schema.ts` says why that is safe. */
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { within } from "../../../base/async/within.ts";
 import { publish } from "../../../base/events/events.ts";
 import { keyRange } from "../../../store/range.ts";
@@ -82,7 +82,7 @@ async function sweep(host: StepsHost, open: OpenTransaction, store: string): Pro
   const kept: string[] = [];
   const source = host.encodedStore ?? host.store;
   let horizon = 0;
-  await inLanes(due, async ({ task, steps }) => {
+  await mapConcurrent(due, async ({ task, steps }) => {
     const { entries, revision } = await source.range(keyRange(taskKey(task, "spec")), { limit: 1 });
     const spec = entries[0] && readOr(entries[0], decodeSpec);
     horizon = Math.max(horizon, revision);

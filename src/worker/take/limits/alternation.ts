@@ -1,17 +1,18 @@
 /**
  * Divides a worker's starts in one queue between keyed and plain tasks of the same priority.
  *
- * Keyed tasks have a limit with a key or with `ready`, and take turns (`line-turns.ts`). All others
- * are plain, and start by age. While any keyed task is older than the first plain one, the two
- * kinds alternate, so a flood of either does not hold up the other. Otherwise the plain one starts.
+ * Keyed tasks have a limit with a key or with `ready`, and take turns (`round-robin.ts`). All
+ * others are plain, and start by age. While any keyed task is older than the first plain one, the
+ * two kinds alternate, so a flood of either does not hold up the other. Otherwise the plain one
+ * starts.
  *
  * A turn is one slot: a task that joins a batch needs no turn.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { levelOf } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
-import type { KindTurns, NextTask } from "../taking-source.ts";
-import { areKeyed } from "./line-turns.ts";
+import type { KindAlternation, NextTask } from "../taking-source.ts";
+import { areKeyed } from "./round-robin.ts";
 
 /** The position of keyed tasks unless it is their turn: after every sequence of their level. */
 export function behindPlain(level: string): string {
@@ -29,7 +30,7 @@ interface AlternationDeps {
 }
 
 /** The turns of the two kinds. */
-export class Alternation implements KindTurns {
+export class Alternation implements KindAlternation {
   readonly #deps: AlternationDeps;
   /** How many more turns keyed tasks have had than plain ones, by level. */
   readonly #leads = new Map<string, number>();

@@ -5,7 +5,7 @@
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
-import type { Turns } from "../turns/turns.ts";
+import type { Arbiter } from "../arbiter/arbiter.ts";
 import type { CachedSubqueue } from "./subqueue.ts";
 
 /** Values are read for many lines at once, which takes longer. */
@@ -17,11 +17,11 @@ const UNTIL_READ_BEGINS = Number.POSITIVE_INFINITY;
 /** The waits for the lines of one queue. */
 export class LoadWaits {
   readonly #clock: Clock;
-  readonly #alarm: Pick<Turns, "wakeAt">;
+  readonly #alarm: Pick<Arbiter, "wakeAt">;
   /** Lines whose cached tasks are all taken, and which may have more. */
   readonly #emptied = new Set<CachedSubqueue>();
 
-  constructor(clock: Clock, alarm: Pick<Turns, "wakeAt">) {
+  constructor(clock: Clock, alarm: Pick<Arbiter, "wakeAt">) {
     this.#clock = clock;
     this.#alarm = alarm;
   }

@@ -134,7 +134,7 @@ export class PermitAsks {
       if (first) yield semaphore;
     }
     for (const window of windows) {
-      for (const limits of window.awaitingTurn?.() ?? []) yield* limits.map(semaphoreOf);
+      for (const limits of window.leftToOthers?.() ?? []) yield* limits.map(semaphoreOf);
     }
     for (const { permits } of this.#deps.taking()) {
       for (const { semaphore } of permits?.wanted ?? []) yield semaphore;

@@ -35,7 +35,7 @@ import {
 } from "../../../task/keys/limit-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
-import { BudgetTurns, waitForRoom, waitForTurn } from "./budget-turns.ts";
+import { BudgetRanks, waitForRank, waitForRoom } from "./budget-ranks.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
 import { StartLeads } from "./start-leads.ts";
@@ -51,7 +51,7 @@ export class PermitView {
   readonly #deps: BudgetWriterDeps;
   readonly #book: PermitBook;
   readonly #budgets: BudgetWriter;
-  readonly #turns: BudgetTurns;
+  readonly #ranks: BudgetRanks;
   readonly #clock: Clock;
   readonly #lent: LentPermits;
   readonly #callsAgent: (name: string) => boolean;
@@ -70,7 +70,7 @@ export class PermitView {
     this.#callsAgent = callsAgent;
     this.#book = new PermitBook(hash(worker));
     this.#budgets = new BudgetWriter(deps, this.#book.budgets);
-    this.#turns = new BudgetTurns(this.#budgets, clock);
+    this.#ranks = new BudgetRanks(this.#budgets, clock);
     this.#clock = clock;
     this.#lent = new LentPermits(deps.store, clock, (limit) => this.#book.isCrowded(limit));
   }
@@ -161,7 +161,7 @@ export class PermitView {
     const semaphore = entry.position.idle && this.wants.among(limits);
     if (semaphore) return { semaphore, until: Number.POSITIVE_INFINITY };
     const lack = this.#book.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
-    return lack && !lack.budget ? lack : this.#turns.lack(this.#book.budgetsOf(limits), entry);
+    return lack && !lack.budget ? lack : this.#ranks.lack(this.#book.budgetsOf(limits), entry);
   }
 
   /** Whether a task costs more than the whole of this budget. */
@@ -169,28 +169,28 @@ export class PermitView {
     return this.#book.isOverBudget(limit);
   }
 
-  /** Notes that the first task of a line waits for a budget; see `budget-turns.ts`. */
+  /** Notes that the first task of a line waits for a budget; see `budget-ranks.ts`. */
   waits(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
-    this.#turns.wait(this.#book.budgetsOf(limits), entry, lack);
+    this.#ranks.wait(this.#book.budgetsOf(limits), entry, lack);
   }
 
-  /** See {@link BudgetTurns.rankOf}. */
+  /** See {@link BudgetRanks.rankOf}. */
   rankOf(entry: ReadyEntry): string | undefined {
-    return this.#turns.rankOf(entry);
+    return this.#ranks.rankOf(entry);
   }
 
   /** Notes that a ready entry was deleted; `entry` is given unless this worker took it. */
   deleted(key: string, entry: ReadyEntry | undefined): void {
-    this.#turns.forget(key);
+    this.#ranks.forget(key);
     if (!entry) return;
-    this.#turns.left(this.#book.budgetsOf(openLimits(entry.record, entry.record)), entry);
+    this.#ranks.left(this.#book.budgetsOf(openLimits(entry.record, entry.record)), entry);
   }
 
   /** Charges the reserved costs of a task. Returns whether they fit; throws what the store does. */
   async charge(entry: ReadyEntry): Promise<boolean> {
     const { costs } = entry.permits ?? {};
     if (!costs) return true;
-    const fits = await costs.charge(this.#turns.waiterOf(entry), this.leads.of(entry.record));
+    const fits = await costs.charge(this.#ranks.waiterOf(entry), this.leads.of(entry.record));
     this.#notifyBudgets(costs.semaphores);
     return fits;
   }
@@ -330,7 +330,7 @@ export class PermitView {
   #notifyBudgets(semaphores: readonly string[]): void {
     for (const semaphore of semaphores) {
       this.#notify(waitForRoom(semaphore));
-      this.#notify(waitForTurn(semaphore));
+      this.#notify(waitForRank(semaphore));
     }
   }
 

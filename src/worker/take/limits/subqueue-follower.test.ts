@@ -7,7 +7,7 @@ import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
-import { Turns } from "../turns/turns.ts";
+import { Arbiter } from "../arbiter/arbiter.ts";
 import type { PermitView } from "./permit-view.ts";
 import { SubqueueFollower } from "./subqueue-follower.ts";
 
@@ -53,7 +53,7 @@ test("line follower: other work has its turn after a few lines of a page", async
       knows: () => true,
       changed: () => {},
       isStrict: () => false,
-      turns: new Turns({
+      arbiter: new Arbiter({
         runtime,
         worker: "w",
         queues: [],

@@ -142,12 +142,12 @@ export class SubqueueFollower implements TakingSource {
   }
 
   async #watch(after: Revision, signal: AbortSignal): Promise<void> {
-    const { store, turns, changed } = this.#deps;
+    const { store, arbiter, changed } = this.#deps;
     for await (const { events, revision } of store.watch(this.#range, { after, signal })) {
       // The next read covers this batch.
       if (signal.aborted) return;
       this.revision = revision;
-      turns.sightings.note(revision);
+      arbiter.sightings.note(revision);
       for (const event of events) this.window.updates.apply(event);
       if (events.length > 0) changed();
       this.#nextBatch?.resolve(true);

@@ -129,11 +129,11 @@ async function* readBuckets(
   { clock }: Runtime,
   reads: Read[],
 ): AsyncGenerator<readonly SubqueueHead[], void> {
-  let turn = Promise.resolve();
+  let previous = Promise.resolve();
   const read = async ({ range, limit, template }: Read) => {
     // Reads of the embedded store block this thread, so each gets its own turn of the event loop.
-    turn = turn.then(() => nextTurn(clock));
-    await turn;
+    previous = previous.then(() => nextTurn(clock));
+    await previous;
     const keys = template && (await readPage(source, range, { limit, keysOnly: true }));
     const fromKeys = template && keys && keysOnlyHeadsIn(keys, template);
     const page = keys && fromKeys ? keys : await readPage(source, range, { limit });

@@ -1,5 +1,5 @@
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
-import type { ChosenTask } from "../turns/subqueue-choice.ts";
+import type { ChosenTask } from "../arbiter/subqueue-choice.ts";
 import type { BlockedSubqueues } from "./blocked-subqueues.ts";
 import type { CachedSubqueue, Subqueue, SubqueueState } from "./subqueue.ts";
 

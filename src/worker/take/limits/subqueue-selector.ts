@@ -9,7 +9,7 @@ import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
-import { BRIEF_MS } from "../turns/turns.ts";
+import { BRIEF_MS } from "../arbiter/arbiter.ts";
 import { mayHavePermits } from "./keys-only.ts";
 import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
@@ -100,7 +100,7 @@ export class SubqueueSelector {
     // Its rate limit has got a permit since the check above.
     if (subqueue.keysOnly) return "continue";
     const chosen = table.choice.choose(subqueue, head);
-    if (chosen) return { subqueue, position, entry: chosen.entry, turn: chosen.turn };
+    if (chosen) return { subqueue, position, entry: chosen.entry, eligible: chosen.eligible };
     this.#leaveToOthers(subqueue, position, head);
     return "continue";
   }

@@ -11,13 +11,13 @@ import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import { prefixRange } from "../../../store/range.ts";
 import { subqueueRange } from "../../../task/keys/limit-keys.ts";
 import { readyOrder } from "../../../task/keys/ready-keys.ts";
+import { SubqueueChoice, type SubqueueChoiceDeps } from "../arbiter/subqueue-choice.ts";
 import { PickedEntries } from "../picked-entries.ts";
 import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
-import { SubqueueChoice, type SubqueueChoiceDeps } from "../turns/subqueue-choice.ts";
 import { BlockedSubqueues } from "./blocked-subqueues.ts";
-import { RoundRobin, sortKeyOf } from "./line-turns.ts";
 import { LoadWaits } from "./load-waits.ts";
 import type { PermitView } from "./permit-view.ts";
+import { RoundRobin, sortKeyOf } from "./round-robin.ts";
 import {
   type CachedSubqueue,
   limitsNeeded,
@@ -80,7 +80,7 @@ export class SubqueueTable {
     this.indexes = [this.plain, this.keyed, this.evictedIndex];
     this.roundRobin = new RoundRobin(deps.runtime, (limit) => deps.permits.numberOf(limit));
     this.choice = new SubqueueChoice(deps);
-    this.waits = new LoadWaits(deps.clock, deps.turns);
+    this.waits = new LoadWaits(deps.clock, deps.arbiter);
     const { waits, cached, keyed } = this;
     this.loader = new SubqueueLoader({ ...deps, waits, cached, keyed, loaded: this.#loaded });
   }
@@ -200,18 +200,18 @@ export class SubqueueTable {
 
   #evict(old: CachedSubqueue, state: SubqueueState): void {
     this.#remove(old);
-    const { key, mark, turn, isKeyed, age } = old;
-    const subqueue: Subqueue = { key, mark, turn, isKeyed, age, state: LOADING };
+    const { key, mark, rotation, isKeyed, age } = old;
+    const subqueue: Subqueue = { key, mark, rotation, isKeyed, age, state: LOADING };
     this.evicted.set(key, subqueue);
     this.evictedIndex.move(subqueue, state);
   }
 
-  #cache({ key, mark, turn, isKeyed, age }: Subqueue): CachedSubqueue {
+  #cache({ key, mark, rotation, isKeyed, age }: Subqueue): CachedSubqueue {
     const { store, knows } = this.#deps;
     const changed = () => this.#loaded(subqueue, []);
     const feed = new ReadyFeed({ store, knows, changed }, prefixRange(key), CAPACITY_MIN);
     feed.restart();
-    const subqueue: CachedSubqueue = { key, mark, turn, isKeyed, age, state: LOADING, feed };
+    const subqueue: CachedSubqueue = { key, mark, rotation, isKeyed, age, state: LOADING, feed };
     this.cached.set(key, subqueue);
     return subqueue;
   }

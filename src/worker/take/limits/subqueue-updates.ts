@@ -109,7 +109,7 @@ export class SubqueueUpdates {
       table.choice.takenByOther(subqueue, modRevision);
       table.waits.takenFrom(subqueue);
     }
-    const hasPeer = this.#deps.turns.hasPeerFor(task);
+    const hasPeer = this.#deps.arbiter.hasPeerFor(task);
     if (!gone && !hasPeer) return;
     const others = hasPeer ? table.keyed.ready.size - 1 : 0;
     table.roundRobin.hadElsewhere(subqueue, limitsNeeded(task), others);

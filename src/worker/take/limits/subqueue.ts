@@ -3,9 +3,9 @@ import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { WatchEvent } from "../../../store/store.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
+import type { StartableSince } from "../arbiter/arbiter.ts";
 import type { ReadyFeed } from "../ready-feed.ts";
-import type { StartableSince } from "../turns/turns.ts";
-import type { SubqueueName } from "./line-turns.ts";
+import type { SubqueueName } from "./round-robin.ts";
 
 /**
  * Only `SubqueueIndex.move` changes the state of a line. Positions sort in the order of starts.
@@ -38,7 +38,7 @@ export interface CachedSubqueue extends Subqueue {
   waitUntil?: number | undefined;
   /** Set until a new listing reaches the line: its events since that listing began. */
   eventsToReplay?: WatchEvent[];
-  // The rest is for `turns/subqueue-choice.ts`.
+  // The rest is for `arbiter/subqueue-choice.ts`.
   /** Its head lacked a permit when it was last checked. */
   wasBlocked?: boolean;
   /** The pool of the permit that it has lacked last. */

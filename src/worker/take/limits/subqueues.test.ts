@@ -10,7 +10,7 @@ import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
-import { Turns } from "../turns/turns.ts";
+import { Arbiter } from "../arbiter/arbiter.ts";
 import { type EntryTemplate, keysOnlyEntries, templateOf } from "./keys-only.ts";
 import type { PermitView } from "./permit-view.ts";
 import { Subqueues } from "./subqueues.ts";
@@ -70,7 +70,7 @@ function createSubqueues() {
     knows: () => true,
     changed: () => {},
     isStrict: () => false,
-    turns: new Turns({
+    arbiter: new Arbiter({
       runtime,
       worker: "w",
       queues: [],

@@ -2,11 +2,12 @@
  * Offers a worker the tasks with limits of one queue, which wait in lines (`subqueue.ts`).
  *
  * A line is keyed if its limits have a key or `ready`. Keyed lines of one priority are served
- * round-robin (`line-turns.ts`), so a customer with 100,000 tasks does not delay one with ten. The
+ * round-robin (`round-robin.ts`), so a customer with 100,000 tasks does not delay one with ten. The
  * other lines are plain, and start by priority and age. Each kind has its own next task, and
  * `alternation.ts` chooses between them.
  *
- * All workers of a queue see all lines; `turns/subqueue-choice.ts` decides which worker takes what.
+ * All workers of a queue see all lines; `arbiter/subqueue-choice.ts` decides which worker takes
+ * what.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { subqueueRange } from "../../../task/keys/limit-keys.ts";
@@ -64,7 +65,7 @@ export class Subqueues implements TakingWindow {
   }
 
   get isHeadOfOthers(): boolean {
-    return this.selector.next()?.turn.isFirst === false;
+    return this.selector.next()?.eligible.isFirst === false;
   }
 
   claimAbove(level: string | undefined): boolean {
@@ -119,7 +120,7 @@ export class Subqueues implements TakingWindow {
     return {
       head: next.entry,
       headOrder: next.position,
-      isHeadOfOthers: !next.turn.isFirst,
+      isHeadOfOthers: !next.eligible.isFirst,
       takeHead: () => this.#take(next),
       putBack: (entry) => this.putBack(entry),
       pass: (entry) => this.pass(entry),
@@ -200,7 +201,7 @@ export class Subqueues implements TakingWindow {
     }
   }
 
-  *awaitingTurn(): Iterable<readonly LimitRecord[]> {
+  *leftToOthers(): Iterable<readonly LimitRecord[]> {
     for (const [{ lacked }, { entry }] of this.#table.choice.left) {
       if (lacked !== undefined && !entry.position.idle) yield limitsNeeded(entry);
     }

@@ -14,8 +14,8 @@ import type { Part } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
+import type { Arbiter } from "../arbiter/arbiter.ts";
 import type { TakingSource } from "../taking-source.ts";
-import type { Turns } from "../turns/turns.ts";
 import type { PermitView } from "./permit-view.ts";
 
 const WATCH_LAG_MS_MAX = 500;
@@ -23,7 +23,7 @@ const WATCH_LAG_MS_MAX = 500;
 /** What {@link successorOf} needs of a worker. */
 export interface SuccessorDeps {
   readonly permits: PermitView;
-  readonly turns: Turns;
+  readonly arbiter: Arbiter;
   followers(): readonly TakingSource[];
 }
 
@@ -39,14 +39,14 @@ export interface Successor {
 export function successorOf(
   { state, ready, fence }: Attempt,
   end: Part,
-  { permits, turns, followers }: SuccessorDeps,
+  { permits, arbiter, followers }: SuccessorDeps,
 ): Successor | undefined {
   const [key] = state.permits ?? [];
   const [limit] = ready.limits ?? [];
   if (key === undefined || !limit || ready.limits?.length !== 1) return undefined;
   // A handler that goes on keeps its permit, and so does a node that is down.
   if (!end.writes.some((write) => write.op === "delete" && write.key === key)) return undefined;
-  if (!turns.candidates.seesAllTasks) return undefined;
+  if (!arbiter.candidates.seesAllTasks) return undefined;
   const semaphore = semaphoreOf(limit);
   const [first, rival] = followers().filter(({ window }) => window.mayNeed?.(semaphore));
   const head = rival ? undefined : first?.window.onlyHeadFor?.(semaphore);

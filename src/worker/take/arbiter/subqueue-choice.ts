@@ -18,10 +18,16 @@ import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { PermitView } from "../limits/permit-view.ts";
 import { type CachedSubqueue, limitsNeeded } from "../limits/subqueue.ts";
+import {
+  type Arbiter,
+  AT_ONCE,
+  BRIEF_MS,
+  type Eligibility,
+  type StartableSince,
+} from "./arbiter.ts";
 import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { RetryHandoff } from "./retry-handoff.ts";
-import { AT_ONCE, BRIEF_MS, type StartableSince, type TaskTurn, type Turns } from "./turns.ts";
 
 /** Up to this many free permits of a limit that several lines share go to one worker. */
 const LAST_PERMITS = 4;
@@ -29,7 +35,7 @@ const LAST_PERMITS = 4;
 /** Dependencies of a {@link SubqueueChoice}. */
 export interface SubqueueChoiceDeps {
   readonly runtime: Runtime;
-  readonly turns: Turns;
+  readonly arbiter: Arbiter;
   readonly retries: Pick<RetryHandoff, "waitMs">;
   readonly permits: Pick<PermitView, "room" | "hasSpare" | "obstacle" | "revision">;
   /** Whether every worker takes the first task of the queue. */
@@ -39,7 +45,7 @@ export interface SubqueueChoiceDeps {
 /** A task of a line, and this worker's turn at it. */
 export interface ChosenTask {
   readonly entry: ReadyEntry;
-  readonly turn: TaskTurn;
+  readonly eligible: Eligibility;
 }
 
 /** The choices of one worker among the lines of one queue. */
@@ -66,34 +72,37 @@ export class SubqueueChoice {
 
   /** The task to take now from a line whose `head` may start; `undefined`: the line is left. */
   choose(subqueue: CachedSubqueue, head: ReadyEntry): ChosenTask | undefined {
-    const { turns, runtime, permits, isStrict } = this.#deps;
+    const { arbiter, runtime, permits, isStrict } = this.#deps;
     const now = runtime.clock.monotonic();
     if (subqueue.wasBlocked) {
       subqueue.wasBlocked = false;
       subqueue.since = { at: now, revision: permits.revision };
       subqueue.claimed = undefined;
     }
-    const isShared = turns.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
-    let chosen = isShared ? this.#next(subqueue, head, now) : { entry: head, turn: AT_ONCE };
-    if (givesBack(head) && subqueue.since && chosen.turn.at < subqueue.since.at + BRIEF_MS) {
+    const isShared = arbiter.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
+    let chosen = isShared ? this.#next(subqueue, head, now) : { entry: head, eligible: AT_ONCE };
+    if (givesBack(head) && subqueue.since && chosen.eligible.at < subqueue.since.at + BRIEF_MS) {
       // A task of another queue may wait for the freed permit, and would stop this one for it.
-      chosen = { entry: chosen.entry, turn: { ...chosen.turn, at: subqueue.since.at + BRIEF_MS } };
+      chosen = {
+        entry: chosen.entry,
+        eligible: { ...chosen.eligible, at: subqueue.since.at + BRIEF_MS },
+      };
     }
-    const { entry, turn } = chosen;
+    const { entry, eligible } = chosen;
     const mayPass = subqueue.isKeyed || subqueue.isScarce;
-    let until = turn.at;
+    let until = eligible.at;
     if (this.#isLeftRetry(entry)) until = now + BRIEF_MS;
-    else if (until <= now && !turn.isFirst && mayPass && this.#isContested(now)) {
+    else if (until <= now && !eligible.isFirst && mayPass && this.#isContested(now)) {
       if (subqueue.passed?.key !== head.key) subqueue.passed = { key: head.key, at: now };
-      until = subqueue.passed.at + turns.contestedMs;
+      until = subqueue.passed.at + arbiter.contestedMs;
     }
     if (until <= now) return chosen;
     const level = levelOf(entry.position);
-    if (this.#left.size === 0) this.#leftVersion = turns.version;
+    if (this.#left.size === 0) this.#leftVersion = arbiter.version;
     if (level <= (this.#leftLevel ?? level)) this.#leftLevel = level;
     this.#left.set(subqueue, chosen);
     this.#leftUntil = Math.min(this.#leftUntil, until);
-    turns.wakeAt(until);
+    arbiter.wakeAt(until);
     return undefined;
   }
 
@@ -137,11 +146,11 @@ export class SubqueueChoice {
 
   /** Returns the left lines if they need another look, and forgets them. */
   due(): readonly CachedSubqueue[] {
-    const { turns, runtime } = this.#deps;
+    const { arbiter, runtime } = this.#deps;
     if (this.#left.size === 0) return this.#clear();
     const isDue = runtime.clock.monotonic() >= this.#leftUntil;
-    if (isDue || turns.version !== this.#leftVersion) return this.#clear();
-    turns.wakeAt(this.#leftUntil);
+    if (isDue || arbiter.version !== this.#leftVersion) return this.#clear();
+    arbiter.wakeAt(this.#leftUntil);
     return [];
   }
 
@@ -156,18 +165,18 @@ export class SubqueueChoice {
 
   /** Chooses a left line that is not left after all; see `TakingWindow.claimAbove`. */
   claimAbove(level: string | undefined): CachedSubqueue | undefined {
-    const { turns, runtime } = this.#deps;
+    const { arbiter, runtime } = this.#deps;
     if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
     const now = runtime.clock.monotonic();
-    const mayClaim = ({ entry, turn }: ChosenTask, { feed, claimed }: CachedSubqueue) => {
+    const mayClaim = ({ entry, eligible }: ChosenTask, { feed, claimed }: CachedSubqueue) => {
       // It was left again although it is claimed, so another claim would change nothing.
       if (entry === claimed) return false;
-      if (level === undefined) return turn.at <= now;
+      if (level === undefined) return eligible.at <= now;
       // An old task may wait behind a new one of a higher priority.
       const isOverdue = (each: ReadyEntry) =>
-        levelOf(each.position) < level && turns.isOverdue(each, this.watchedFrom);
+        levelOf(each.position) < level && arbiter.isOverdue(each, this.watchedFrom);
       if (levelOf(entry.position) >= level) return false;
-      return turn.at <= now || feed.window.entries.some(isOverdue);
+      return eligible.at <= now || feed.window.entries.some(isOverdue);
     };
     const subqueues = [...this.#left].filter(
       ([subqueue, chosen]) => mayClaim(chosen, subqueue) && !this.#isLeftRetry(chosen.entry),
@@ -181,7 +190,7 @@ export class SubqueueChoice {
 
   /** The best task of the line for this worker: one whose turn has come, or comes first. */
   #next(subqueue: CachedSubqueue, head: ReadyEntry, now: number): ChosenTask {
-    const { turns, permits } = this.#deps;
+    const { arbiter, permits } = this.#deps;
     const { entries } = subqueue.feed.window;
     const limits = limitsNeeded(head);
     const { since, claimed } = subqueue;
@@ -189,20 +198,20 @@ export class SubqueueChoice {
     subqueue.isScarce = semaphore !== undefined || permits.room(limits) < entries.length;
     if (claimed && entries.includes(claimed)) {
       const mayPassHead = !subqueue.isScarce && this.#mayStartBeside(head, claimed);
-      return { entry: mayPassHead ? claimed : head, turn: AT_ONCE };
+      return { entry: mayPassHead ? claimed : head, eligible: AT_ONCE };
     }
-    if (subqueue.isScarce && permits.hasSpare(limits)) return { entry: head, turn: AT_ONCE };
+    if (subqueue.isScarce && permits.hasSpare(limits)) return { entry: head, eligible: AT_ONCE };
     if (since && since.revision > permits.revision && now < since.at + BRIEF_MS) {
       // The permit that another worker's take has used is not in the view yet.
-      return { entry: head, turn: { at: since.at + BRIEF_MS, isFirst: false } };
+      return { entry: head, eligible: { at: since.at + BRIEF_MS, isFirst: false } };
     }
     if (!subqueue.isScarce) return this.#among(entries, since, now);
     // Tasks that have only the contested limit wait for it too, so all use the list of their line.
     const { queue } = head.position;
     const contested = this.#contestedLimit(subqueue, head);
     const key = contested ? subqueuePrefix(queue, subqueueOf([contested])) : subqueue.key;
-    const candidates = turns.candidates.ofSubqueue(queue, key);
-    return { entry: head, turn: turns.turnAt(head, candidates, since) };
+    const candidates = arbiter.candidates.ofSubqueue(queue, key);
+    return { entry: head, eligible: arbiter.eligibility(head, candidates, since) };
   }
 
   #among(
@@ -210,27 +219,27 @@ export class SubqueueChoice {
     since: StartableSince | undefined,
     now: number,
   ): ChosenTask {
-    const { turns } = this.#deps;
+    const { arbiter } = this.#deps;
     const head = entries[0] as ReadyEntry;
-    const shares = turns.candidates.ofLimited(head.position.queue);
+    const shares = arbiter.candidates.ofLimited(head.position.queue);
     const open: ChosenTask[] = [];
     let soonest: ChosenTask | undefined;
     /** The last position that may pass the oldest open task. */
     let last: string | undefined;
     for (const entry of entries) {
       if (!this.#mayStartBeside(head, entry) || this.#isLeftRetry(entry)) continue;
-      const turn = turns.turnAt(entry, listFor(entry, shares), since);
-      if (turn.at > now) {
-        if (!soonest || turn.at < soonest.turn.at) soonest = { entry, turn };
+      const eligible = arbiter.eligibility(entry, listFor(entry, shares), since);
+      if (eligible.at > now) {
+        if (!soonest || eligible.at < soonest.eligible.at) soonest = { entry, eligible };
         continue;
       }
       if (last !== undefined && last < readyOrder(entry.key)) break;
-      if (turn.isFirst) return { entry, turn };
+      if (eligible.isFirst) return { entry, eligible };
       last ??= amongOwn(readyOrder(entry.key));
-      open.push({ entry, turn });
+      open.push({ entry, eligible });
     }
     if (open.length > 1 && this.#isContested(now)) return this.#anyOf(open);
-    return open[0] ?? soonest ?? { entry: head, turn: AT_ONCE };
+    return open[0] ?? soonest ?? { entry: head, eligible: AT_ONCE };
   }
 
   /** The tasks of a line may differ in their priorities and costs. */
@@ -249,7 +258,7 @@ export class SubqueueChoice {
   }
 
   #isContested(now: number): boolean {
-    return now - this.#takenByOtherAt < this.#deps.turns.contestedMs;
+    return now - this.#takenByOtherAt < this.#deps.arbiter.contestedMs;
   }
 
   #anyOf<Item>(items: readonly Item[]): Item {

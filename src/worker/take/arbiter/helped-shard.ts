@@ -10,17 +10,17 @@ import type { Revision } from "../../../store/store.ts";
 import { levelOf, readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { ShardFollower } from "../shard-follower.ts";
 import type { TakingSource, TakingWindow } from "../taking-source.ts";
+import type { Arbiter, Eligibility } from "./arbiter.ts";
 import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { ShardToRead } from "./shard-search.ts";
-import type { TaskTurn, Turns } from "./turns.ts";
 
 const KNOWN_MAX = 512;
 
 /** Dependencies of a {@link HelpedShard}. */
 interface HelpedDeps {
   readonly runtime: Runtime;
-  readonly turns: Turns;
+  readonly arbiter: Arbiter;
 }
 
 interface Next {
@@ -113,7 +113,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
   claimAbove(level: string | undefined): boolean {
     const { head, entries } = this.follower.window;
     if (level === undefined || !head || levelOf(head.position) >= level) return false;
-    const entry = entries.find((each) => this.#deps.turns.isOverdue(each, this.#watchedFrom));
+    const entry = entries.find((each) => this.#deps.arbiter.isOverdue(each, this.#watchedFrom));
     if (!entry || levelOf(entry.position) >= level) return false;
     this.#next = { entry, order: readyOrder(entry.key) };
     return true;
@@ -128,34 +128,34 @@ export class HelpedShard implements TakingSource, TakingWindow {
   #choose(): Next | undefined {
     const now = this.#deps.runtime.clock.monotonic();
     for (const entry of this.follower.window.entries) {
-      const { at, isFirst } = this.#turnAt(entry);
+      const { at, isFirst } = this.#eligibility(entry);
       if (at <= now) {
         const order = amongOwn(readyOrder(entry.key));
         return { entry: isFirst ? entry : this.#awayFromOthers(entry, now), order };
       }
-      this.#deps.turns.wakeAt(at);
+      this.#deps.arbiter.wakeAt(at);
     }
     return undefined;
   }
 
   /** A task in place of `first` that other workers are unlikely to be taking. */
   #awayFromOthers(first: ReadyEntry, now: number): ReadyEntry {
-    const { turns, runtime } = this.#deps;
+    const { arbiter, runtime } = this.#deps;
     const { window, takenByOthers } = this.follower;
     if (this.#first?.entry !== first) this.#first = { entry: first, since: now };
-    if (now - takenByOthers.at >= turns.contestedMs) return first;
+    if (now - takenByOthers.at >= arbiter.contestedMs) return first;
     window.grow(Math.min(KNOWN_MAX, 8 * takenByOthers.count));
     const last = amongOwn(readyOrder(first.key));
     const end = window.entries.findLastIndex(({ key }) => readyOrder(key) <= last) + 1;
     // If the first task stays, its owner is not among those that take.
-    const start = now - this.#first.since < turns.patienceMs ? Math.floor(end / 2) : 0;
+    const start = now - this.#first.since < arbiter.patienceMs ? Math.floor(end / 2) : 0;
     const entry = window.entries[start + Math.floor(runtime.random.next() * (end - start))];
-    return entry && this.#turnAt(entry).at <= now ? entry : first;
+    return entry && this.#eligibility(entry).at <= now ? entry : first;
   }
 
-  #turnAt(entry: ReadyEntry): TaskTurn {
-    const { turns } = this.#deps;
-    const shares = turns.candidates.ofShard(this.queue, this.shard.shard);
-    return turns.turnAt(entry, listFor(entry, shares));
+  #eligibility(entry: ReadyEntry): Eligibility {
+    const { arbiter } = this.#deps;
+    const shares = arbiter.candidates.ofShard(this.queue, this.shard.shard);
+    return arbiter.eligibility(entry, listFor(entry, shares));
   }
 }

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { TurnByKey } from "./turn-by-key.ts";
+import { KeyedMutex } from "./keyed-mutex.ts";
 
 test("turn by key: acts of one key run one after the other, those of other keys in parallel", async () => {
-  const turns = new TurnByKey();
+  const mutex = new KeyedMutex();
   const seen: string[] = [];
   const gates = new Map<string, () => void>();
   const act = (name: string) => () =>
@@ -10,9 +10,9 @@ test("turn by key: acts of one key run one after the other, those of other keys 
       seen.push(name);
       gates.set(name, resolve);
     });
-  const first = turns.pass("a", act("a1"));
-  const second = turns.pass("a", act("a2"));
-  const other = turns.pass("b", act("b1"));
+  const first = mutex.pass("a", act("a1"));
+  const second = mutex.pass("a", act("a2"));
+  const other = mutex.pass("b", act("b1"));
   await Promise.resolve();
   expect(seen).toEqual(["a1", "b1"]);
   gates.get("a1")?.();
@@ -24,9 +24,9 @@ test("turn by key: acts of one key run one after the other, those of other keys 
 });
 
 test("turn by key: an act that fails gives its turn to the next one", async () => {
-  const turns = new TurnByKey();
-  const failing = turns.pass("a", () => Promise.reject(new Error("no")));
-  const next = turns.pass("a", () => Promise.resolve("yes"));
+  const mutex = new KeyedMutex();
+  const failing = mutex.pass("a", () => Promise.reject(new Error("no")));
+  const next = mutex.pass("a", () => Promise.resolve("yes"));
   await expect(failing).rejects.toThrow("no");
   expect(await next).toBe("yes");
 });

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type CallTurns, KeyTurns } from "./key-turns.ts";
+import { type CallLocks, KeyLocks } from "./key-locks.ts";
 import { del, keyPresent, type Part } from "./part.ts";
 
 interface Wish {
@@ -21,19 +21,19 @@ function conflict(one: Wish, other: Wish): boolean {
 }
 
 test("turns: a key that the same parts guard and write is claimed once", () => {
-  const keys = new KeyTurns<string>();
+  const keys = new KeyLocks<string>();
   const parts = [part({ reads: ["k", "k"], writes: ["k"] })];
-  const turns = keys.lock("a", parts);
-  expect([turns.awaited, turns.reads]).toEqual([0, undefined]);
+  const locks = keys.lock("a", parts);
+  expect([locks.awaited, locks.reads]).toEqual([0, undefined]);
   const next = keys.lock("b", [part({ reads: ["k"], writes: ["other"] })]);
   expect(next.awaited).toBe(1);
   const granted: string[] = [];
-  keys.release(turns, parts, (owner) => granted.push(owner));
+  keys.release(locks, parts, (owner) => granted.push(owner));
   expect(granted).toEqual(["b"]);
 });
 
 test("turns: a reader that comes after a waiting writer waits behind it", () => {
-  const keys = new KeyTurns<string>();
+  const keys = new KeyLocks<string>();
   const granted: string[] = [];
   const grant = (owner: string) => granted.push(owner);
   const read = [part({ reads: ["k"], writes: ["a"] })];
@@ -44,7 +44,7 @@ test("turns: a reader that comes after a waiting writer waits behind it", () => 
     keys.lock("late 1", [part({ reads: ["k"], writes: ["b"] })]),
     keys.lock("late 2", [part({ reads: ["k"], writes: ["c"] })]),
   ];
-  expect([reader, writer, ...late].map((turns) => turns.awaited)).toEqual([0, 1, 1, 1]);
+  expect([reader, writer, ...late].map((locks) => locks.awaited)).toEqual([0, 1, 1, 1]);
   keys.release(reader, read, grant);
   expect(granted).toEqual(["writer"]);
   keys.release(writer, write, grant);
@@ -60,8 +60,8 @@ test("turns: owners get their turn exactly when nobody before them is in conflic
   const step = fc.oneof(wish, fc.nat(20));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const keys = new KeyTurns<Wish>();
-      const present: { readonly owner: Wish; readonly turns: CallTurns<Wish> }[] = [];
+      const keys = new KeyLocks<Wish>();
+      const present: { readonly owner: Wish; readonly locks: CallLocks<Wish> }[] = [];
       const granted = new Set<Wish>();
       for (const next of steps) {
         if (typeof next === "number") {
@@ -69,12 +69,12 @@ test("turns: owners get their turn exactly when nobody before them is in conflic
           const done = ready[next % Math.max(1, ready.length)];
           if (done === undefined) continue;
           present.splice(present.indexOf(done), 1);
-          keys.release(done.turns, [part(done.owner)], (owner) => granted.add(owner));
+          keys.release(done.locks, [part(done.owner)], (owner) => granted.add(owner));
         } else {
           const owner = { ...next };
-          const turns = keys.lock(owner, [part(next)]);
-          present.push({ owner, turns });
-          if (turns.awaited === 0) granted.add(owner);
+          const locks = keys.lock(owner, [part(next)]);
+          present.push({ owner, locks });
+          if (locks.awaited === 0) granted.add(owner);
         }
         for (const [index, { owner }] of present.entries()) {
           const before = present.slice(0, index);

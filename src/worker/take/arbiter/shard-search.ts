@@ -1,4 +1,4 @@
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { groupBy } from "../../../base/collections/group-by.ts";
 import { remember } from "../../../base/collections/remember.ts";
 import type { Clock } from "../../../base/time/clock.ts";
@@ -76,7 +76,7 @@ export class ShardSearch {
   }
 
   async #readEach(groups: readonly (readonly ShardToRead[])[]): Promise<SearchedShard[]> {
-    return (await inLanes(groups, (group) => this.#readTogether(group))).flat();
+    return (await mapConcurrent(groups, (group) => this.#readTogether(group))).flat();
   }
 
   #readTogether(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {

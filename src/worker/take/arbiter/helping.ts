@@ -2,7 +2,7 @@
  * Decides which shards of other workers this one follows, so that it sees the tasks whose turn may
  * come. It begins to follow a shard after a search has read its head, if
  *
- * - it stands in for the owner, which is full (`turns.ts`), or
+ * - it stands in for the owner, which is full (`arbiter.ts`), or
  * - a task has waited there that goes before this worker's own (`own-first.ts`).
  *
  * It stops when neither has been so for a few seconds, unless tasks wait there that it cannot run:
@@ -13,7 +13,7 @@
  * lead, which causes another search once it goes before the worker's own tasks. A search is skipped
  * if the queues are known not to have changed since the last one.
  */
-import { inLanes } from "../../../base/async/lanes.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { publish } from "../../../base/events/events.ts";
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision, Store } from "../../../store/store.ts";
@@ -22,10 +22,10 @@ import type { Followers } from "../following.ts";
 import { type Here, roomIn } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
 import type { TaskBatches } from "../task-batches.ts";
+import { type Arbiter, PATIENCE_MS } from "./arbiter.ts";
 import { aheadOfOwn, amongOwn } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
-import { PATIENCE_MS, type Turns } from "./turns.ts";
 
 /** With the patience for a frozen owner and a take, this stays below 2 s. */
 const SEARCH_MS = 1_600;
@@ -44,7 +44,7 @@ const NO_TASK = "~";
 /** Dependencies of {@link Helping}. */
 export interface HelpingDeps extends Here {
   readonly store: Store;
-  readonly turns: Turns;
+  readonly arbiter: Arbiter;
   readonly batches: Pick<TaskBatches, "room">;
   readonly following: Pick<
     Followers,
@@ -100,7 +100,7 @@ export class Helping {
 
   /** Whether a task must wait for a search, which may find one that goes before it. */
   mayFindBefore(queue: string, order: string): boolean {
-    const { following, turns } = this.#deps;
+    const { following, arbiter } = this.#deps;
     this.delaysTake = false;
     if (following.others.length === 0) return false;
     const late = this.#now - GRACE_MS;
@@ -112,14 +112,14 @@ export class Helping {
       this.#isOpen(lead);
     if (this.#dueAt > late && !this.#leads.some(isBefore)) return false;
     this.#begin();
-    turns.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
+    arbiter.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
     this.delaysTake = true;
     return true;
   }
 
   /** Call this after taking. `hadRoom`: the worker has taken tasks, or could have. */
   update(hadRoom: boolean): void {
-    const { following, turns } = this.#deps;
+    const { following, arbiter } = this.#deps;
     if (following.others.length === 0) return;
     const needed = this.#neededAsStandIn();
     this.#stopUnneeded(needed);
@@ -132,7 +132,7 @@ export class Helping {
       if (isAbove && this.#isOpen(lead)) dueAt = Math.min(dueAt, lead.at);
     }
     if (dueAt <= this.#now) this.#begin();
-    else turns.wakeAt(dueAt);
+    else arbiter.wakeAt(dueAt);
   }
 
   get #now(): number {
@@ -177,11 +177,11 @@ export class Helping {
 
   /** The shards for whose owners this worker stands in, if it has room and no task for it. */
   #neededAsStandIn(): ShardToRead[] {
-    const { slots, batches, turns, following, hasRoom, canPreempt } = this.#deps;
+    const { slots, batches, arbiter, following, hasRoom, canPreempt } = this.#deps;
     if (slots.free === 0 && batches.room === 0 && !canPreempt()) return [];
-    const version = `${turns.version} ${hasRoom()}`;
+    const version = `${arbiter.version} ${hasRoom()}`;
     if (this.#standIns?.version !== version || this.#dueAt === LONG_AGO) {
-      const standsIn = ({ queue, shard }: ShardToRead) => turns.standsIn(queue, shard, hasRoom());
+      const standsIn = ({ queue, shard }: ShardToRead) => arbiter.standsIn(queue, shard, hasRoom());
       this.#standIns = { version, shards: new Set(following.others.filter(standsIn)) };
     }
     if (this.#standIns.shards.size === 0) return [];
@@ -193,7 +193,7 @@ export class Helping {
   }
 
   #stopUnneeded(needed: readonly ShardToRead[]): void {
-    const { following, turns } = this.#deps;
+    const { following, arbiter } = this.#deps;
     const now = this.#now;
     for (const { start } of needed) {
       const helped = following.helped.get(start);
@@ -204,7 +204,7 @@ export class Helping {
       const isCheap = changedAt < neededAt + LINGER_MS;
       const until = neededAt + (isCheap ? LONG_LINGER_MS : LINGER_MS);
       if (now < until) {
-        turns.wakeAt(until);
+        arbiter.wakeAt(until);
         continue;
       }
       // A search that is under way omits this shard, and would forget its lead.
@@ -231,7 +231,7 @@ export class Helping {
   }
 
   async #searchAll(startedAt: number): Promise<void> {
-    const { following, turns } = this.#deps;
+    const { following, arbiter } = this.#deps;
     const { others } = following;
     const found = await this.#read(others.filter(({ start }) => !following.helped.has(start)));
     if (others !== following.others) return;
@@ -240,7 +240,7 @@ export class Helping {
     const needed = new Set(this.#neededAsStandIn());
     this.#leads = [];
     for (const head of found) {
-      turns.sightings.note(head.revision);
+      arbiter.sightings.note(head.revision);
       const leads = this.#leadsIn(head);
       const first = own.get(head.shard.queue);
       const goesFirst = ({ at, order }: Lead) =>
@@ -252,7 +252,7 @@ export class Helping {
     // Without a read, nothing tells the next search which tasks are new.
     this.#revision = found.length === 0 ? Number.POSITIVE_INFINITY : 0;
     for (const { revision } of found) this.#revision = Math.max(this.#revision, revision);
-    if (found.length > 0) turns.storeTimes.read(this.#search.readMs);
+    if (found.length > 0) arbiter.storeTimes.read(this.#search.readMs);
     const oldest = found.reduce((least, { revision }) => Math.min(least, revision), this.#revision);
     if (found.length > 0) following.searchedAt(oldest);
     // A store that answers slowly gets a rest between two searches.
@@ -274,7 +274,7 @@ export class Helping {
     const bounded = shards.filter(({ queue }) => bounds.has(queue));
     const found = await Promise.all([
       this.#search.heads(shards.filter(({ queue }) => !bounds.has(queue))),
-      inLanes(bounded, (shard) => this.#search.before(shard, bounds.get(shard.queue) ?? "")),
+      mapConcurrent(bounded, (shard) => this.#search.before(shard, bounds.get(shard.queue) ?? "")),
     ]);
     return found.flat();
   }

@@ -2,11 +2,11 @@ import { expect, test } from "vitest";
 import { systemRandom } from "../../../base/values/random.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
-import { Turns } from "./turns.ts";
+import { Arbiter } from "./arbiter.ts";
 
 test("turns: after a slow read, a retry is still taken while its worker leaves it to others", () => {
   const clock = createVirtualClock();
-  const turns = new Turns({
+  const arbiter = new Arbiter({
     runtime: { clock, random: systemRandom },
     worker: "second",
     queues: ["q"],
@@ -14,10 +14,12 @@ test("turns: after a slow read, a retry is still taken while its worker leaves i
     hasFreeSlot: () => true,
     wake() {},
   });
-  turns.storeTimes.read(1_000);
+  arbiter.storeTimes.read(1_000);
   const waitMs = (attempt: number) => {
     const task = { position: { queue: "q" }, record: { attempt }, modRevision: 5 };
-    return turns.turnAt(task as ReadyEntry, ["first", "second"]).at - turns.sightings.timeOf(5);
+    return (
+      arbiter.eligibility(task as ReadyEntry, ["first", "second"]).at - arbiter.sightings.timeOf(5)
+    );
   };
   expect(waitMs(0)).toBe(5_000);
   expect(waitMs(1)).toBe(150);

@@ -29,7 +29,7 @@ const OVERDUE_MS = 1_500;
 const LEAVES_RETRIES_MS = 7_000;
 
 /** A worker's turn at one task. */
-export interface TaskTurn {
+export interface Eligibility {
   /** The monotonic time from which it may take the task. */
   readonly at: number;
   /** No other worker is expected to try at the same time. */
@@ -37,7 +37,7 @@ export interface TaskTurn {
 }
 
 /** The turn of a task's first candidate. */
-export const AT_ONCE: TaskTurn = { at: Number.NEGATIVE_INFINITY, isFirst: true };
+export const AT_ONCE: Eligibility = { at: Number.NEGATIVE_INFINITY, isFirst: true };
 
 /** When a task became able to start, if that was after it became ready. */
 export interface StartableSince {
@@ -45,12 +45,12 @@ export interface StartableSince {
   readonly revision: Revision;
 }
 
-/** Dependencies of {@link Turns}. */
-interface TurnsDeps {
+/** Dependencies of {@link Arbiter}. */
+interface ArbiterDeps {
   readonly runtime: Runtime;
   readonly worker: string;
   readonly queues: readonly string[];
-  /** The live workers. Call {@link Turns.workersChanged} when one comes or goes. */
+  /** The live workers. Call {@link Arbiter.workersChanged} when one comes or goes. */
   readonly workers: ReadonlyMap<string, Peer>;
   hasFreeSlot(): boolean;
   /** Called when a turn may have come. */
@@ -58,19 +58,19 @@ interface TurnsDeps {
 }
 
 /** The turns of one worker. */
-export class Turns {
+export class Arbiter {
   readonly marks: FullMarks;
   readonly sightings: Sightings;
   readonly storeTimes: StoreTimes;
   candidates: Candidates;
-  readonly #deps: TurnsDeps;
+  readonly #deps: ArbiterDeps;
   readonly #ownList: CandidateList;
   /** The workers that leave retries to others, each with the timer that ends this. */
   readonly #leavingRetries = new Map<string, CancelTimer>();
   #changes = 0;
   #alarm: { readonly at: number; readonly cancel: CancelTimer } | undefined;
 
-  constructor(deps: TurnsDeps) {
+  constructor(deps: ArbiterDeps) {
     this.#deps = deps;
     this.#ownList = [deps.worker];
     this.marks = new FullMarks(deps.runtime, () => this.#changed());
@@ -85,7 +85,7 @@ export class Turns {
   }
 
   /** This worker's turn at a task with these candidates. */
-  turnAt(task: ReadyEntry, candidates: CandidateList, since?: StartableSince): TaskTurn {
+  eligibility(task: ReadyEntry, candidates: CandidateList, since?: StartableSince): Eligibility {
     const { worker: self, hasFreeSlot } = this.#deps;
     const { queue, idle = false } = task.position;
     const peers = this.candidates.peersIn(queue);
@@ -118,11 +118,11 @@ export class Turns {
   }
 
   /** Whether it is this worker's turn at a task that it owns. If not, it is woken then. */
-  isOwnersTurn(task: ReadyEntry): boolean {
+  isEligibleAsOwner(task: ReadyEntry): boolean {
     if (!this.marks.isShared) return true;
-    const turn = this.turnAt(task, this.#ownList);
-    if (turn === AT_ONCE || turn.at <= this.#deps.runtime.clock.monotonic()) return true;
-    this.wakeAt(turn.at);
+    const eligible = this.eligibility(task, this.#ownList);
+    if (eligible === AT_ONCE || eligible.at <= this.#deps.runtime.clock.monotonic()) return true;
+    this.wakeAt(eligible.at);
     return false;
   }
 

@@ -16,7 +16,7 @@ import { readyLevel, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 
 /** The turns of lines with the same first key. `after` is the position of the last one. */
-interface Turn {
+interface Rotation {
   readonly group: string;
   after: string;
   /** The position of the first one, if it was drawn. */
@@ -35,7 +35,7 @@ export interface SubqueueName {
   readonly key: string;
   /** Distinguishes it from every other line. */
   readonly mark: string;
-  readonly turn: Turn;
+  readonly rotation: Rotation;
   /** See {@link areKeyed}. */
   readonly isKeyed: boolean;
 }
@@ -48,7 +48,7 @@ export function areKeyed(limits: readonly LimitRecord[]): boolean {
 }
 
 /** First number of a turn: numbers have 16 digits, so they sort as text. */
-const TURNS_MIN = 1_000_000_000_000_000;
+const SERIAL_MIN = 1_000_000_000_000_000;
 /** A task that is this much older than the worker's view of the lines is part of a backlog. */
 const BACKLOG_MS = 10_000;
 /** Takes within this time may have been chosen without knowledge of each other. */
@@ -58,13 +58,13 @@ const AT_ONCE_MS = 1_000;
 export class RoundRobin {
   readonly #runtime: Runtime;
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
-  readonly #turns = new Map<string, Turn>();
+  readonly #rotations = new Map<string, Rotation>();
   /** Sequences below this belong to the backlog that the worker has found. */
   readonly #backlogEnd: string;
   /** The time in the positions of all lots. */
   #lotsAt: string | undefined;
   #named = 0;
-  #turnsHad = 0;
+  #serial = 0;
   /** Time of the last turn, in the form that sequences have. */
   #time = { ms: -1, text: "" };
 
@@ -83,74 +83,74 @@ export class RoundRobin {
     if (!first) return undefined;
     const isKeyed = areKeyed(limits);
     const group = isKeyed ? semaphoreOf(first) : key;
-    const turn = this.#turns.get(group) ?? { group, after: "", served: 0, subqueues: 0 };
-    turn.subqueues += 1;
-    this.#turns.set(group, turn);
+    const rotation = this.#rotations.get(group) ?? { group, after: "", served: 0, subqueues: 0 };
+    rotation.subqueues += 1;
+    this.#rotations.set(group, rotation);
     this.#named += 1;
-    return { key, mark: this.#named.toString(36), turn, isKeyed };
+    return { key, mark: this.#named.toString(36), rotation, isKeyed };
   }
 
   /** Removes a line that is empty or forgotten. */
-  end({ turn }: SubqueueName): void {
-    turn.subqueues -= 1;
-    if (turn.subqueues === 0) this.#turns.delete(turn.group);
+  end({ rotation }: SubqueueName): void {
+    rotation.subqueues -= 1;
+    if (rotation.subqueues === 0) this.#rotations.delete(rotation.group);
   }
 
   /** Notes a line that was read with so many `tasks`, the first of which has this `sequence`. */
-  found({ turn, isKeyed }: SubqueueName, sequence: string, tasks: number): void {
-    const isSingle = tasks === 1 && turn.subqueues === 1;
+  found({ rotation, isKeyed }: SubqueueName, sequence: string, tasks: number): void {
+    const isSingle = tasks === 1 && rotation.subqueues === 1;
     if (!isKeyed || isSingle || sequence >= this.#backlogEnd) return;
     const { random } = this.#runtime;
     this.#lotsAt ??= random.next() < 0.5 ? sequenceFloor(0) : this.#backlogEnd;
-    turn.lot ??= `${this.#lotsAt}${TURNS_MIN + Math.floor(random.next() * TURNS_MIN)}`;
+    rotation.lot ??= `${this.#lotsAt}${SERIAL_MIN + Math.floor(random.next() * SERIAL_MIN)}`;
   }
 
   /** Like {@link had}, for a take that may be refused. Returns a function that undoes it. */
   tries(subqueue: SubqueueName, limits: readonly LimitRecord[]): () => void {
-    const { turn } = subqueue;
-    const { after, served } = turn;
+    const { rotation } = subqueue;
+    const { after, served } = rotation;
     this.had(subqueue, limits);
     return () => {
       // Of several refused takes, the first one counts.
-      if (turn.after < after || (turn.after === after && turn.served < served)) return;
-      delete turn.last;
-      turn.isAhead = false;
-      turn.after = after;
-      turn.served = served;
+      if (rotation.after < after || (rotation.after === after && rotation.served < served)) return;
+      delete rotation.last;
+      rotation.isAhead = false;
+      rotation.after = after;
+      rotation.served = served;
     };
   }
 
   /** Like {@link had}, for another worker's take while `others` lines could start a task. */
   hadElsewhere(subqueue: SubqueueName, limits: readonly LimitRecord[], others: number): void {
-    const { last } = subqueue.turn;
+    const { last } = subqueue.rotation;
     this.had(subqueue, limits);
-    if (!last || last === subqueue.turn.last) return;
-    const isSameRound = this.#turnsHad - last.number - 1 < others / 2;
+    if (!last || last === subqueue.rotation.last) return;
+    const isSameRound = this.#serial - last.number - 1 < others / 2;
     const isAtOnce = this.#runtime.clock.monotonic() - last.at < AT_ONCE_MS;
-    if (isSameRound && isAtOnce) subqueue.turn.isAhead = true;
+    if (isSameRound && isAtOnce) subqueue.rotation.isAhead = true;
   }
 
   /** Ends the turn of a line that has had it in advance. Returns whether it did. */
   skips(subqueue: SubqueueName): boolean {
-    if (!subqueue.turn.isAhead) return false;
-    subqueue.turn.isAhead = false;
+    if (!subqueue.rotation.isAhead) return false;
+    subqueue.rotation.isAhead = false;
     this.had(subqueue);
-    delete subqueue.turn.last;
+    delete subqueue.rotation.last;
     return true;
   }
 
   /** Notes that a task with these limits has started from the line; without them, its turn ends. */
-  had({ turn, isKeyed }: SubqueueName, limits: readonly LimitRecord[] = []): void {
+  had({ rotation, isKeyed }: SubqueueName, limits: readonly LimitRecord[] = []): void {
     if (!isKeyed) return;
     const fair = limits.find(({ kind }) => kind === "ready");
-    turn.served += 1;
-    if (fair && turn.served < this.#numberOf(fair).count) return;
-    turn.served = 0;
-    this.#turnsHad += 1;
-    turn.last = { number: this.#turnsHad, at: this.#runtime.clock.monotonic() };
+    rotation.served += 1;
+    if (fair && rotation.served < this.#numberOf(fair).count) return;
+    rotation.served = 0;
+    this.#serial += 1;
+    rotation.last = { number: this.#serial, at: this.#runtime.clock.monotonic() };
     const ms = this.#runtime.clock.now();
     if (this.#time.ms !== ms) this.#time = { ms, text: sequenceFloor(ms) };
-    turn.after = `${this.#time.text}${TURNS_MIN + this.#turnsHad}`;
+    rotation.after = `${this.#time.text}${SERIAL_MIN + this.#serial}`;
   }
 }
 
@@ -158,7 +158,7 @@ export class RoundRobin {
  * The position of a line: `order`, that of its first task, or that of its last turn if later, or
  * its lot. Of lines that share their turns, the one with the oldest task is first.
  */
-export function sortKeyOf(order: string, { mark, turn: { after, lot } }: SubqueueName): string {
+export function sortKeyOf(order: string, { mark, rotation: { after, lot } }: SubqueueName): string {
   const level = readyLevel(order);
   if (lot !== undefined && after === "") return `${level}${lot}${order}${mark}`;
   const since = order.slice(level.length);

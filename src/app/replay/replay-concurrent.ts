@@ -1,5 +1,5 @@
 import { createDeferred } from "../../base/async/deferred.ts";
-import { inLanes } from "../../base/async/lanes.ts";
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 
 /** Each workflow under way has its whole history in memory. */
 const AT_ONCE = 8;
@@ -10,7 +10,7 @@ const IDLE_BYTES_MAX = 16_777_216;
  * Replays a few workflows at a time. The engine waits a second or more before it reports a
  * divergence, so a replay that is idle frees its lane, as long as memory allows.
  */
-export async function inReplayLanes(
+export async function replayConcurrent(
   ids: readonly string[],
   replay: (id: string, onIdle: (bytes: number) => void) => Promise<void>,
 ): Promise<void> {
@@ -31,6 +31,6 @@ export async function inReplayLanes(
     replays.push(ended);
     return Promise.race([ended, idle.promise]);
   };
-  await inLanes(ids, begin, AT_ONCE);
+  await mapConcurrent(ids, begin, AT_ONCE);
   await Promise.all(replays);
 }

@@ -30,12 +30,12 @@ export function waitForRoom(semaphore: string): string {
  * The name under which lines wait behind the task for which a budget keeps room. Only the first
  * line of a name is checked, so these must not share a name with that task's line.
  */
-export function waitForTurn(semaphore: string): string {
+export function waitForRank(semaphore: string): string {
   return `${semaphore}#behind`;
 }
 
 /** Ranks the tasks that wait for budgets in one worker. */
-export class BudgetTurns {
+export class BudgetRanks {
   readonly #writer: BudgetWriter;
   readonly #clock: Clock;
   /** By the key of the ready entry. */
@@ -100,7 +100,7 @@ export class BudgetTurns {
     if (!ahead) return { semaphore: waitForRoom(semaphore), until: fitsAt, budget: limit };
     // If the task ahead lets its time pass, this one may be next.
     return {
-      semaphore: waitForTurn(semaphore),
+      semaphore: waitForRank(semaphore),
       until: Math.min(fitsAt, ahead.until),
       budget: limit,
     };

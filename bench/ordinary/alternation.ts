@@ -57,7 +57,7 @@ export async function* measureLoad(
     for (const rate of load.rates) {
       const crew = workers === 1 ? "one worker" : `${workers} workers`;
       const title = `${rate} ${load.title} a second, ${crew}, inputs of ${bytes} bytes`;
-      yield { title, series: await takeTurns(deployments, rate, plan) };
+      yield { title, series: await alternate(deployments, rate, plan) };
     }
   } finally {
     await Promise.all(deployments.map((deployment) => deployment[Symbol.asyncDispose]()));
@@ -75,20 +75,20 @@ async function warmUp(deployments: readonly Deployment[], count: number, signal:
 }
 
 /** Gives each contender a slice in turn, A B C, C B A, …, so that a drift favours none. */
-export async function takeTurns(
+export async function alternate(
   deployments: readonly Pick<Deployment, "contender" | "slice">[],
   rate: number,
   { slices, signal }: Pick<Plan, "slices" | "signal">,
 ): Promise<readonly Series[]> {
-  const turns = deployments.map((deployment) => ({ deployment, measured: [] as Slice[] }));
+  const contenders = deployments.map((deployment) => ({ deployment, measured: [] as Slice[] }));
   for (let round = 0; round < LEAD_SLICES + slices; round += 1) {
     const atMs = arrivalsOf(PLAIN, rate, SLICE_SECONDS, round + 1).map((each) => each.atMs);
-    for (const { deployment, measured } of round % 2 === 0 ? turns : turns.toReversed()) {
+    for (const { deployment, measured } of round % 2 === 0 ? contenders : contenders.toReversed()) {
       signal.throwIfAborted();
       measured.push(await deployment.slice(atMs));
     }
   }
-  return turns.map(({ deployment: { contender }, measured }) => ({
+  return contenders.map(({ deployment: { contender }, measured }) => ({
     name: contender.name,
     title: contender.title,
     slices: measured.slice(LEAD_SLICES),

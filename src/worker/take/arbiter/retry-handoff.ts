@@ -23,7 +23,7 @@ import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";
-import type { Turns } from "./turns.ts";
+import type { Arbiter } from "./arbiter.ts";
 
 /** How long a retry is left to the others, by where this worker has found it. */
 const WAIT_MS = { shard: 1_500, head: 500 };
@@ -42,7 +42,7 @@ interface RetryHandoffDeps {
   readonly clock: Clock;
   /** How long a workflow that waits stays in this worker's memory. */
   readonly awakeMs: number;
-  readonly turns: Pick<Turns, "hasPeerFor" | "hasPeerWithRoom" | "wakeAt">;
+  readonly arbiter: Pick<Arbiter, "hasPeerFor" | "hasPeerWithRoom" | "wakeAt">;
   /** Tells the other workers how many retries this one has left in its shards so far. */
   announce(count: number, isUrgent: boolean): void;
 }
@@ -95,9 +95,9 @@ export class RetryHandoff {
   waitMs(entry: ReadyEntry, place: "shard" | "head"): number {
     const { id, attempt, pausedAt } = entry.record;
     const failure = attempt === undefined ? undefined : this.#failures.get(id);
-    if (!failure || failure.attempt !== attempt || !this.#deps.turns.hasPeerFor(entry)) return 0;
+    if (!failure || failure.attempt !== attempt || !this.#deps.arbiter.hasPeerFor(entry)) return 0;
     if (failure.isPause && pausedAt === undefined) return 0;
-    const { clock, awakeMs, turns } = this.#deps;
+    const { clock, awakeMs, arbiter } = this.#deps;
     if (clock.now() + awakeMs < failure.dueAt) return 0;
     const now = clock.monotonic();
     const { modRevision: revision } = entry;
@@ -107,12 +107,12 @@ export class RetryHandoff {
       failure.wait = { revision, since: now, repeats };
       if (place === "shard") this.#announce(now);
     }
-    const hasRoom = turns.hasPeerWithRoom(entry);
+    const hasRoom = arbiter.hasPeerWithRoom(entry);
     const leftMs = failure.wait.since + (hasRoom ? WAIT_MS[place] : FULL_PEERS_MS) - now;
     if (leftMs > 0) {
       const askMs = Math.max(failure.wait.since + FULL_PEERS_MS - now, ASK_AGAIN_MS);
       const ms = Math.ceil(Math.min(leftMs, askMs));
-      if (place === "head") turns.wakeAt(now + ms);
+      if (place === "head") arbiter.wakeAt(now + ms);
       return ms;
     }
     if (!failure.wait.repeats) this.#failures.delete(id);

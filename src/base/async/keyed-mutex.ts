@@ -1,0 +1,19 @@
+import { Turnstile } from "./turnstile.ts";
+
+/** Runs acts on the same key one after the other in call order; other keys do not wait. */
+export class KeyedMutex {
+  readonly #locks = new Map<string, { readonly turnstile: Turnstile; users: number }>();
+
+  /** Runs `act` when it is its turn at `key`. */
+  async pass<T>(key: string, act: () => Promise<T>): Promise<T> {
+    const lock = this.#locks.get(key) ?? { turnstile: new Turnstile(1), users: 0 };
+    this.#locks.set(key, lock);
+    lock.users += 1;
+    try {
+      return await lock.turnstile.pass(act);
+    } finally {
+      lock.users -= 1;
+      if (lock.users === 0) this.#locks.delete(key);
+    }
+  }
+}
