@@ -140,14 +140,14 @@ console.log("| shortcut | store | handler [ms] | with [ms] | without | longer by
 console.log("|---|---|---:|---:|---:|---:|");
 for (const system of ["etcd", "postgres"]) {
   await using server = await startRelayed(system, ROUND_TRIP_MS);
-  const places = { near: server.directUrl, [`${ROUND_TRIP_MS} ms away`]: server.url };
+  const locations = { near: server.directUrl, [`${ROUND_TRIP_MS} ms away`]: server.url };
   for (const { name, shortcut } of chosen) {
     // The first run compiles the code.
     await shortcut.measure(newNamespace(server.directUrl), 5);
-    for (const [place, url] of Object.entries(places)) {
+    for (const [location, url] of Object.entries(locations)) {
       for (const handlerMs of HANDLERS_MS) {
         const figures = await compare(shortcut, url, handlerMs);
-        console.log(`| ${name} | ${system}, ${place} | ${handlerMs} | ${figures} |`);
+        console.log(`| ${name} | ${system}, ${location} | ${handlerMs} | ${figures} |`);
       }
     }
   }

@@ -1,7 +1,7 @@
 import { within } from "../src/base/async/within.ts";
 import { systemClock } from "../src/base/time/clock.ts";
 import type { Actor } from "./actors/actor.ts";
-import type { Fault, Place } from "./places/place.ts";
+import type { Fault, Target } from "./targets/target.ts";
 
 /** Time in which an agent's lease expires and it registers again, if the fault succeeds. */
 const TAKEN_MS_MAX = 8_000;
@@ -10,7 +10,7 @@ const TAKEN_MS_MAX = 8_000;
 type Lose = (agent: Actor) => Promise<() => void>;
 
 /** Faults that only agents can have. */
-export function agentFaults(agents: readonly Actor[], { cutOff }: Pick<Place, "cutOff">): Fault[] {
+export function agentFaults(agents: readonly Actor[], { cutOff }: Pick<Target, "cutOff">): Fault[] {
   const killed: Lose = async (agent) => {
     await agent.kill();
     return () => agent.start();

@@ -27,14 +27,14 @@ import { traceWriter, tryPowerLoss } from "./crash/power-loss.ts";
 import * as maintained from "./maintenance/sites.ts";
 import { runMaintenance } from "./maintenance/storm.ts";
 import { RECIPE_LEASE_TTL } from "./maintenance/timings.ts";
-import { embeddedPlace } from "./places/embedded-place.ts";
-import { etcdPlace, planEtcd } from "./places/etcd-place.ts";
-import { managedPlace } from "./places/managed-place.ts";
-import type { Place } from "./places/place.ts";
-import { postgresPlace } from "./places/postgres-place.ts";
 import { etcdSite, postgresSite } from "./restores/sites.ts";
 import { runTransfers } from "./restores/transfers.ts";
 import { discard, runChaos } from "./run.ts";
+import { embeddedTarget } from "./targets/embedded-target.ts";
+import { etcdTarget, planEtcd } from "./targets/etcd-target.ts";
+import { managedTarget } from "./targets/managed-target.ts";
+import { postgresTarget } from "./targets/postgres-target.ts";
+import type { Target } from "./targets/target.ts";
 import { verdictText } from "./verdict.ts";
 
 const { values, positionals, number, oneOf, duration } = readOptions(
@@ -72,12 +72,12 @@ const AFTERMATH_MS_MAX = 900_000;
 const POWER_COMMITS = 40;
 const TRANSFERS_PER_RESTORE = 100;
 
-async function open(seed: number, logs: string, older?: URL): Promise<Place> {
-  if (members === "embedded") return embeddedPlace(logs);
-  if (members === "postgres") return postgresPlace(older);
-  if (members === "postgres-managed") return managedPlace();
+async function open(seed: number, logs: string, older?: URL): Promise<Target> {
+  if (members === "embedded") return embeddedTarget(logs);
+  if (members === "postgres") return postgresTarget(older);
+  if (members === "postgres-managed") return managedTarget();
   const size = members === "1" ? 1 : 3;
-  return etcdPlace(planEtcd({ size, stormMs, logs, etcd }, chanceFor(seed, "place")));
+  return etcdTarget(planEtcd({ size, stormMs, logs, etcd }, chanceFor(seed, "place")));
 }
 
 interface Programs {
@@ -89,19 +89,19 @@ async function chaos(seed: number, directory: string, programs: Programs): Promi
   const say = (line: string) => {
     if (!values.quiet) console.log(line);
   };
-  const place = await open(seed, directory, programs.older);
-  console.log(`chaos on ${place.title}, seed ${seed}, ${values.duration}`);
+  const target = await open(seed, directory, programs.older);
+  console.log(`chaos on ${target.title}, seed ${seed}, ${values.duration}`);
   try {
-    const report = await runChaos(place, {
+    const report = await runChaos(target, {
       ...{ seed, say, clean: values.clean, directory, stormMs, ...programs },
       cast,
     });
-    console.log(verdictText(report, { place: place.title, seed }));
+    console.log(verdictText(report, { target: target.title, seed }));
     const sound = report.verdict.findings.length === 0;
     if (!sound) console.log(`\nThe same faults again: ${commandFor(seed)}`);
     return sound;
   } finally {
-    await place[Symbol.asyncDispose]();
+    await target[Symbol.asyncDispose]();
   }
 }
 

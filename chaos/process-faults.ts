@@ -1,5 +1,5 @@
 import type { Actor } from "./actors/actor.ts";
-import type { Fault, FaultWorld } from "./places/place.ts";
+import type { Fault, FaultWorld } from "./targets/target.ts";
 
 const SKEW_MS_MAX = 20_000;
 const DAY_MS = 86_400_000;

@@ -2,13 +2,13 @@ import { put } from "../src/store/part.ts";
 import type { Store } from "../src/store/store.ts";
 import { StoreError } from "../src/store/store-errors.ts";
 import { AGENTS } from "./actors/agents.ts";
-import type { Fault } from "./places/place.ts";
+import type { Fault } from "./targets/target.ts";
 
 /** Part of every key at which a run puts a damaged record. */
 const MARK = "damaged-";
 
 /** Places where workers, Beat and clients read. */
-const PLACES: readonly ((n: number) => string)[] = [
+const KEYS: readonly ((n: number) => string)[] = [
   (n) => `ready/a/${n % 8}/0${MARK}${n}`,
   (n) => `ready/b/${n % 8}/9${MARK}${n}`,
   (n) => `task/${MARK}${n}#spec`,
@@ -67,7 +67,7 @@ export function recordFaults(store: Store): Fault[] {
       kind: "records damaged",
       begin: async ({ chance }) => {
         count += 1;
-        const writes = PLACES.map((keyOf) => put(keyOf(count), chance.pick(VALUES)));
+        const writes = KEYS.map((keyOf) => put(keyOf(count), chance.pick(VALUES)));
         const heal = async () => {};
         try {
           await store.commit([{ guards: [], writes }]);

@@ -22,11 +22,11 @@ import { gather } from "./oracle/evidence.ts";
 import { finding, judge, type Verdict } from "./oracle/judge.ts";
 import { compareStore, leftovers } from "./oracle/remains.ts";
 import { storyOf } from "./oracle/story.ts";
-import type { Fault, Place } from "./places/place.ts";
 import { processFaults } from "./process-faults.ts";
 import { recordFaults } from "./record-faults.ts";
 import { Recorder } from "./recorder.ts";
 import { type Happened, Storm } from "./storm.ts";
+import type { Fault, Target } from "./targets/target.ts";
 
 /** The options of a run. */
 export interface RunOptions {
@@ -73,10 +73,10 @@ const PORTS = 21_000 + 10 * (process.pid % 1_000);
 const STORIES_MAX = 3;
 
 /** Makes one run on a place that the caller opens and closes. */
-export async function runChaos(place: Place, options: RunOptions): Promise<Report> {
+export async function runChaos(target: Target, options: RunOptions): Promise<Report> {
   await mkdir(options.directory, { recursive: true });
-  const store = await place.openDirect();
-  const run = new Run(place, store, options);
+  const store = await target.openDirect();
+  const run = new Run(target, store, options);
   try {
     return await run.run();
   } finally {
@@ -86,7 +86,7 @@ export async function runChaos(place: Place, options: RunOptions): Promise<Repor
 }
 
 class Run {
-  readonly #place: Place;
+  readonly #target: Target;
   readonly #store: Store;
   readonly #options: RunOptions;
   readonly #recorder: Recorder;
@@ -102,8 +102,8 @@ class Run {
   /** When the faults were over. */
   #calmAt = 0;
 
-  constructor(place: Place, store: Store, options: RunOptions) {
-    this.#place = place;
+  constructor(target: Target, store: Store, options: RunOptions) {
+    this.#target = target;
     this.#tasks = new HistoryCheck();
     this.#store = store;
     this.#options = options;
@@ -127,13 +127,13 @@ class Run {
     const [even, odd] = [0, 1].map((rest) =>
       processFaults(others.filter((_, index) => index % 2 === rest)),
     );
-    const hands = [
+    const injectors = [
       [...(even ?? []), ...recordFaults(this.#store)],
       odd ?? [],
-      [...agentFaults(agents, this.#place), ...processFaults(agents)],
-      ...this.#place.hands,
+      [...agentFaults(agents, this.#target), ...processFaults(agents)],
+      ...this.#target.injectors,
     ].map((faults) => faults.filter(allowed));
-    await this.#maintain(storm.rage(hands, stormMs));
+    await this.#maintain(storm.rage(injectors, stormMs));
     this.#calmAt = systemClock.monotonic();
     const drainMs = await this.#drain();
     this.#tell(drainMs === undefined ? "not everything has ended" : "everything has ended");
@@ -157,7 +157,7 @@ class Run {
       ...{ skewMs, calls: this.#observer.calls, methods: this.#observer.methods },
       freeMs: this.#starts.longestMs,
       findings: this.#findings,
-      placeRows: (await this.#place.check?.()) ?? [],
+      targetRows: (await this.#target.check?.()) ?? [],
     });
     const lives = this.#actors.reduce((sum, actor) => sum + actor.lives, 0);
     await this.#keep(storm.happened, verdict);
@@ -167,7 +167,7 @@ class Run {
         .slice(0, STORIES_MAX)
         .map((subject) => [subject, storyOf(subject, recorder.history, storm.begunAt)]),
     );
-    const { leftOut } = this.#place;
+    const { leftOut } = this.#target;
     return { verdict, faults: storm.happened, lives, acts: evidence.acts, leftOut, stories };
   }
 
@@ -184,11 +184,11 @@ class Run {
     await systemClock.sleep(this.#options.stormMs);
     while (!over) {
       // Members may be away until their faults are repaired.
-      await this.#place.maintain(this.#recorder.position).catch(() => {});
+      await this.#target.maintain(this.#recorder.position).catch(() => {});
       await systemClock.sleep(LOOK_MS);
     }
     await raging;
-    await this.#place.maintain(this.#recorder.position);
+    await this.#target.maintain(this.#recorder.position);
   }
 
   #tell(what: string): void {
@@ -212,7 +212,7 @@ class Run {
     const parts = castOf(cast, chanceFor(seed, "cast"));
     const service = await this.#observer.listen();
     for (const [index, { name, role }] of parts.entries()) {
-      const store = await this.#place.urlFor(name, role);
+      const store = await this.#target.urlFor(name, role);
       const program = index % 2 === 0 ? newest : older;
       const port = await freePort(PORTS + index);
       const options = { name, index, role, store, directory, seed, program, service, port };
@@ -249,7 +249,7 @@ class Run {
     let endedAt = systemClock.monotonic();
     while (open.size > 0 && systemClock.monotonic() - endedAt < DRAIN_MS_MAX) {
       await systemClock.sleep(LOOK_MS);
-      this.#lookAtPlaces();
+      this.#lookAtTargets();
       const left = new Set(this.#open());
       if ([...open].some((id) => !left.has(id))) endedAt = systemClock.monotonic();
       open = left;
@@ -262,7 +262,7 @@ class Run {
    * its lease ends, and a lost watch event is repaired when its shard is read again: both take up
    * to a minute.
    */
-  #lookAtPlaces(): void {
+  #lookAtTargets(): void {
     const moment = { at: systemClock.now(), lives: () => true, zombies: [] };
     this.#findings.push(...this.#starts.late({ ...moment, slackMs: LEASES_MS_MAX }));
   }
@@ -322,7 +322,7 @@ class Run {
     if (!drained) return;
     const left = await this.#gone(async () => [
       ...(await leftovers(this.#store, cleaned ? "cleaned" : "stopped")),
-      ...(await this.#place.leases()).map((lease) => `lease ${lease}`),
+      ...(await this.#target.leases()).map((lease) => `lease ${lease}`),
     ]);
     for (const key of left) this.#find("I14", key, "it is left");
   }
@@ -363,7 +363,7 @@ class Run {
     await writeFile(join(directory, "history.jsonl"), `${history.join("\n")}\n`);
     const machine = `${version()} ${release()}, ${availableParallelism()} cores`;
     const versions = { etask: VERSION, node: process.version, machine };
-    const summary = { seed, place: this.#place.title, ...versions, faults, verdict };
+    const summary = { seed, place: this.#target.title, ...versions, faults, verdict };
     await writeFile(join(directory, "run.json"), `${JSON.stringify(summary, undefined, 2)}\n`);
   }
 }

@@ -6,7 +6,7 @@
 
 import { type Chance, chanceFor } from "../sim/engine/chance.ts";
 import { systemClock } from "../src/base/time/clock.ts";
-import type { Fault, FaultWorld } from "./places/place.ts";
+import type { Fault, FaultWorld } from "./targets/target.ts";
 
 /** A fault that happened. */
 export interface Happened {
@@ -22,7 +22,7 @@ const SHORT_MS = [100, 2_000] as const;
 const LONG_MS = [2_000, 7_000] as const;
 const LONG_SHARE = 0.35;
 const PAUSE_MS = [100, 1_200] as const;
-const HANDS_MAX = 5;
+const INJECTORS_MAX = 5;
 
 /** Causes and repairs faults. */
 export class Storm {
@@ -47,17 +47,17 @@ export class Storm {
   }
 
   /** Causes faults for this long; when it resolves, all of them are repaired. */
-  async rage(hands: readonly (readonly Fault[])[], ms: number): Promise<void> {
+  async rage(injectors: readonly (readonly Fault[])[], ms: number): Promise<void> {
     this.#begunAt = systemClock.monotonic();
     const until = this.#begunAt + ms;
-    const busy = hands
-      .slice(0, HANDS_MAX)
+    const busy = injectors
+      .slice(0, INJECTORS_MAX)
       .filter((faults) => faults.length > 0)
-      .map((faults, index) => this.#hand(faults, until, chanceFor(this.#seed, `hand ${index}`)));
+      .map((faults, index) => this.#inject(faults, until, chanceFor(this.#seed, `hand ${index}`)));
     await Promise.all(busy);
   }
 
-  async #hand(faults: readonly Fault[], until: number, chance: Chance): Promise<void> {
+  async #inject(faults: readonly Fault[], until: number, chance: Chance): Promise<void> {
     let left: Fault[] = [];
     const untilThen = (ms: number) => Math.max(0, Math.min(ms, until - systemClock.monotonic()));
     for (;;) {

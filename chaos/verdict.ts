@@ -6,14 +6,14 @@ const FINDINGS_MAX = 20;
 /** The results of a run on one page. */
 export function verdictText(
   { verdict, faults, lives, acts, leftOut, stories }: Report,
-  { place, seed }: { readonly place: string; readonly seed: number },
+  { target, seed }: { readonly target: string; readonly seed: number },
 ): string {
   const kinds = new Map<string, number>();
   for (const { kind } of faults) kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
   const counts = [...kinds].map(([kind, times]) => `${kind} ${times}`).join(", ");
   const lines = [
     "",
-    `${place}, seed ${seed}: ${acts} acts by ${lives} lives of processes`,
+    `${target}, seed ${seed}: ${acts} acts by ${lives} lives of processes`,
     `${faults.length} faults: ${counts}`,
     ...leftOut.map((what) => `left out: ${what}`),
     "",

@@ -11,8 +11,8 @@ const CHROME = "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome";
 function findBrowser() {
   if (process.env.ETASK_CHROMIUM) return process.env.ETASK_CHROMIUM;
   const folders = (process.env.PATH ?? "").split(delimiter);
-  const places = folders.flatMap((folder) => NAMES.map((name) => join(folder, name)));
-  return [...places, CHROME].find(existsSync);
+  const locations = folders.flatMap((folder) => NAMES.map((name) => join(folder, name)));
+  return [...locations, CHROME].find(existsSync);
 }
 
 /** The same, but throws `MissingProgram` if there is none. */

@@ -13,10 +13,17 @@ import { isMain, Refusal, ROOT, run, runMain, say } from "./setup.mjs";
  * @throws Refusal when it cannot be installed.
  */
 export async function findNode(line, name = "node") {
-  const place = join(ROOT, ".cache", name, String(line));
-  const folder = join(place, "node_modules", ...(name === "node" ? ["node", "bin"] : [".bin"]));
+  const location = join(ROOT, ".cache", name, String(line));
+  const folder = join(location, "node_modules", ...(name === "node" ? ["node", "bin"] : [".bin"]));
   if (existsSync(join(folder, name))) return folder;
-  const args = ["install", "--prefix", place, "--no-save", "--loglevel=error", `${name}@${line}`];
+  const args = [
+    "install",
+    "--prefix",
+    location,
+    "--no-save",
+    "--loglevel=error",
+    `${name}@${line}`,
+  ];
   // npm's output goes to stderr, because callers read the path from stdout.
   const code = await run("npm", args, { stdio: ["ignore", 2, 2] });
   if (code !== 0 || !existsSync(join(folder, name))) {

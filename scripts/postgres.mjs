@@ -46,8 +46,8 @@ const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
  */
 export function findPostgres(name = "postgres", version = 15) {
   /** @type {{ folder: string, libraries?: string[] }[]} */
-  const places = version === 18 ? placesOf18() : usualPlaces();
-  for (const { folder, libraries = [] } of places) {
+  const locations = version === 18 ? locationsOf18() : usualLocations();
+  for (const { folder, libraries = [] } of locations) {
     const file = join(folder, name);
     const options = { ...USER, env: { LD_LIBRARY_PATH: libraries.join(":"), LC_ALL: "C" } };
     if (!existsSync(file)) continue;
@@ -67,7 +67,7 @@ export function findPostgres(name = "postgres", version = 15) {
   );
 }
 
-function usualPlaces() {
+function usualLocations() {
   const cache = followLink(CACHE);
   const roots = [cache, followLink(CACHE_PGPOOL)];
   const libraries = roots.flatMap((root) =>
@@ -82,7 +82,7 @@ function usualPlaces() {
   ];
 }
 
-function placesOf18() {
+function locationsOf18() {
   if (process.env.ETASK_POSTGRES_18) return [{ folder: process.env.ETASK_POSTGRES_18 }];
   return [{ folder: join("/", DEBIAN, "18/bin") }, { folder: join(followLink(CACHE_18), "bin") }];
 }

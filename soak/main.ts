@@ -10,9 +10,9 @@ import { join } from "node:path";
 import { systemClock } from "../src/base/time/clock.ts";
 import { readOptions } from "../test/support/program-options.ts";
 import { LEAK_NAMES } from "./load/leak.ts";
-import { openPlace } from "./place.ts";
 import { isSound, verdictText } from "./report.ts";
 import { runSoak } from "./run.ts";
+import { openTarget } from "./target.ts";
 
 const { values, number, oneOf, duration } = readOptions(import.meta.url, {
   duration: { type: "string", default: "30m" },
@@ -27,18 +27,18 @@ const seed = number("seed", 0, 2 ** 32);
 const stop = new AbortController();
 process.once("SIGINT", () => stop.abort());
 const directory = await mkdtemp(join(tmpdir(), "etask-soak-"));
-const place = await openPlace(values.store);
-console.log(`soak on ${place.title} for ${values.duration}; samples go to ${directory}`);
+const target = await openTarget(values.store);
+console.log(`soak on ${target.title} for ${values.duration}; samples go to ${directory}`);
 let sound = false;
 try {
   const verdict = await runSoak({
-    ...{ url: place.url, store: place.store, beat: place.beat, directory, durationMs: forMs },
+    ...{ url: target.url, store: target.store, beat: target.beat, directory, durationMs: forMs },
     ...{ seed, signal: stop.signal },
     ...(leak === undefined ? {} : { leak }),
   });
   console.log(verdictText(verdict));
   sound = isSound(verdict);
 } finally {
-  await place[Symbol.asyncDispose]();
+  await target[Symbol.asyncDispose]();
 }
 process.exit(sound ? 0 : 1);

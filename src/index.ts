@@ -109,7 +109,7 @@ export type {
 export type { EndedSelection, FindingRemedy, Fix } from "./broker/why/fix.ts";
 export type { TaskWhy, WhyCode, WhyLimit, WhyReason } from "./broker/why/reason.ts";
 export type { ProblemSeverity, ProblemSubject } from "./broker/why/statement.ts";
-export type { IdleOptions } from "./host/room/idle-options.ts";
+export type { IdleOptions } from "./host/headroom/idle-options.ts";
 export type { AgentView, ListAgentsOptions } from "./kinds/rpc/list-agents.ts";
 export type { DstRecord } from "./schedule/cron-ticks.ts";
 export {

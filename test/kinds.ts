@@ -29,7 +29,7 @@ const SMOKE = [
   "test/features/grpc/grpc-task.test.ts",
   "test/features/http/http.test.ts",
   "test/features/http/own-fetch.test.ts",
-  "test/features/isolation/places.test.ts",
+  "test/features/isolation/locations.test.ts",
   "test/repo/platforms/simulated.test.ts",
 ];
 

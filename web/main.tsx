@@ -9,7 +9,7 @@ import { TasksPage } from "./pages/tasks.tsx";
 import { Beside } from "./parts/beside.tsx";
 import { Confirm } from "./parts/confirm.tsx";
 import { Shell } from "./parts/shell.tsx";
-import { cameBack } from "./place.ts";
+import { cameBack } from "./scroll-position.ts";
 import { route, session } from "./state.ts";
 
 function Page() {
@@ -85,15 +85,15 @@ effect(() => {
     .join(" · ");
 });
 
-const place = document.getElementById("app");
-if (place) {
+const container = document.getElementById("app");
+if (container) {
   render(
     <Shell>
       <Page />
       <Beside />
       <Confirm />
     </Shell>,
-    place,
+    container,
   );
 }
 

@@ -23,10 +23,10 @@ export function readNames(): void {
 /** Those that contain a text; those that begin with it come first. */
 export function namesWith(all: readonly string[], text: string): readonly string[] {
   const wanted = text.toLowerCase();
-  const placeOf = (name: string) => name.toLowerCase().indexOf(wanted);
+  const positionOf = (name: string) => name.toLowerCase().indexOf(wanted);
   return all
-    .filter((name) => placeOf(name) !== -1)
-    .toSorted((a, b) => Math.min(placeOf(a), 1) - Math.min(placeOf(b), 1));
+    .filter((name) => positionOf(name) !== -1)
+    .toSorted((a, b) => Math.min(positionOf(a), 1) - Math.min(positionOf(b), 1));
 }
 
 /** What to ask for if somebody typed a name or a part of it: one, or all that contain it. */

@@ -44,7 +44,7 @@ export interface Comparison {
 }
 
 /** Where a run stands in bench/RESULTS.md, and whether its chart is the one of that page. */
-interface Place {
+interface Location {
   readonly mark: string;
   readonly chart: boolean;
 }
@@ -86,7 +86,7 @@ async function measure(comparison: Comparison): Promise<void> {
     minutesMax: preset.minutesMax * Math.max(1, (rounds ?? 0) / preset.rounds),
   };
   if (values["one-core"]) await pinToOneCore();
-  const place = values.docs ? await placeOf(comparison) : undefined;
+  const location = values.docs ? await locationOf(comparison) : undefined;
   const expected = expectedMs({ contenders, scenarios, sizes }) / 60_000;
   say(`At most ${Math.min(expected, sizes.minutesMax).toFixed(0)} minutes.`);
   if (values.dry) return;
@@ -124,7 +124,7 @@ async function measure(comparison: Comparison): Promise<void> {
     scenarios: scenarios.map((scenario) => outlineOf(scenario, sizes)),
     outcomes,
   };
-  await publish(comparison, report, place);
+  await publish(comparison, report, location);
   if (outcomes.some(({ absent }) => absent?.kind === "failed")) process.exitCode = 1;
 }
 
@@ -143,19 +143,19 @@ function outlineOf({ name, about, variants }: Scenario, sizes: Sizes): Report["s
  *
  * @throws Refusal when the page lacks the marks.
  */
-async function placeOf({ mark, chart }: Comparison): Promise<Place> {
-  const place =
+async function locationOf({ mark, chart }: Comparison): Promise<Location> {
+  const location =
     availableParallelism() === 1
       ? { mark: `${mark}-one-core`, chart: false }
       : { mark, chart: chart === true };
-  aroundMarks(await readFile(join(ROOT, PAGE), "utf8"), place.mark);
-  return place;
+  aroundMarks(await readFile(join(ROOT, PAGE), "utf8"), location.mark);
+  return location;
 }
 
 async function publish(
   { chart: hasChart }: Comparison,
   report: Report,
-  place: Place | undefined,
+  location: Location | undefined,
 ): Promise<void> {
   const text = writeReport(report);
   const chart = hasChart && drawChart(report);
@@ -164,11 +164,11 @@ async function publish(
   await writeFile(join(ROOT, `${path}.json`), `${JSON.stringify(report, undefined, 2)}\n`);
   await writeFile(join(ROOT, `${path}.md`), text);
   if (chart) await writeFile(join(ROOT, `${path}.svg`), chart);
-  if (place) {
+  if (location) {
     const page = await readFile(join(ROOT, PAGE), "utf8");
     const tables = writeSummary(report);
-    await writeFile(join(ROOT, PAGE), insertReport(page, tables, place.mark, place.chart));
-    if (chart && place.chart) await writeFile(join(ROOT, CHART), chart);
+    await writeFile(join(ROOT, PAGE), insertReport(page, tables, location.mark, location.chart));
+    if (chart && location.chart) await writeFile(join(ROOT, CHART), chart);
   }
   say(`\n${text}`);
   const files = chart ? ".json, .md and .svg" : ".json and .md";

@@ -122,13 +122,13 @@ class PageSurvey {
    * run followed by its first page.
    */
   #readFreePages(list: Buffer): void {
-    const places = numberAt(list, 0);
-    for (let place = 1; place <= places; place += 1) {
-      const value = numberAt(list, 8 * place);
+    const count = numberAt(list, 0);
+    for (let target = 1; target <= count; target += 1) {
+      const value = numberAt(list, 8 * target);
       if (value > 0) this.#use(value, 1, "the free list");
       if (value >= 0) continue;
-      place += 1;
-      const first = numberAt(list, 8 * place);
+      target += 1;
+      const first = numberAt(list, 8 * target);
       if (first !== 0) this.#use(first, -value, "the free list");
     }
   }

@@ -3,8 +3,8 @@ import { systemClock } from "../../src/base/time/clock.ts";
 import { type EtcdServer, startEtcdCluster } from "../../test/support/etcd-server.ts";
 import { type PostgresServer, startPgBouncer } from "../../test/support/postgres-server.ts";
 import { TcpProxy } from "../../test/support/tcp-proxy.ts";
-import { insist } from "../places/operator.ts";
-import { PostgresCluster } from "../places/postgres-cluster.ts";
+import { insist } from "../targets/operator.ts";
+import { PostgresCluster } from "../targets/postgres-cluster.ts";
 import { PATRONI_FAILOVER_MS, RESTARTS_MS } from "./timings.ts";
 
 /** How one worker reaches the servers. */

@@ -8,7 +8,7 @@
 import { type App, createApp } from "etask";
 import { mapConcurrent } from "../../src/base/async/map-concurrent.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
-import { insist } from "../places/operator.ts";
+import { insist } from "../targets/operator.ts";
 import { Fleet } from "./fleet.ts";
 import type { Site } from "./sites.ts";
 

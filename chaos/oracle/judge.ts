@@ -52,7 +52,7 @@ export interface Case {
   /** Whether the run waited until retention was over. */
   readonly cleaned: boolean;
   /** The results of checks that only this kind of store has. */
-  readonly placeRows?: readonly Row[];
+  readonly targetRows?: readonly Row[];
 }
 
 /** The result for one invariant. */
@@ -71,7 +71,7 @@ export interface Verdict {
 
 /** Runs all checks. */
 export function judge(run: Case): Verdict {
-  const { history, evidence, timeOf, skewMs, placeRows = [] } = run;
+  const { history, evidence, timeOf, skewMs, targetRows = [] } = run;
   const findings: Finding[] = [...run.findings];
   const oracle = new Oracle(evidence.ledger);
   const identity = new IdentityCheck(oracle.history, evidence.ledger);
@@ -101,7 +101,7 @@ export function judge(run: Case): Verdict {
   findings.push(...checkAcceptances(run.methods, history).findings);
   const store = judgeStore(run, findings);
   const tally = tallyOf(history);
-  const more = [...rerunRows(run), ...placeRows];
+  const more = [...rerunRows(run), ...targetRows];
   return {
     findings: [...findings, ...more.flatMap((row) => row.findings)],
     rows: [...rowsOf(run, tally, store, findings), ...more],
@@ -182,7 +182,7 @@ export function finding(invariant: Invariant, subject: string, what: string): Fi
 /** Chaos runs have no operator of nodes, so only the simulation checks these. */
 type OperatorInvariant = `A${11 | 12 | 13 | 14 | 15 | 16 | 17 | 18 | 19 | 20 | 21 | 22}`;
 
-/** The invariants of every run; the others come from {@link Case.placeRows}. */
+/** The invariants of every run; the others come from {@link Case.targetRows}. */
 type CommonInvariant = Exclude<
   Invariant,
   | "C1"

@@ -5,7 +5,7 @@ import {
   ADMISSION_KEY,
   isHeartbeatKey,
   workerKey,
-  workerOfHandKey,
+  workerOfInFlightKey,
 } from "../../src/task/keys/keyspace.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { isDamaged } from "../record-faults.ts";
@@ -67,7 +67,7 @@ export async function leftovers(store: Store, rest: Rest): Promise<string[]> {
   const needed = keys.filter((key) => !under(COUNTING)(key));
   // Some keys of a worker exist as long as the worker does.
   const living = new Set(keys.filter(under(["worker/"])));
-  const isHis = (key: string) => living.has(workerKey(workerOfHandKey(key) ?? ""));
+  const isHis = (key: string) => living.has(workerKey(workerOfInFlightKey(key) ?? ""));
   if (rest === "ended") return needed.filter((key) => under(HELD)(key) && !isHis(key));
   if (rest === "stopped") return needed.filter(under([...HELD, ...PRESENT]));
   const isLasting = under(rest === "swept" ? [...LASTING, ...PRESENT] : LASTING);

@@ -4,7 +4,7 @@ import { systemClock } from "../../src/base/time/clock.ts";
 import { startEtcd } from "../../test/support/etcd-server.ts";
 import { type PostgresServer, startPostgres } from "../../test/support/postgres-server.ts";
 import { TcpProxy } from "../../test/support/tcp-proxy.ts";
-import { insist } from "../places/operator.ts";
+import { insist } from "../targets/operator.ts";
 
 /** A store that can go back in time. */
 export interface Site extends AsyncDisposable {

@@ -11,7 +11,7 @@ import { mapConcurrent } from "../../src/base/async/map-concurrent.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { fieldsIn } from "../../src/base/values/json.ts";
 import { stepKey } from "../../src/task/keys/step-keys.ts";
-import { insist } from "../places/operator.ts";
+import { insist } from "../targets/operator.ts";
 import type { Site } from "./sites.ts";
 
 const LOST_MS = 1_000;

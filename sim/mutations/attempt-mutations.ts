@@ -110,8 +110,8 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take.ts",
-        find: "form.encode(handOf(entries))",
-        replace: "form.encode(handOf([]))",
+        find: "form.encode(inFlightOf(entries))",
+        replace: "form.encode(inFlightOf([]))",
       },
     ],
     caughtBy: ["I2"],

@@ -10,7 +10,7 @@ export const BLAME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: "stopping: hands.some(({ key }) => key === stoppingKey(worker)),",
+        find: "stopping: lists.some(({ key }) => key === stoppingKey(worker)),",
         replace: "stopping: false,",
       },
     ],

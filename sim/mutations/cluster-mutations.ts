@@ -111,8 +111,8 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/arbiter/subqueue-choice.ts",
-        find: "permits.room(limits) < entries.length",
-        replace: "permits.room(limits) < 1",
+        find: "permits.available(limits) < entries.length",
+        replace: "permits.available(limits) < 1",
       },
     ],
     caughtBy: ["order"],

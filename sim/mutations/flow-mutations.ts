@@ -291,7 +291,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
       // Otherwise the worker finds those tasks between two steps, and follows their shards.
       {
         file: "src/worker/take/arbiter/helping.ts",
-        find: "    if (!hadRoom || this.#searchingSince !== undefined) return;",
+        find: "    if (!hadCapacity || this.#searchingSince !== undefined) return;",
         replace: "    return;",
       },
       {

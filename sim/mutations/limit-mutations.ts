@@ -155,8 +155,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: "if (done && hands.length > 0) done = await freePermitsOf(",
-        replace: "if (done && hands.length > 9_999) done = await freePermitsOf(",
+        find: "if (done && lists.length > 0) done = await freePermitsOf(",
+        replace: "if (done && lists.length > 9_999) done = await freePermitsOf(",
       },
     ],
     caughtBy: ["W9"],
@@ -195,8 +195,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take.ts",
-        find: "if (entries.some(isLent)) hand.writes.push(",
-        replace: "if (entries.every((entry) => !entry)) hand.writes.push(",
+        find: "if (entries.some(isLent)) inFlight.writes.push(",
+        replace: "if (entries.every((entry) => !entry)) inFlight.writes.push(",
       },
     ],
     caughtBy: ["W9"],

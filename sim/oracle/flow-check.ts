@@ -234,9 +234,9 @@ function attemptIn({ worker, hand, takenAt }: StateRecord): string {
 /** The error in the rows of a step; they must be all rows of a single query, in order. */
 function wrongRow(rows: readonly Row["row"][]): string | undefined {
   const [asked, , of = 0] = rows[0] ?? [];
-  for (const [place, [when, at]] of rows.entries()) {
-    if (when === asked && at === place) continue;
-    return `input ${place} is row ${at} of the query at ${when}, and the first is of that at ${asked}`;
+  for (const [index, [when, at]] of rows.entries()) {
+    if (when === asked && at === index) continue;
+    return `input ${index} is row ${at} of the query at ${when}, and the first is of that at ${asked}`;
   }
   return rows.length === of
     ? undefined

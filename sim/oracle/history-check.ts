@@ -3,9 +3,9 @@ import { claimOf } from "../../src/task/define/claim.ts";
 import { parseAcceptanceKey, parseCallKey } from "../../src/task/keys/call-keys.ts";
 import {
   expireKey,
-  handKey,
   idOfDueKey,
   idOfExpireKey,
+  inFlightKey,
   isHeartbeatKey,
   nameOfKey,
   parseFailedKey,
@@ -15,7 +15,7 @@ import { currentState } from "../../src/task/records/current.ts";
 import {
   decodeClaim,
   decodeExpire,
-  decodeHand,
+  decodeInFlight,
   decodeReady,
   decodeSpec,
   decodeState,
@@ -37,7 +37,7 @@ import { isNoted, type TaskNow, type TaskStep, undoes } from "./task-step.ts";
 export class HistoryCheck {
   readonly findings: Finding[] = [];
   readonly tasks = new Map<string, TaskNow>();
-  readonly #hands = new Map<string, ReadonlySet<string>>();
+  readonly #inFlight = new Map<string, ReadonlySet<string>>();
   readonly #workers = new Map<string, WorkerRecord>();
   /** Queues with a limit of running tasks. */
   readonly #bounded = new Set<string>();
@@ -106,8 +106,8 @@ export class HistoryCheck {
       if (state?.state === "running") busy.push(state.worker ?? "");
     }
     const free = [...this.#workers].filter(([worker, { concurrency }]) => {
-      const places = Math.max(Math.min(1, concurrency), concurrency - spare);
-      return busy.filter((each) => each === worker).length < places;
+      const slots = Math.max(Math.min(1, concurrency), concurrency - spare);
+      return busy.filter((each) => each === worker).length < slots;
     });
     const queues = free.flatMap(([, worker]) => worker.queues);
     return new Set(queues.filter((queue) => !this.#bounded.has(queue)));
@@ -135,7 +135,7 @@ export class HistoryCheck {
     if (key.startsWith("failed/")) {
       return this.#applyIndex(event, parseFailedKey(key)?.id, "failed");
     }
-    if (key.startsWith("hand/")) return this.#applyHand(event);
+    if (key.startsWith("hand/")) return this.#applyInFlight(event);
     return [];
   }
 
@@ -237,13 +237,13 @@ export class HistoryCheck {
     return [before, holder].filter((id) => id !== undefined);
   }
 
-  #applyHand(event: WatchEvent): readonly string[] {
+  #applyInFlight(event: WatchEvent): readonly string[] {
     const { key } = event;
-    const held = this.#hands.get(key) ?? new Set<string>();
+    const held = this.#inFlight.get(key) ?? new Set<string>();
     if (event.type === "put") {
-      const { queues } = decodeHand(event.entry.value);
-      this.#hands.set(key, new Set(Object.values(queues).flat()));
-    } else this.#hands.delete(key);
+      const { queues } = decodeInFlight(event.entry.value);
+      this.#inFlight.set(key, new Set(Object.values(queues).flat()));
+    } else this.#inFlight.delete(key);
     return [...held];
   }
 
@@ -330,8 +330,8 @@ export class HistoryCheck {
       if (state && written !== stateRevision) find("its ready entry cannot be taken");
     }
     if (state?.state !== "running") return;
-    const hand = this.#hands.get(handKey(state.worker ?? "", state.hand ?? -1));
-    if (!hand?.has(id)) find("no hand lists it");
+    const inFlight = this.#inFlight.get(inFlightKey(state.worker ?? "", state.hand ?? -1));
+    if (!inFlight?.has(id)) find("no hand lists it");
   }
 
   #checkUnique(revision: Revision, id: string): void {

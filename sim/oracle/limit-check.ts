@@ -160,7 +160,7 @@ export class LimitCheck {
       const queues = isIdle ? openForIdle : open;
       if (!spec?.limits || ready.size === 0 || !queues.has(state?.queue ?? spec.queue)) continue;
       const needed = spec.limits.filter(({ kind }) => kind !== "unfinished" || !state?.kept);
-      if (needed.every((limit) => this.#hasRoom(limit, isIdle))) stuck.push(id);
+      if (needed.every((limit) => this.#hasCapacity(limit, isIdle))) stuck.push(id);
     }
     return this.#lasting("stuck", stuck, IDLE_MS_MAX);
   }
@@ -273,7 +273,7 @@ export class LimitCheck {
   }
 
   /** Permits given back by idle tasks are available to all other tasks. */
-  #hasRoom(limit: LimitRecord, isIdle: boolean): boolean {
+  #hasCapacity(limit: LimitRecord, isIdle: boolean): boolean {
     const { at, skewMs } = this.#now;
     if (this.#numbers.isPaused(limit, EPOCH_MS + at - skewMs)) return false;
     if (limit.kind === "ready") return true;

@@ -108,7 +108,7 @@ export class StartCheck {
         if (reason === undefined) {
           const what = `it could start, and ${worker} has a free place`;
           // If hanging handlers fill the queue, that is known only once the worker has said it.
-          const mayBeFull = this.#room(queue, tasks) <= (record.hanging ?? 0);
+          const mayBeFull = this.#capacity(queue, tasks) <= (record.hanging ?? 0);
           const ms = judge(what, id, (mayBeFull ? TOLD_MS : START_MS) + (shared ? LEFT_MS : 0));
           this.longestMs = Math.max(this.longestMs, ms);
         } else if (!shared || reason === "beside-suspect") reasons.add(reason);
@@ -154,11 +154,11 @@ export class StartCheck {
     if (this.#queues.get(queue)?.paused) return "paused";
     // A handler that outlives its lease still counts for its queue, which only the worker knows.
     const hanging = worker.obstacle?.code === "queue-limit" ? (worker.hanging ?? 0) : 0;
-    return this.#room(queue, tasks) <= hanging ? "queue-limit" : undefined;
+    return this.#capacity(queue, tasks) <= hanging ? "queue-limit" : undefined;
   }
 
   /** How many more tasks of a queue its own limit allows a worker that runs these. */
-  #room(queue: string, tasks: readonly TaskNow[]): number {
+  #capacity(queue: string, tasks: readonly TaskNow[]): number {
     const { concurrency = Number.POSITIVE_INFINITY } = this.#queues.get(queue) ?? {};
     const its = tasks.filter(({ spec, state }) => (state?.queue ?? spec?.queue) === queue);
     return concurrency - its.length;

@@ -5,12 +5,12 @@
 import { checkAborts } from "./abort-check.ts";
 import { checkAttempts } from "./attempt-check.ts";
 import { checkCancels } from "./cancel-check.ts";
+import { Capacity } from "./capacity.ts";
 import type { Journal } from "./journal.ts";
 import { checkKeys } from "./key-check.ts";
 import { checkLimits } from "./limit-check.ts";
 import { checkOnce } from "./once-check.ts";
 import { checkOrder } from "./order-check.ts";
-import { Room } from "./room.ts";
 import { checkSignals } from "./signal-check.ts";
 import { checkFreeSlots } from "./slot-check.ts";
 import { checkSteps } from "./step-check.ts";
@@ -33,8 +33,8 @@ export function judge(journal: Journal): Verdicts {
   checkSignals(journal, verdicts);
   checkWatches(journal, verdicts);
   checkTicks(journal, verdicts);
-  const room = new Room(journal);
-  checkFreeSlots(room, verdicts);
-  checkOrder(room, verdicts);
+  const capacity = new Capacity(journal);
+  checkFreeSlots(capacity, verdicts);
+  checkOrder(capacity, verdicts);
   return verdicts;
 }

@@ -1,16 +1,16 @@
 /** Tasks start by priority, then age. Keys take turns, and keyed tasks alternate with others. */
 import { valuesIn } from "./calls.ts";
-import { clockExcuse, isLost, ROUNDING_MS } from "./faults.ts";
-import type { Limit, Phase, Process, Task } from "./journal.ts";
-import type { Excuse, Rule } from "./manual.ts";
 import {
+  type Capacity,
   HANDOFF_MS,
   isSuspect,
   PROMPT_MS,
-  type Room,
   servingSpan,
   UNRESPONSIVE_MS,
-} from "./room.ts";
+} from "./capacity.ts";
+import { clockExcuse, isLost, ROUNDING_MS } from "./faults.ts";
+import type { Limit, Phase, Process, Task } from "./journal.ts";
+import type { Excuse, Rule } from "./manual.ts";
 import { limitNumbers, semaphoreOf } from "./settings.ts";
 import { extended, longest, overlaps, type Span, timeText, within } from "./spans.ts";
 import { groupBy, hasStarted, isWorkflow } from "./tasks.ts";
@@ -33,34 +33,34 @@ interface Pass {
 }
 
 /** Judges each take against each task that it leaves waiting. */
-export function checkOrder(room: Room, verdicts: Verdicts): void {
-  const chosen = room.takes.filter(({ runs, task }) => runs.length > 0 && !task.isIdle);
+export function checkOrder(capacity: Capacity, verdicts: Verdicts): void {
+  const chosen = capacity.takes.filter(({ runs, task }) => runs.length > 0 && !task.isIdle);
   const takesByQueue = groupBy(chosen, ({ queue }) => queue);
-  for (const left of room.waits) {
+  for (const left of capacity.waits) {
     const firstPassed = new Map<Process, number>();
     const passes = (takesByQueue.get(left.queue) ?? [])
-      .flatMap((it) => passOf(room, it, left))
+      .flatMap((it) => passOf(capacity, it, left))
       .map((pass) => ({ ...pass, firstPassed }));
     const equal = passes.filter(({ taken }) => taken.priority === left.priority);
     for (const pass of passes) {
-      if (pass.taken.priority === left.priority) checkAge(room, pass, verdicts);
-      else checkPriority(room, pass, verdicts);
+      if (pass.taken.priority === left.priority) checkAge(capacity, pass, verdicts);
+      else checkPriority(capacity, pass, verdicts);
     }
-    checkRoundRobin(room, "turns: kinds", equal, (phase) => [String(isPlain(phase))], verdicts);
+    checkRoundRobin(capacity, "turns: kinds", equal, (phase) => [String(isPlain(phase))], verdicts);
     const keyed = equal.filter(({ taken }) => !isPlain(taken) && !isPlain(left));
-    checkRoundRobin(room, "turns: keys", keyed, keysOf, verdicts);
+    checkRoundRobin(capacity, "turns: keys", keyed, keysOf, verdicts);
   }
 }
 
-function passOf(room: Room, taken: Phase, left: Phase): Omit<Pass, "firstPassed">[] {
+function passOf(capacity: Capacity, taken: Phase, left: Phase): Omit<Pass, "firstPassed">[] {
   const at = taken.from;
   if (!taken.holder || at < left.from + PROMPT_MS || at > left.until - TOGETHER_MS) return [];
   // A task that joins a batch needs no slot.
   if (taken.runs[0]?.isBatched && taken.task.name !== left.task.name) return [];
   const worker = taken.holder.process;
   // A take shows that permits were free, unless its task had them already.
-  const hadRoom = needsSamePermits(taken, left) && !mayHaveKeptPermits(taken);
-  const spans = hadRoom ? room.unpaused(left) : room.allowed(left);
+  const hadCapacity = needsSamePermits(taken, left) && !mayHaveKeptPermits(taken);
+  const spans = hadCapacity ? capacity.unpaused(left) : capacity.allowed(left);
   return within(servingSpan(worker, left.task), spans)
     .filter(({ from, until }) => from + PROMPT_MS <= at && at + TOGETHER_MS <= until)
     .map(({ from }) => ({ taken, left, worker, waited: { from, until: at } }));
@@ -111,21 +111,21 @@ function isPlain(phase: Phase): boolean {
   return keysOf(phase).length === 0;
 }
 
-function checkPriority(room: Room, pass: Pass, verdicts: Verdicts): void {
+function checkPriority(capacity: Capacity, pass: Pass, verdicts: Verdicts): void {
   const { taken, left, waited } = pass;
-  if (hasPeers(room, pass) && waited.until - waited.from < UNRESPONSIVE_MS) return;
+  if (hasPeers(capacity, pass) && waited.until - waited.from < UNRESPONSIVE_MS) return;
   verdicts.expect("order: priority", left.task.id, taken.priority > left.priority, () => [
     `at ${timeText(taken.from)}, ${taken.task.id} has passed it with a lower priority`,
-    excuseFor(room, pass),
+    excuseFor(capacity, pass),
   ]);
 }
 
-function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
+function checkAge(capacity: Capacity, pass: Pass, verdicts: Verdicts): void {
   const { taken, left } = pass;
-  if (isPlain(left) ? kindsAlternate(room, pass) : semaphoresOf(taken) !== semaphoresOf(left))
+  if (isPlain(left) ? kindsAlternate(capacity, pass) : semaphoresOf(taken) !== semaphoresOf(left))
     return;
-  const youngerMs = enqueuedAt(room, taken.task) - left.from;
-  const isOlder = youngerMs <= ROUNDING_MS && !wasSentLater(room, pass);
+  const youngerMs = enqueuedAt(capacity, taken.task) - left.from;
+  const isOlder = youngerMs <= ROUNDING_MS && !wasSentLater(capacity, pass);
   verdicts.expect("order: age", left.task.id, isOlder, () => {
     const isExact =
       needsSamePermits(taken, left) &&
@@ -134,26 +134,26 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
       );
     const isClose =
       youngerMs <= APPROXIMATE_MS ||
-      isLeftToPeer(room, pass) ||
+      isLeftToPeer(capacity, pass) ||
       hasJustGotPermit(pass) ||
-      (isPlain(left) && kindsAlternate(room, pass, APPROXIMATE_MS));
+      (isPlain(left) && kindsAlternate(capacity, pass, APPROXIMATE_MS));
     return [
       `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
-      (!isExact && isClose && hasPeers(room, pass) && "several workers") ||
-        excuseFor(room, pass) ||
-        ageExcuse(room, pass),
+      (!isExact && isClose && hasPeers(capacity, pass) && "several workers") ||
+        excuseFor(capacity, pass) ||
+        ageExcuse(capacity, pass),
     ];
   });
 }
 
 /** Another worker has just taken a task with the same permits, and is first for the next one. */
-function isLeftToPeer(room: Room, { taken, left, worker }: Pass): boolean {
+function isLeftToPeer(capacity: Capacity, { taken, left, worker }: Pass): boolean {
   const isJustBefore = ({ from }: Phase) => taken.from - PROMPT_MS <= from && from <= taken.from;
   const isOfPeer = (take: Phase) =>
     take.holder?.process !== worker &&
     isJustBefore(take) &&
     semaphoresOf(take) === semaphoresOf(left);
-  return semaphoresOf(left) !== "" && room.takes.some(isOfPeer);
+  return semaphoresOf(left) !== "" && capacity.takes.some(isOfPeer);
 }
 
 /** A freed permit is left to the first worker of its line for a moment, even if that is dead. */
@@ -163,24 +163,24 @@ function hasJustGotPermit({ taken, left, waited }: Pass): boolean {
 }
 
 /** A task's age is by the clock of its caller. */
-function ageExcuse(room: Room, { taken, left }: Pass): Excuse | false {
-  const youngerMs = enqueuedAt(room, taken.task) - left.from;
-  return clockExcuse(room.journal, { from: 0, until: taken.from }, youngerMs);
+function ageExcuse(capacity: Capacity, { taken, left }: Pass): Excuse | false {
+  const youngerMs = enqueuedAt(capacity, taken.task) - left.from;
+  return clockExcuse(capacity.journal, { from: 0, until: taken.from }, youngerMs);
 }
 
 /** A keyed task may pass a plain one while any keyed task is older than that. */
-function kindsAlternate(room: Room, { taken, left }: Pass, slackMs = ROUNDING_MS): boolean {
+function kindsAlternate(capacity: Capacity, { taken, left }: Pass, slackMs = ROUNDING_MS): boolean {
   const recently = { from: taken.from - PROMPT_MS, until: taken.from };
   const isOlder = (wait: Phase) =>
     overlaps(wait, recently) &&
     wait.queue === left.queue &&
     !isPlain(wait) &&
-    enqueuedAt(room, wait.task) <= left.from + slackMs;
-  return !isPlain(taken) && room.waits.some(isOlder);
+    enqueuedAt(capacity, wait.task) <= left.from + slackMs;
+  return !isPlain(taken) && capacity.waits.some(isOlder);
 }
 
 /** The tasks of one process are in the order of its calls, and of each list. */
-function wasSentLater({ journal: { orders } }: Room, { taken, left }: Pass): boolean {
+function wasSentLater({ journal: { orders } }: Capacity, { taken, left }: Pass): boolean {
   const [one, other] = [taken.task.order, left.task.order];
   if (!one || !other || one.call.process !== other.call.process) return false;
   const isDirect = left === left.task.phases[0] && !other.call.options.tx && !other.asked.claim;
@@ -194,7 +194,7 @@ function wasSentLater({ journal: { orders } }: Room, { taken, left }: Pass): boo
  * have two turns.
  */
 function checkRoundRobin(
-  room: Room,
+  capacity: Capacity,
   rule: Rule,
   passes: readonly Pass[],
   groupsOf: (phase: Phase) => string[],
@@ -206,18 +206,18 @@ function checkRoundRobin(
   const mayBeOwn = (phase: Phase) =>
     groupsOf(phase).some((group) => own.includes(group)) ||
     (isPlain(left) && mayHaveKeptPermits(phase));
-  const ownStarts = room.waits
+  const ownStarts = capacity.waits
     .filter((wait) => wait.queue === left.queue && mayBeOwn(wait))
     .map(({ until }) => until);
   const others = passes.filter(
     ({ taken }) =>
-      !mayBeOwn(taken) && !mayHaveKeptPermits(taken) && !isOlderAndPlain(room, taken, left),
+      !mayBeOwn(taken) && !mayHaveKeptPermits(taken) && !isOlderAndPlain(capacity, taken, left),
   );
   const byGroup = groupBy(others, ({ taken, worker }) => `${worker.name} ${groupsOf(taken)}`);
   for (const its of byGroup.values()) {
     for (const [index, pass] of its.entries()) {
       const { taken, waited } = pass;
-      const from = its[index - weightOf(room, pass)]?.taken.from;
+      const from = its[index - weightOf(capacity, pass)]?.taken.from;
       // A key without waiting tasks leaves the turns, and returns to them by age.
       const waitedSince = taken.task.phases.find(({ next }) => next === taken)?.from ?? taken.from;
       if (from === undefined || from < Math.max(waited.from, waitedSince + TOGETHER_MS)) continue;
@@ -231,58 +231,58 @@ function checkRoundRobin(
         return [
           `it has waited from ${timeText(from)} to ${timeText(taken.from)}, while ` +
             `${keysOf(taken).join() || "tasks without a key"} had two turns, up to ${taken.task.id}`,
-          (isBrief && hasPeers(room, pass) && "several workers") ||
-            (rule === "turns: keys" && hasWaitedForBudget(room, taken) && "reserved budget") ||
-            excuseFor(room, pass, from) ||
-            (isPlain(taken) && ageExcuse(room, pass)),
+          (isBrief && hasPeers(capacity, pass) && "several workers") ||
+            (rule === "turns: keys" && hasWaitedForBudget(capacity, taken) && "reserved budget") ||
+            excuseFor(capacity, pass, from) ||
+            (isPlain(taken) && ageExcuse(capacity, pass)),
         ];
       });
     }
   }
 }
 
-function hasWaitedForBudget(room: Room, taken: Phase): boolean {
+function hasWaitedForBudget(capacity: Capacity, taken: Phase): boolean {
   const wait = taken.task.phases.find(({ next }) => next === taken);
   const hasCost = taken.limits.some(({ cost }) => cost !== undefined);
-  return hasCost && wait !== undefined && longest(room.allowed(wait)) < longest([wait]);
+  return hasCost && wait !== undefined && longest(capacity.allowed(wait)) < longest([wait]);
 }
 
 /** Such a task goes first, however many there are. */
-function isOlderAndPlain(room: Room, taken: Phase, left: Phase): boolean {
-  return isPlain(taken) && enqueuedAt(room, taken.task) <= left.from + ROUNDING_MS;
+function isOlderAndPlain(capacity: Capacity, taken: Phase, left: Phase): boolean {
+  return isPlain(taken) && enqueuedAt(capacity, taken.task) <= left.from + ROUNDING_MS;
 }
 
 /** The earliest time from which a task's age may count. A child has that of its workflow. */
-function enqueuedAt(room: Room, { id, parent, order, tick }: Task): number {
-  if (parent) return enqueuedAt(room, parent);
-  if (tick) return tick.at - room.journal.epochMs;
-  return (order?.call ?? room.journal.calls.find(({ subject }) => subject === id))?.from ?? 0;
+function enqueuedAt(capacity: Capacity, { id, parent, order, tick }: Task): number {
+  if (parent) return enqueuedAt(capacity, parent);
+  if (tick) return tick.at - capacity.journal.epochMs;
+  return (order?.call ?? capacity.journal.calls.find(({ subject }) => subject === id))?.from ?? 0;
 }
 
 /** The tasks that a key starts in one turn. */
-function weightOf({ journal }: Room, { taken, waited }: Pass): number {
+function weightOf({ journal }: Capacity, { taken, waited }: Pass): number {
   const numbers = taken.limits
     .filter(({ kind }) => kind === "ready")
     .flatMap((fair) => valuesIn(limitNumbers(journal, fair), waited));
   return Math.max(1, ...numbers.map(({ count }) => count));
 }
 
-function hasPeers(room: Room, { left, worker, waited }: Pass): boolean {
-  return room
+function hasPeers(capacity: Capacity, { left, worker, waited }: Pass): boolean {
+  return capacity
     .workersOf(left)
     .some((peer) => peer !== worker && peer.leases.some((lease) => overlaps(lease, waited)));
 }
 
-function excuseFor(room: Room, pass: Pass, since = pass.taken.from): Excuse | false {
+function excuseFor(capacity: Capacity, pass: Pass, since = pass.taken.from): Excuse | false {
   const { left, worker, taken } = pass;
   if (isSuspect(left) || isSuspect(taken)) return "crashing task";
   const span = { from: since, until: taken.from };
-  if (room.mayLeave(worker, left)) {
+  if (capacity.mayLeave(worker, left)) {
     const leftAt = pass.firstPassed.get(worker) ?? since;
     pass.firstPassed.set(worker, leftAt);
     if (since - leftAt <= HANDOFF_MS + PROMPT_MS) return "retry elsewhere";
   }
-  if (room.disturbed(worker, left).some((it) => overlaps(it, span))) return "slow store";
-  const lacksStart = room.margins(left).some((it) => overlaps(extended(it, PROMPT_MS), span));
+  if (capacity.disturbed(worker, left).some((it) => overlaps(it, span))) return "slow store";
+  const lacksStart = capacity.margins(left).some((it) => overlaps(extended(it, PROMPT_MS), span));
   return lacksStart && !needsSamePermits(taken, left) && "start margin";
 }

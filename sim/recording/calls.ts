@@ -58,7 +58,7 @@ export function recordTaskCalls(witness: Witness, task: BaseTask): void {
   around(task, "delayMany", (original, [inputs, options]) => {
     const call = begin(witness, "enqueue", undefined, options);
     const placed = (inputs as unknown[]).map((it) =>
-      place(witness, call, task, it, Object(options)),
+      position(witness, call, task, it, Object(options)),
     );
     const send = () => original(inputs, (_: unknown, index: number) => placed[index]?.options);
     const acceptAll = (handles: unknown) => {
@@ -89,7 +89,7 @@ export function recordEnqueue<Given extends object, Result>(
   send: (options: Given) => Result,
 ): Result {
   const call = begin(witness, "enqueue", undefined, given);
-  const { order, options } = place(witness, call, task, input, given);
+  const { order, options } = position(witness, call, task, input, given);
   return answered(
     witness,
     call,
@@ -98,7 +98,7 @@ export function recordEnqueue<Given extends object, Result>(
   );
 }
 
-function place<Given extends object>(
+function position<Given extends object>(
   { recorder: { journal } }: Witness,
   call: Call,
   task: Pick<BaseTask, "name">,

@@ -199,10 +199,10 @@ export class Database {
     this.#requests = this.#requests.filter((row) => !rows.includes(row));
     this.#write(
       rows.flatMap(({ number, xid, subject, value }) => {
-        const place = `${head}.${String(number).padStart(19, "0")}.${xid}`;
-        const marker = { key: `${REQUESTED_PREFIX}${subject}#${place}`, value: EMPTY };
+        const position = `${head}.${String(number).padStart(19, "0")}.${xid}`;
+        const marker = { key: `${REQUESTED_PREFIX}${subject}#${position}`, value: EMPTY };
         return [
-          { key: `${REQUEST_PREFIX}${place}#${subject}`, value },
+          { key: `${REQUEST_PREFIX}${position}#${subject}`, value },
           ...(subject ? [marker] : []),
         ];
       }),

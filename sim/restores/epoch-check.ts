@@ -14,7 +14,7 @@ import {
   parseTaskKey,
   taskKey,
   workerKey,
-  workerOfHandKey,
+  workerOfInFlightKey,
 } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
@@ -59,7 +59,7 @@ export class EpochCheck {
       if (process?.link?.losses) this.#checkPart(process.link, { ...part, writes });
     }
     for (const event of events) {
-      const worker = workerOfHandKey(event.key);
+      const worker = workerOfInFlightKey(event.key);
       if (worker && event.type === "put") this.#activeIn.set(worker, this.#restores.history);
       const { id = "", part } = parseTaskKey(event.key) ?? {};
       if (part !== "state") continue;
@@ -83,11 +83,11 @@ export class EpochCheck {
   /** The worker in whose name a key is written, unless a surviving handler may write it. */
   #authorOf(write: Write, isRescue: boolean): string | undefined {
     const { key } = write;
-    const hand = workerOfHandKey(key);
+    const worker = workerOfInFlightKey(key);
     if (write.op === "delete") {
-      return hand && this.#world.network.storage.get(workerKey(hand)) ? hand : undefined;
+      return worker && this.#world.network.storage.get(workerKey(worker)) ? worker : undefined;
     }
-    if (hand || isWorkerKey(key)) return hand ?? nameOfKey(key);
+    if (worker || isWorkerKey(key)) return worker ?? nameOfKey(key);
     const { id = /^(?:step|log)\/([^#]+)#/.exec(key)?.[1], part } = parseTaskKey(key) ?? {};
     const before = this.#running.get(id ?? "");
     if (isRescue || (before?.began && !before.steps)) return undefined;
@@ -125,7 +125,7 @@ export function leftByLostWorkers(storage: MemoryStorage): string[] {
     const state = key.endsWith("#state") ? stateIn(value) : undefined;
     return state?.state === "running" && isGone(state.worker);
   });
-  const hands = entriesOf("hand/").filter(({ key }) => isGone(workerOfHandKey(key)));
+  const listed = entriesOf("hand/").filter(({ key }) => isGone(workerOfInFlightKey(key)));
   const permits = entriesOf("permit/").filter(({ value }) => {
     const { id, worker, at } = fieldsIn(value);
     // A task keeps some permits while it waits, and a start counts for its period.
@@ -133,7 +133,7 @@ export function leftByLostWorkers(storage: MemoryStorage): string[] {
     const isKept = state !== undefined && stateIn(state.value).kept !== undefined;
     return at === undefined && !isKept && isGone(worker);
   });
-  return [...states, ...hands, ...permits].map(({ key }) => key);
+  return [...states, ...listed, ...permits].map(({ key }) => key);
 }
 
 function isWorkerKey(key: string): boolean {

@@ -257,7 +257,7 @@ class World {
     const over = () => this.#over();
     while (this.#scheduler.now < end && !over() && !holds()) {
       await this.#scheduler.run(Math.min(end, this.#scheduler.now + POLL_MS), over);
-      this.#lookAtPlaces();
+      this.#lookAtSlots();
     }
     return holds();
   }
@@ -386,7 +386,7 @@ class World {
     return Math.max(0, ...faults.map(({ kind, until }) => (kind === "watchSilent" ? until : 0)));
   }
 
-  #lookAtPlaces(): void {
+  #lookAtSlots(): void {
     const at = this.#scheduler.now;
     if (at < Math.max(this.#calmAt, this.#silentUntil())) return;
     const living = new Set([...this.#actors.values()].map(({ worker }) => worker));

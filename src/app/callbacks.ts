@@ -22,7 +22,7 @@ import { racesRange, stepKey } from "../task/keys/step-keys.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
 import { decodeSent } from "../task/records/mail.ts";
-import { placeOfToken } from "../task/steps/callback-token.ts";
+import { addressOfToken } from "../task/steps/callback-token.ts";
 import type { TaskServices } from "./task-services.ts";
 
 /** Completes the waits that workflows have opened with `ctx.callback`. */
@@ -54,10 +54,10 @@ export class Callbacks {
     }
     const ms = waitMs(options.timeout ?? "30s");
     const copy = inputOf(value, payloadBytesMax, "a callback", "", "callbacks");
-    const place = placeOfToken(token);
-    if (!place) throw new CallbackClosedError("unknown");
+    const address = addressOfToken(token);
+    if (!address) throw new CallbackClosedError("unknown");
     options.signal?.throwIfAborted();
-    const given = { ...place, token, value: copy, sequence: nextSequence() };
+    const given = { ...address, token, value: copy, sequence: nextSequence() };
     const epoch = store.epochs?.current;
     const sent = await sendToCallback(writer, clock, given);
 

@@ -47,8 +47,8 @@ export async function changeMany(
   const selectsWaiting = selection.states?.some((it) => it === "pending" || it === "scheduled");
   if (stuck.length === 0 || !selectsWaiting || report.cursor !== undefined) return report;
 
-  const room = (options.limit ?? Number.POSITIVE_INFINITY) - report.done;
-  const wanted = deletesRequests && isDecidedByRequest(filter) ? stuck.slice(0, room) : [];
+  const remaining = (options.limit ?? Number.POSITIVE_INFINITY) - report.done;
+  const wanted = deletesRequests && isDecidedByRequest(filter) ? stuck.slice(0, remaining) : [];
   const remove = async ({ id, entry }: StuckRequest) =>
     options.dryRun || (await deleteRequest(writer, entry)) ? [id] : [];
   const ids = (await mapConcurrent(wanted, remove)).flat();

@@ -19,8 +19,8 @@ export function payloadLimitOf(
   encodes: boolean,
 ): BytesMax {
   const { valueBytesMax, commitBytesMax } = limitsAt(store);
-  const room = Math.min(valueBytesMax - RESERVED.value, commitBytesMax - RESERVED.commit);
-  const kib = Math.floor((encodes ? room * ENCODED_SHARE : room) / 1_024);
+  const bytesMax = Math.min(valueBytesMax - RESERVED.value, commitBytesMax - RESERVED.commit);
+  const kib = Math.floor((encodes ? bytesMax * ENCODED_SHARE : bytesMax) / 1_024);
   const ceiling = Math.min(PAYLOAD_BYTES_MAX, kib * 1_024);
   if (bytes <= ceiling) return { bytes, ceiling };
   const where = isEtcd(isOpenStore(store) ? store.url : store) ? "etcd" : "this store";

@@ -12,10 +12,10 @@ import type { ShownTask } from "../task/steps/shown-tasks.ts";
 import { type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
 
 /** Sorts after every place, and after every continuation of one. */
-export const LAST_PLACE = "~";
+export const LAST_POSITION = "~";
 
 /** Revision, digest and offset: an event, or one of the links that it comes after. */
-const OWN_PLACE = /.{11}(.{10})(.{19})/gy;
+const OWN_POSITION = /.{11}(.{10})(.{19})/gy;
 
 /** The digest of a log's path, as its places have it. */
 function pathDigest(path: string): string {
@@ -23,8 +23,11 @@ function pathDigest(path: string): string {
 }
 
 /** The stored events that a place names. */
-export function eventsAt(place: string): { digest: string; offset: string }[] {
-  return [...place.matchAll(OWN_PLACE)].map(([, digest = "", offset = ""]) => ({ digest, offset }));
+export function eventsAt(position: string): { digest: string; offset: string }[] {
+  return [...position.matchAll(OWN_POSITION)].map(([, digest = "", offset = ""]) => ({
+    digest,
+    offset,
+  }));
 }
 
 /** A stored reset, for which a reader between two places skips chunks. */
@@ -32,7 +35,7 @@ export interface Hiding {
   readonly log: ShownLog;
   readonly offset: string;
   /** The place of the reset, without those of the links above it. */
-  readonly place: string;
+  readonly position: string;
   readonly from: string;
   readonly until: string;
 }
@@ -40,7 +43,7 @@ export interface Hiding {
 /** The reset of a part, for readers that have got to `begins`. */
 export interface ShownReset {
   readonly log: ShownLog;
-  readonly place: string;
+  readonly position: string;
   readonly begins: string;
   readonly part: string;
   readonly task: string;
@@ -74,10 +77,10 @@ export class ShownLog {
   hasMore = false;
   readonly #above: { readonly log: ShownLog; readonly link: string } | undefined;
   readonly #name: string;
-  readonly #linkPlace: string;
+  readonly #linkPosition: string;
   #last = "";
   /** Kept, because the place of an entry is asked for several times. */
-  #first: { readonly entry: Entry; readonly place: string } | undefined;
+  #first: { readonly entry: Entry; readonly position: string } | undefined;
   #seen: StoredStreams | undefined;
 
   constructor(of: ShownTask, name: string, above?: { log: ShownLog; link: string }) {
@@ -88,8 +91,10 @@ export class ShownLog {
     this.digest = pathDigest(this.path);
     const link = above?.log.of.link(above.link);
     this.step = above?.log.step || (link?.as ?? "");
-    this.#linkPlace = above ? above.log.#ownPlace(above.log.#created(above.link), link?.last) : "";
-    this.begins = above ? above.log.#lifted(this.#linkPlace) : "";
+    this.#linkPosition = above
+      ? above.log.#ownPosition(above.log.#created(above.link), link?.last)
+      : "";
+    this.begins = above ? above.log.#lifted(this.#linkPosition) : "";
   }
 
   /** The place of the first reset of a link above it, if there is one. */
@@ -97,7 +102,7 @@ export class ShownLog {
     if (!this.#above) return undefined;
     const { log, link } = this.#above;
     const revision = log.of.resets.get(link);
-    const own = revision && log.placeOf(revision, log.of.link(link).reset);
+    const own = revision && log.positionOf(revision, log.of.link(link).reset);
     const outer = log.ends;
     return own && (outer === undefined || own < outer) ? own : outer;
   }
@@ -105,16 +110,16 @@ export class ShownLog {
   /** The place of its next entry, or a lower one if that is not read yet. */
   get next(): string {
     const [entry] = this.entries;
-    if (!entry) return this.hasMore ? this.#last || this.begins : LAST_PLACE;
+    if (!entry) return this.hasMore ? this.#last || this.begins : LAST_POSITION;
     if (this.#first?.entry !== entry) {
-      const place = this.placeOf(entry.modRevision, parseStreamEntryKey(entry.key).offset);
-      this.#first = { entry, place };
+      const position = this.positionOf(entry.modRevision, parseStreamEntryKey(entry.key).offset);
+      this.#first = { entry, position };
     }
-    return this.#first.place;
+    return this.#first.position;
   }
 
-  placeOf(revision: Revision, offset?: string): string {
-    return this.#lifted(this.#ownPlace(revision, offset));
+  positionOf(revision: Revision, offset?: string): string {
+    return this.#lifted(this.#ownPosition(revision, offset));
   }
 
   /** Follows a refresh of its task. Skips the parts that lie wholly before a place. */
@@ -127,7 +132,7 @@ export class ShownLog {
       this.hasMore = true;
       for (const [id, { name, last = "" }] of this.#seen ? [] : (streams?.parts ?? [])) {
         const isPast =
-          this.placeOf(streams?.records.get(id)?.modRevision ?? 0, LAST_PLACE) <= position;
+          this.positionOf(streams?.records.get(id)?.modRevision ?? 0, LAST_POSITION) <= position;
         if (isPast && name === this.#name && last > this.offset) this.offset = last;
       }
       this.#seen = streams;
@@ -157,24 +162,24 @@ export class ShownLog {
   }
 
   /** The reset of one of its parts at a place. */
-  reset(part: string, place: string): ShownReset {
-    const begins = this.placeOf(this.#created(part));
-    return { log: this, place, begins, part: this.path + part, task: this.of.id };
+  reset(part: string, position: string): ShownReset {
+    const begins = this.positionOf(this.#created(part));
+    return { log: this, position, begins, part: this.path + part, task: this.of.id };
   }
 
   /** The resets that follow from the reset of a link above it, unless all are before a place. */
   resetsAfter(position: string): ShownReset[] {
     const { ends, begins, path } = this;
-    if (!ends || !this.#above || ends + LAST_PLACE < position) return [];
-    const placeOf = (part: string) => ends + digestOf(path + part).slice(0, 12);
+    if (!ends || !this.#above || ends + LAST_POSITION < position) return [];
+    const positionOf = (part: string) => ends + digestOf(path + part).slice(0, 12);
     const own = [...(this.of.streams?.parts ?? [])].filter(([, { name }]) => name === this.#name);
-    if (this.of.task) return own.map(([part]) => this.reset(part, placeOf(part)));
+    if (this.of.task) return own.map(([part]) => this.reset(part, positionOf(part)));
     const { below = [] } = this.#above.log.of.link(this.#above.link);
     return below
       .filter(({ name }) => name === this.#name)
       .map(({ part, task }) => ({
         log: this,
-        place: placeOf(part),
+        position: positionOf(part),
         begins,
         part: path + part,
         task,
@@ -190,9 +195,9 @@ export class ShownLog {
       if (!offset || !(name === LINKS || (name === this.#name && this.#above))) return [];
       // The record was written with the reset, or soon after it.
       const revision = resets.get(id) ?? streams.records.get(id)?.modRevision ?? 0;
-      const place = this.#ownPlace(revision, offset);
-      const from = this.placeOf(this.#created(id));
-      return { log: this, offset, place, from, until: this.#lifted(place) };
+      const position = this.#ownPosition(revision, offset);
+      const from = this.positionOf(this.#created(id));
+      return { log: this, offset, position, from, until: this.#lifted(position) };
     });
   }
 
@@ -208,7 +213,7 @@ export class ShownLog {
   get gaps(): Gap[] {
     const { ends, begins: from, path } = this;
     const { head } = this.of.streams ?? {};
-    const whole = [{ log: this, from, until: (ends ?? "") + LAST_PLACE, what: path }];
+    const whole = [{ log: this, from, until: (ends ?? "") + LAST_POSITION, what: path }];
     if (this.#above?.log.of.hasLost(this.#above.link)) return whole;
     // The cursor has the floor of the reader's own task.
     const names = this.#above ? [LINKS, this.#name] : [LINKS];
@@ -230,12 +235,14 @@ export class ShownLog {
     return this.of.streams?.records.get(part)?.createRevision ?? 0;
   }
 
-  #ownPlace(revision: Revision, offset = ""): string {
+  #ownPosition(revision: Revision, offset = ""): string {
     return revisionText(revision) + this.digest + offset;
   }
 
-  #lifted(place: string): string {
-    if (!this.#above) return place;
-    return this.#above.log.#lifted(place > this.#linkPlace ? place : this.#linkPlace + place);
+  #lifted(position: string): string {
+    if (!this.#above) return position;
+    return this.#above.log.#lifted(
+      position > this.#linkPosition ? position : this.#linkPosition + position,
+    );
   }
 }

@@ -1,7 +1,7 @@
 /** The logs of all tasks that one reader follows. No call visits a log that it does not concern. */
 import { Heap } from "../base/collections/heap.ts";
 import type { ShownTask } from "../task/steps/shown-tasks.ts";
-import { LAST_PLACE, ShownLog } from "./shown-log.ts";
+import { LAST_POSITION, ShownLog } from "./shown-log.ts";
 
 /** A tree of logs, which also knows their order. Call {@link moved} after each change of a log. */
 export class ShownLogs {
@@ -11,9 +11,9 @@ export class ShownLogs {
   readonly #below = new Map<ShownLog, Map<string, ShownLog>>();
   /** A task that counts again has several links, and so several logs. */
   readonly #byTask = new Map<string, Set<ShownLog>>();
-  /** An item counts only while `#places` has its key for its log. */
+  /** An item counts only while `#positions` has its key for its log. */
   readonly #order = new Heap<{ readonly key: string; readonly log: ShownLog }>();
-  readonly #places = new Map<ShownLog, string>();
+  readonly #positions = new Map<ShownLog, string>();
   readonly #filled = new Set<ShownLog>();
 
   constructor(task: ShownTask, name: string) {
@@ -33,7 +33,7 @@ export class ShownLogs {
   /** The log with the lowest next place, if any has one. */
   get first(): ShownLog | undefined {
     for (let item = this.#order.first; item; item = this.#order.first) {
-      if (this.#places.get(item.log) === item.key) return item.log;
+      if (this.#positions.get(item.log) === item.key) return item.log;
       this.#order.removeFirst();
     }
     return undefined;
@@ -49,8 +49,8 @@ export class ShownLogs {
 
   moved(log: ShownLog): void {
     const key = log.next;
-    if (key !== LAST_PLACE && key !== this.#places.get(log)) this.#order.add({ key, log });
-    this.#places.set(log, key);
+    if (key !== LAST_POSITION && key !== this.#positions.get(log)) this.#order.add({ key, log });
+    this.#positions.set(log, key);
     if (log.entries.length > 0) this.#filled.add(log);
     else this.#filled.delete(log);
   }
@@ -88,7 +88,7 @@ export class ShownLogs {
   #remove(log: ShownLog, touched: Set<ShownLog>): void {
     touched.add(log);
     for (const each of this.#below.get(log)?.values() ?? []) this.#remove(each, touched);
-    for (const each of [this.#below, this.#places, this.#filled]) each.delete(log);
+    for (const each of [this.#below, this.#positions, this.#filled]) each.delete(log);
     const others = this.#byTask.get(log.of.id);
     others?.delete(log);
     if (others?.size === 0) this.#byTask.delete(log.of.id);

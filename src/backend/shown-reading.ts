@@ -63,8 +63,8 @@ export class ShownReading {
     this.#name = name;
     this.#logs = new ShownLogs(new ShownTask(task.id, task), name);
     this.#root = this.#logs.root;
-    this.#resumedAt = deps.cursor.place;
-    this.#unproven = [deps.cursor.place, deps.cursor.placeAhead];
+    this.#resumedAt = deps.cursor.position;
+    this.#unproven = [deps.cursor.position, deps.cursor.positionAhead];
   }
 
   /** Takes entries from the watch: all that have come after `since` and the last call. */
@@ -79,7 +79,7 @@ export class ShownReading {
   /** The events that come before an entry of the reader's own task. */
   async *before({ key, modRevision }: Entry, since: Revision): Events {
     if (this.#known < modRevision) this.#missed(since);
-    yield* this.#until(this.#root.placeOf(modRevision, parseStreamEntryKey(key).offset));
+    yield* this.#until(this.#root.positionOf(modRevision, parseStreamEntryKey(key).offset));
   }
 
   /** The events that are known, once the reader has all of its own up to `since`. */
@@ -111,12 +111,12 @@ export class ShownReading {
     for (;;) {
       if (this.#root.of.hasStale || this.#changed.length > 0) await this.#refresh();
       const reset = this.#resets.at(-1);
-      const place = reset && reset.place < end ? reset.place : end;
+      const position = reset && reset.position < end ? reset.position : end;
       const lowest = this.#logs.first;
-      const first = lowest && lowest.next < place ? lowest : undefined;
+      const first = lowest && lowest.next < position ? lowest : undefined;
       if (first?.entries.length) yield* this.#eventsOf(first);
       else if (first) await this.#readPage(first);
-      else if (place < end) yield* this.#reset(this.#resets.pop() as ShownReset);
+      else if (position < end) yield* this.#reset(this.#resets.pop() as ShownReset);
       else return void this.#moveTo(end);
     }
   }
@@ -129,44 +129,45 @@ export class ShownReading {
     if (root.settle(this.#known)) read.add(root);
     if (root.isRemoved(this.#known)) throw new TaskNotFoundError(root.id);
     this.#follow(read);
-    const gaps = this.#gapsAt(cursor.place);
+    const gaps = this.#gapsAt(cursor.position);
     if (gaps !== cursor.gaps && !(cursor.isFresh && this.#isFresh)) throw cursor.tooOld();
     cursor.gaps = gaps;
     for (const { digest, offset } of this.#unproven.splice(0).flatMap(eventsAt)) {
       if (!(await this.#wasStored(digest, offset))) throw cursor.lost();
     }
-    cursor.placeAhead = this.#resetAhead(cursor.place);
+    cursor.positionAhead = this.#resetAhead(cursor.position);
   }
 
   /** Updates the logs of the tasks that were read or have changed, and what lies ahead in them. */
   #follow(read: ReadonlySet<ShownTask>): void {
-    const { place } = this.#deps.cursor;
+    const { position } = this.#deps.cursor;
     const logs = this.#logs;
     const touched = new Set<ShownLog>();
     for (const task of read) {
-      for (const log of logs.ofTask(task.id)) if (log.of === task) logs.update(log, place, touched);
+      for (const log of logs.ofTask(task.id))
+        if (log.of === task) logs.update(log, position, touched);
     }
     const changes = this.#changed.splice(0);
-    for (const { log, part } of changes) logs.updateLink(log, part, place, touched);
+    for (const { log, part } of changes) logs.updateLink(log, part, position, touched);
     const updated = [...touched].filter((log) => logs.has(log));
     const parts = changes.filter(({ log }) => !touched.has(log) && logs.has(log));
     const isKept = ({ log }: { log: ShownLog }) => !touched.has(log);
     this.#resets = [
       ...this.#resets.filter(isKept),
-      ...updated.flatMap((log) => log.resetsAfter(place)),
+      ...updated.flatMap((log) => log.resetsAfter(position)),
     ].sort(latestFirst);
     this.#hidings = [
       ...this.#hidings.filter(isKept),
       ...updated.flatMap((log) => log.hidings()),
       ...parts.flatMap(({ log, part }) => log.hidings([part])),
     ]
-      .filter(({ until }) => until > place)
+      .filter(({ until }) => until > position)
       .sort(latestFirst);
     const grown = new Set(parts.map(({ log }) => log));
     this.#gaps = [
       ...this.#gaps.filter((gap) => isKept(gap) && !grown.has(gap.log)),
       ...[...updated, ...grown].flatMap((log) => log.gaps),
-    ].filter(({ until }) => until > place);
+    ].filter(({ until }) => until > position);
   }
 
   async #wasStored(digest: string, offset: string): Promise<boolean> {
@@ -178,10 +179,10 @@ export class ShownReading {
   }
 
   /** The place of the newest reset for which a reader at this place has skipped chunks. */
-  #resetAhead(place: string): string {
+  #resetAhead(position: string): string {
     const isAhead = ({ log, offset, from, until }: Hiding) =>
-      from <= place && place < until && log.taken < offset;
-    return this.#hidings.find(isAhead)?.place ?? "";
+      from <= position && position < until && log.taken < offset;
+    return this.#hidings.find(isAhead)?.position ?? "";
   }
 
   get #isFresh(): boolean {
@@ -207,46 +208,46 @@ export class ShownReading {
 
   async *#eventsOf(log: ShownLog): Events {
     const { cursor, valuesIn } = this.#deps;
-    const isPast = log.next <= cursor.place;
+    const isPast = log.next <= cursor.position;
     const entry = log.take();
     this.#logs.moved(log);
     if (isPast) return;
     const { offset, part: own } = parseStreamEntryKey(entry.key);
-    const last = log.placeOf(entry.modRevision, offset);
+    const last = log.positionOf(entry.modRevision, offset);
     if (log.of.streams?.parts.get(own)?.reset === offset) yield* this.#reset(log.reset(own, last));
     const values = log.counts(own) ? await valuesIn(entry) : [];
     const [part, task, step] = [log.path + own, log.of.id, log.step];
     for (const [index, value] of values.entries()) {
       const at = shiftedOffset(offset, index + 1 - values.length);
-      if (!this.#moveTo(log.placeOf(entry.modRevision, at))) continue;
+      if (!this.#moveTo(log.positionOf(entry.modRevision, at))) continue;
       this.#yielded.add(part);
       yield { type: "chunk", value, part, task, step, cursor: cursor.text };
     }
   }
 
-  *#reset({ log, place, begins, part, task }: ShownReset): Generator<StreamEvent, void> {
-    if (!this.#moveTo(place)) return;
+  *#reset({ log, position, begins, part, task }: ShownReset): Generator<StreamEvent, void> {
+    if (!this.#moveTo(position)) return;
     if (!this.#yielded.delete(part) && begins > this.#resumedAt) return;
     yield { type: "reset", part, task, step: log.step, cursor: this.#deps.cursor.text };
   }
 
   /** Returns whether the place is new. */
-  #moveTo(place: string): boolean {
+  #moveTo(position: string): boolean {
     const { cursor } = this.#deps;
-    if (place <= cursor.place) return false;
-    cursor.place = place;
-    cursor.gaps = this.#gapsAt(place);
-    cursor.placeAhead = this.#resetAhead(place);
+    if (position <= cursor.position) return false;
+    cursor.position = position;
+    cursor.gaps = this.#gapsAt(position);
+    cursor.positionAhead = this.#resetAhead(position);
     return true;
   }
 
   /** A reader may go on as long as this stays the same: it has never had what is in these gaps. */
-  #gapsAt(place: string): string {
-    const open = this.#gaps.filter(({ from, until }) => from <= place && place < until);
+  #gapsAt(position: string): string {
+    const open = this.#gaps.filter(({ from, until }) => from <= position && position < until);
     return open.length > 0 ? digestOf(open.map(({ what }) => what).sort()).slice(0, 12) : "";
   }
 }
 
-function latestFirst(one: { place: string }, other: { place: string }): number {
-  return one.place < other.place ? 1 : -1;
+function latestFirst(one: { position: string }, other: { position: string }): number {
+  return one.position < other.position ? 1 : -1;
 }

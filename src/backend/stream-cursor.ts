@@ -16,21 +16,21 @@ export type HiddenParts = ReadonlyMap<string, string>;
 /**
  * How far a reader has got. As text it is `{stream}-{offset}`, followed by `-{floor}` while the
  * reader is below the floor at which it began: it has seen nothing that was removed before that.
- * Once the task shows a child, `_{place}_{gaps}` follows; see `shown-reading.ts`.
+ * Once the task shows a child, `_{position}_{gaps}` follows; see `shown-reading.ts`.
  *
  * A reader skips the chunks of a part that it knows to be reset. Until it gets to that reset, it
  * relies on a write that lies ahead, and that a restore may lose. So meanwhile `-{offset}` of the
- * reset follows the floor, or for a child `_{place}` follows the gaps.
+ * reset follows the floor, or for a child `_{position}` follows the gaps.
  */
 export class StreamCursor {
   /** Everything up to here is delivered or skipped. */
   offset = "";
   /** The same for the children that its task shows. */
-  place = "";
+  position = "";
   /** A digest of what was missing at that place. */
   gaps = "";
   /** The place of the newest reset ahead for which chunks of children may have been skipped. */
-  placeAhead = "";
+  positionAhead = "";
   /** Set by {@link lost}. */
   isRefuted = false;
   readonly #task: string;
@@ -52,9 +52,9 @@ export class StreamCursor {
     this.#what = `the stream ${name} of task ${id}`;
     this.#stream = digestOf([id, createRevision, name]).slice(0, 12);
     const fields = (typeof after === "string" && FORM.exec(after)) || [];
-    const [, own, place = "", gaps = "", placeAhead = ""] = fields;
+    const [, own, position = "", gaps = "", positionAhead = ""] = fields;
     const [stream, ...offsets] = own?.split("-", 5) ?? [];
-    const mayBeEmpty = [place !== "", offsets.length === 3];
+    const mayBeEmpty = [position !== "", offsets.length === 3];
     const isOffset = (text: string, at: number) => (text ? isStreamOffset(text) : mayBeEmpty[at]);
     const isValid = [1, 2, 3].includes(offsets.length) && offsets.every(isOffset);
     if (after !== undefined && !(isValid && stream === this.#stream)) {
@@ -65,7 +65,7 @@ export class StreamCursor {
       );
     }
     [this.offset = "", this.#floor = "", this.#ahead = ""] = offsets;
-    [this.place, this.gaps, this.placeAhead] = [place, gaps, placeAhead];
+    [this.position, this.gaps, this.positionAhead] = [position, gaps, positionAhead];
     this.#resumedAt = this.offset;
     this.#lastPart = this.offset;
   }
@@ -140,7 +140,7 @@ export class StreamCursor {
   get text(): string {
     const floor = this.#floor > this.offset ? this.#floor : "";
     const later = this.#ahead > this.offset ? `-${floor}-${this.#ahead}` : floor && `-${floor}`;
-    const shown = `_${this.place}_${this.gaps}${this.placeAhead && `_${this.placeAhead}`}`;
-    return `${this.#stream}-${this.offset}${later}${this.place && shown}`;
+    const shown = `_${this.position}_${this.gaps}${this.positionAhead && `_${this.positionAhead}`}`;
+    return `${this.#stream}-${this.offset}${later}${this.position && shown}`;
   }
 }

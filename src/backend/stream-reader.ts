@@ -219,7 +219,7 @@ class StreamReading {
     const { head, parts, revision } = streams;
     const known = { task: this.#task, name: this.#name, streams };
     const isKept = !unproven || (await this.#read((store) => wasStored(store, known, unproven)));
-    if (!isKept || (this.#cursor.place && !head?.shows)) throw this.#cursor.lost();
+    if (!isKept || (this.#cursor.position && !head?.shows)) throw this.#cursor.lost();
     const hidden = new Map((await this.#unsettledParts()).map((id) => [id, ""]));
     for (const [id, { reset = "", round }] of parts) {
       if (reset || round < (head?.firstRound ?? 1)) hidden.set(id, reset);

@@ -96,9 +96,9 @@ function besideThis(): URL | undefined {
 }
 
 function installed(): URL {
-  const places = [thisModule(), process.argv[1], join(process.cwd(), "program.js")];
-  for (const place of places) {
-    const found = place === undefined ? undefined : installedFor(place);
+  const locations = [thisModule(), process.argv[1], join(process.cwd(), "program.js")];
+  for (const location of locations) {
+    const found = location === undefined ? undefined : installedFor(location);
     if (found === undefined) continue;
     if (found.version === VERSION) return new URL("dist/", found.manifest);
     const versions = `version ${found.version} is installed and the bundle has ${VERSION}`;
@@ -107,10 +107,10 @@ function installed(): URL {
   throw bundled("also needs the installed package, which was not found.");
 }
 
-/** The package that an import from a module at `place` would find. */
-function installedFor(place: string): { manifest: URL; version: string } | undefined {
+/** The package that an import from a module at `location` would find. */
+function installedFor(location: string): { manifest: URL; version: string } | undefined {
   try {
-    const load = nodeModule.createRequire(place);
+    const load = nodeModule.createRequire(location);
     const { version } = load(MANIFEST) as { version: string };
     return { manifest: pathToFileURL(load.resolve(MANIFEST)), version };
   } catch {

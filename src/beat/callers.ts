@@ -56,7 +56,7 @@ import type { BeatDeps } from "./leadership.ts";
 /** Pause between two groups of tasks for an agent that still has room. */
 const PACE_MS = 1_000;
 /** Tasks released at once for an agent that has never been full. */
-const ROOM = 1_000;
+const RELEASE_MAX = 1_000;
 const STUCK_ROUNDS = 5;
 const READS_AT_ONCE = 32;
 const PROBE_MS = 2_000;
@@ -191,8 +191,8 @@ class Callers implements ActingSink {
       const { record, drained } = agent;
       const isUnreachable = this.#reports.get(name)?.incarnation === record.incarnation;
       const reported = drained ? record.freeWhileDrained : record.free;
-      const free = agent.rounds >= STUCK_ROUNDS ? ROOM : (reported ?? ROOM);
-      const most = isUnreachable ? 1 : Math.min(free, ROOM);
+      const free = agent.rounds >= STUCK_ROUNDS ? RELEASE_MAX : (reported ?? RELEASE_MAX);
+      const most = isUnreachable ? 1 : Math.min(free, RELEASE_MAX);
       const callees = [name, ...waitlistsOf(agent, waitlists).map(({ callee }) => callee)];
       const ranges = callees.map((callee) => callRange(callee, record.room?.idle !== false));
       const reserved = free < CONTESTED_SLOTS && !isUnreachable ? name : undefined;

@@ -8,7 +8,7 @@
 import type { Runtime } from "../base/async/loop.ts";
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { idPrefixAt } from "../base/time/ids.ts";
-import { handKeyOf, isUnlisted, listsTask, relist } from "../broker/moves/relist.ts";
+import { inFlightKeyOf, isUnlisted, listsTask, relist } from "../broker/moves/relist.ts";
 import { isReclaimed } from "../broker/moves/rescue-grace.ts";
 import { rescueWorker } from "../broker/moves/rescue-worker.ts";
 import type { KeyRange } from "../store/range.ts";
@@ -54,7 +54,7 @@ export async function orphansIn(store: Store, { groups }: TasksRead): Promise<Or
   const found = await mapConcurrent(running, async ({ id, state, revision }) => {
     const { worker } = state;
     if (worker === undefined) return [];
-    if (listsTask(await getOnce(handKeyOf(state)), id)) {
+    if (listsTask(await getOnce(inFlightKeyOf(state)), id)) {
       const isAlive = (await getOnce(workerKey(worker))) || (await isReclaimed(store, state));
       return isAlive ? [] : [{ id, worker, isListed: true }];
     }

@@ -11,7 +11,7 @@
  */
 import { pause } from "../base/async/loop.ts";
 import { rescueWorker, workersWithTraces } from "../broker/moves/rescue-worker.ts";
-import { handRange, signalRange, WORKERS_RANGE, workerKey } from "../task/keys/keyspace.ts";
+import { inFlightRange, signalRange, WORKERS_RANGE, workerKey } from "../task/keys/keyspace.ts";
 import { AuditWhenChanged } from "../task/read/audit-when-changed.ts";
 import { handoverOf } from "./handover.ts";
 import type { Leadership } from "./leadership.ts";
@@ -49,7 +49,7 @@ export async function runRescueAudit(
   };
   // Brief leaders share the pause below. Only workers can tell an outage from a crash.
   if (handover.mayBeBrief && !signal.aborted) await audit(AUDIT_MS);
-  const ranges = [WORKERS_RANGE, handRange(), signalRange()];
+  const ranges = [WORKERS_RANGE, inFlightRange(), signalRange()];
   const audits = new AuditWhenChanged(store, beat.clock, ranges);
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.

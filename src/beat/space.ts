@@ -80,11 +80,11 @@ async function adjust(
   who: { readonly at: number; readonly leader: string },
 ): Promise<void> {
   const closed = await store.get(ADMISSION_KEY);
-  if (closed && (!usage || hasRoom(usage, OPEN_SHARE))) {
+  if (closed && (!usage || hasSpace(usage, OPEN_SHARE))) {
     const guards = [keyUnchanged(ADMISSION_KEY, closed.modRevision)];
     const [result] = await store.commit([{ guards, writes: [del(ADMISSION_KEY)] }]);
     if (result?.applied) announce(true, usage);
-  } else if (!closed && usage && !hasRoom(usage, CLOSE_SHARE)) {
+  } else if (!closed && usage && !hasSpace(usage, CLOSE_SHARE)) {
     const value = encodeRecord({ ...usage, ...who } satisfies AdmissionRecord);
     const [result] = await store.commit([
       {
@@ -98,7 +98,7 @@ async function adjust(
 }
 
 /** Whether less than `shareMax` is used, and the file is not near the quota. */
-export function hasRoom(usage: StoreUsage, shareMax: number): boolean {
+export function hasSpace(usage: StoreUsage, shareMax: number): boolean {
   const { fileBytes, quotaBytes } = usage;
   const reserve = Math.min(FILE_RESERVE_BYTES, FILE_RESERVE_SHARE * quotaBytes);
   return usedShare(usage) < shareMax && fileBytes < quotaBytes - reserve;

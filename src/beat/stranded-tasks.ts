@@ -59,8 +59,8 @@ export async function findStrandedTasks(
   const damaged: TaskRecords[] = [];
   const orphans: OrphanedTask[] = [];
   const ranges = [...searchRanges(now)];
-  const hasRoom = () => tasks.length + damaged.length + orphans.length < CANDIDATES_MAX;
-  for (let keys = 0; ranges[0] && keys < keysMax && hasRoom(); ) {
+  const hasCapacity = () => tasks.length + damaged.length + orphans.length < CANDIDATES_MAX;
+  for (let keys = 0; ranges[0] && keys < keysMax && hasCapacity(); ) {
     const page = await readTasks(reader, ranges[0], PAGE_KEYS);
     orphans.push(...(await orphansIn(store, page)));
     const reads = page.groups.map(({ id, entries }) => joinRecords(id, entries, page.revision));

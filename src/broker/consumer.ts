@@ -26,7 +26,7 @@ import { clampPercent, detailOf, percentIn, progressPart } from "../task/attempt
 import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { AttemptStaleError, failureOf, TaskNotFoundError } from "../task/failure.ts";
-import { handKey, workerKey } from "../task/keys/keyspace.ts";
+import { inFlightKey, workerKey } from "../task/keys/keyspace.ts";
 import { usesSeeds } from "../task/processes/known-layout.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { refusedKey } from "../task/processes/stopping-key.ts";
@@ -49,7 +49,7 @@ import { endedBy } from "./moves/over.ts";
 import { Parents } from "./moves/parents.ts";
 import { freePermits, freeUnusedStart, permitsIn } from "./moves/permits.ts";
 import { settleRefused } from "./moves/refused-takes.ts";
-import { forgetHandPart, outcomeUnknown } from "./moves/rescue.ts";
+import { forgetInFlightPart, outcomeUnknown } from "./moves/rescue.ts";
 import { isTooLate, mayPass, type TakerFacts, takeBatch, waiterOf } from "./moves/take.ts";
 import { readQueueSettings } from "./queues/queue-settings.ts";
 
@@ -174,7 +174,7 @@ export class Consumer {
     if (costs) await costs.close();
     // If this delete fails, the entry lists tasks that are not held, which is harmless. Without a
     // session nothing was found out, so the rescuer needs the entry.
-    const forget = { guards: [], writes: [del(handKey(worker, batch))] };
+    const forget = { guards: [], writes: [del(inFlightKey(worker, batch))] };
     if (!late.isGone) this.#store.commit([forget]).catch(() => {});
     const [heldBack] = take.heldBack(results);
     const isOver = heldBack?.over && (await endedBy(this.#store, heldBack.over));
@@ -195,7 +195,7 @@ export class Consumer {
     cancel();
     await open?.session.close();
     const { worker = "" } = open ?? {};
-    const refused = forgetHandPart(refusedKey(worker), worker);
+    const refused = forgetInFlightPart(refusedKey(worker), worker);
     if (this.#refusedAt.get(worker)) await this.#store.commit([refused]).catch(() => {});
   }
 
@@ -274,7 +274,7 @@ export class Consumer {
       spec,
       seeds: usesSeeds(this.#store),
       parents: this.#parents,
-      also: [del(handKey(attempt.state.worker as string, attempt.state.hand as number))],
+      also: [del(inFlightKey(attempt.state.worker as string, attempt.state.hand as number))],
     });
     const finish = async (outcome: Outcome, signal = this.#closing.signal) => {
       const commit: EndingCommit = async (ending, parent) => {

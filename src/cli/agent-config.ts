@@ -92,7 +92,7 @@ export function unitNotes(file: ConfigFile, inUse: (path: FieldPath) => boolean)
     if (typeof value !== "number" && typeof value !== "string") return [];
     const meaning = impliedDuration(value, "", '"');
     const setting = `"${path.at(-1)}": ${shown(value)}`;
-    return meaning === undefined ? [] : [`${file.placeOf(field)}: ${setting} means ${meaning}`];
+    return meaning === undefined ? [] : [`${file.locationOf(field)}: ${setting} means ${meaning}`];
   });
 }
 

@@ -57,7 +57,7 @@ export class ConfigFile {
         fields.set(key, field);
         if (value !== null) return;
         throw new ConfigFileError(
-          `${this.placeOf(field)}: "${path.join(".")}" cannot be null. Set it, or remove it.`,
+          `${this.locationOf(field)}: "${path.join(".")}" cannot be null. Set it, or remove it.`,
         );
       },
     });
@@ -70,7 +70,7 @@ export class ConfigFile {
   }
 
   /** Such as `Line 3 of agent.json`. */
-  placeOf(field: ConfigField | undefined): string {
+  locationOf(field: ConfigField | undefined): string {
     return field === undefined ? this.name : `Line ${field.line} of ${this.name}`;
   }
 
@@ -100,9 +100,9 @@ export class ConfigFile {
   /** Adds the file and the line to an error about a field at or below `parent`. */
   error(error: unknown, parent: FieldPath = [], subject = ""): unknown {
     if (!isEtaskError(error) || error instanceof ConfigFileError) return error;
-    const place = this.placeOf(this.fieldOf(error.message, parent));
+    const location = this.locationOf(this.fieldOf(error.message, parent));
     const message = error.message.replace(/^[\w.-]+(?= (must|cannot|contains|has no) )/, '"$&"');
-    return new ConfigFileError(`${place}${subject}: ${message}`, { cause: error });
+    return new ConfigFileError(`${location}${subject}: ${message}`, { cause: error });
   }
 
   /** Calls `read`, and adds the file and the line to its error. */

@@ -27,8 +27,8 @@ const INSTALLED = { "node_modules/etask/a": "", "node_modules/tsx/a": "" };
 test("init: a folder without code becomes a package of ES modules in TypeScript", async () => {
   // What `npm init -y` writes, which nobody decided on.
   const manifest = '{\n  "name": "shop",\n  "type": "commonjs"\n}\n';
-  await using place = await makeFolder({ "package.json": manifest, "README.md": "# Shop" });
-  const { files, next } = await initProject(place.folder);
+  await using folder = await makeFolder({ "package.json": manifest, "README.md": "# Shop" });
+  const { files, next } = await initProject(folder.folder);
   expect(files).toEqual({
     "tasks.ts": "created",
     "producer.ts": "created",
@@ -37,28 +37,28 @@ test("init: a folder without code becomes a package of ES modules in TypeScript"
     ".gitignore": "created",
   });
   expect(next).toEqual(["npm install", "npm run worker", "npm run producer"]);
-  expect(JSON.parse(await place.read("package.json"))).toMatchObject({
+  expect(JSON.parse(await folder.read("package.json"))).toMatchObject({
     name: "shop",
     type: "module",
     etask: { app: "tasks.ts", envFiles: [".env.local", ".env"] },
     scripts: { worker: "etask worker", producer: "tsx --import etask/env producer.ts" },
-    dependencies: { etask: `file:${relative(place.folder, ROOT)}` },
+    dependencies: { etask: `file:${relative(folder.folder, ROOT)}` },
     devDependencies: { tsx: expect.stringMatching(/^\^\d/) },
   });
-  expect(await place.read("producer.ts")).toContain('from "./tasks.ts"');
-  expect(await place.read(".gitignore")).toBe("node_modules/\n.etask/\n");
+  expect(await folder.read("producer.ts")).toContain('from "./tasks.ts"');
+  expect(await folder.read(".gitignore")).toBe("node_modules/\n.etask/\n");
 });
 
 test("init: what package.json asks for already is fetched, not replaced", async () => {
   const manifest = '{"type":"module","dependencies":{"etask":"^1.0.0"}}';
-  await using place = await makeFolder({ "package.json": manifest, "a.js": "", "yarn.lock": "" });
-  expect((await initProject(place.folder)).next[0]).toBe("yarn install");
-  expect(JSON.parse(await place.read("package.json")).dependencies).toEqual({ etask: "^1.0.0" });
+  await using folder = await makeFolder({ "package.json": manifest, "a.js": "", "yarn.lock": "" });
+  expect((await initProject(folder.folder)).next[0]).toBe("yarn install");
+  expect(JSON.parse(await folder.read("package.json")).dependencies).toEqual({ etask: "^1.0.0" });
 });
 
 test("init: again it changes nothing and says the same", async () => {
-  await using place = await makeFolder({});
-  const first = await initProject(join(place.folder, "new", "folder"));
+  await using folder = await makeFolder({});
+  const first = await initProject(join(folder.folder, "new", "folder"));
   const again = await initProject(first.folder);
   expect(again.next).toEqual(first.next);
   expect(new Set(Object.values(again.files))).toEqual(new Set(["kept"]));
@@ -66,14 +66,14 @@ test("init: again it changes nothing and says the same", async () => {
 
 test("init: a project keeps its files, its format, its language and its kind of modules", async () => {
   const manifest = '{\r\n\t"files": ["a", "b"],\r\n\t"scripts": { "worker": "mine" }\r\n}';
-  await using place = await makeFolder({
+  await using folder = await makeFolder({
     ...INSTALLED,
     "package.json": manifest,
     ".gitignore": "dist",
     "index.js": "",
     "tasks.mjs": "// mine",
   });
-  const { files, next } = await initProject(place.folder);
+  const { files, next } = await initProject(folder.folder);
   expect(files).toEqual({
     "etask-tasks.mjs": "created",
     "etask-producer.mjs": "created",
@@ -81,7 +81,7 @@ test("init: a project keeps its files, its format, its language and its kind of 
     ".gitignore": "changed",
   });
   expect(next).toEqual(["npm run etask:worker", "npm run producer"]);
-  expect(await place.read("package.json")).toBe(
+  expect(await folder.read("package.json")).toBe(
     manifest.replace(
       '{ "worker": "mine" }',
       '{\r\n\t\t"worker": "mine",\r\n\t\t"etask:worker": "etask worker",' +
@@ -90,63 +90,63 @@ test("init: a project keeps its files, its format, its language and its kind of 
         '\r\n\t\t"envFiles": [\r\n\t\t\t".env.local",\r\n\t\t\t".env"\r\n\t\t]\r\n\t}',
     ),
   );
-  expect(await place.read(".gitignore")).toBe("dist\n.etask/\n");
-  expect(await place.read("tasks.mjs")).toBe("// mine");
+  expect(await folder.read(".gitignore")).toBe("dist\n.etask/\n");
+  expect(await folder.read("tasks.mjs")).toBe("// mine");
 });
 
 test("init: in a CommonJS project in TypeScript, files are ES modules that any compiler takes", async () => {
-  await using place = await makeFolder({
+  await using folder = await makeFolder({
     ...INSTALLED,
     "node_modules/@types/node/a": "",
     "package.json": "{}",
     "tsconfig.json": "{}",
     "src/index.ts": "",
   });
-  const { files, next } = await initProject(place.folder);
+  const { files, next } = await initProject(folder.folder);
   expect(files["tsconfig.json"]).toBe("kept");
   expect(next).toEqual(["npm run worker", "npm run producer"]);
-  const producer = await place.read("src/producer.mts");
+  const producer = await folder.read("src/producer.mts");
   expect(producer).toContain('from "./tasks.mjs"');
   expect(producer).not.toMatch(/^(await|const)/m);
-  expect((await initProject(place.folder, "js")).files["src/producer.mjs"]).toBe("created");
+  expect((await initProject(folder.folder, "js")).files["src/producer.mjs"]).toBe("created");
 });
 
 test("init: in the other language it mends the scripts that it wrote, and no others", async () => {
-  await using place = await makeFolder(INSTALLED);
-  await initProject(place.folder, "js");
-  const scripts = async () => JSON.parse(await place.read("package.json")).scripts;
+  await using folder = await makeFolder(INSTALLED);
+  await initProject(folder.folder, "js");
+  const scripts = async () => JSON.parse(await folder.read("package.json")).scripts;
   expect(await scripts()).toEqual({
     worker: "etask worker",
     producer: "node --import etask/env producer.js",
   });
-  await initProject(place.folder, "ts");
+  await initProject(folder.folder, "ts");
   expect(await scripts()).toEqual({
     worker: "etask worker",
     producer: "tsx --import etask/env producer.ts",
   });
-  expect(JSON.parse(await place.read("package.json")).etask.app).toBe("tasks.ts");
+  expect(JSON.parse(await folder.read("package.json")).etask.app).toBe("tasks.ts");
 });
 
 test("init: another recorded module stays, and gets no env files", async () => {
-  await using place = await makeFolder({ "package.json": '{ "etask": { "app": "queue.ts" } }' });
-  await initProject(place.folder);
-  const { scripts, etask } = JSON.parse(await place.read("package.json"));
+  await using folder = await makeFolder({ "package.json": '{ "etask": { "app": "queue.ts" } }' });
+  await initProject(folder.folder);
+  const { scripts, etask } = JSON.parse(await folder.read("package.json"));
   expect(scripts.worker).toBe("etask worker --app tasks.ts");
   expect(etask).toEqual({ app: "queue.ts" });
 });
 
 test("init: a project that depends on typescript gets TypeScript", async () => {
   const manifest = '{ "type": "module", "devDependencies": { "typescript": "5" } }';
-  await using place = await makeFolder({ ...INSTALLED, "package.json": manifest, "src/a.ts": "" });
-  expect((await initProject(place.folder)).files).toMatchObject({ "src/tasks.ts": "created" });
+  await using folder = await makeFolder({ ...INSTALLED, "package.json": manifest, "src/a.ts": "" });
+  expect((await initProject(folder.folder)).files).toMatchObject({ "src/tasks.ts": "created" });
 });
 
 test("init: a package.json that is not JSON is refused before anything is written", async () => {
-  await using place = await makeFolder({ "package.json": '{\n  "name": "shop",\n}' });
+  await using folder = await makeFolder({ "package.json": '{\n  "name": "shop",\n}' });
   const message = "package.json must be JSON; line 2, column 17: trailing comma.";
-  await expect(initProject(place.folder)).rejects.toMatchObject({ message });
-  await expect(place.read("tasks.ts")).rejects.toMatchObject({ code: "ENOENT" });
-  const file = join(place.folder, "package.json");
+  await expect(initProject(folder.folder)).rejects.toMatchObject({ message });
+  await expect(folder.read("tasks.ts")).rejects.toMatchObject({ code: "ENOENT" });
+  const file = join(folder.folder, "package.json");
   await expect(initProject(file)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
 });
 
@@ -159,10 +159,10 @@ test.each([
   ["tasks.mts", { "tsconfig.json": BUNDLER, "tasks.mts": "", "producer.mts": "" }],
   ["tasks.mts", { "tsconfig.json": BUNDLER, "package.json": '{"etask":{"app":"tasks.mts"}}' }],
 ])("init: a CommonJS project with a bundler gets %s, case %#", async (app, files) => {
-  await using place = await makeFolder({ "package.json": "{}", ...files });
-  await initProject(place.folder);
-  expect(JSON.parse(await place.read("package.json")).etask.app).toBe(app);
-  expect(await place.read(app.replace("tasks", "producer"))).not.toMatch(/^(await|const)/m);
+  await using folder = await makeFolder({ "package.json": "{}", ...files });
+  await initProject(folder.folder);
+  expect(JSON.parse(await folder.read("package.json")).etask.app).toBe(app);
+  expect(await folder.read(app.replace("tasks", "producer"))).not.toMatch(/^(await|const)/m);
 });
 
 test.each([
@@ -175,14 +175,14 @@ test.each([
   ["bun", { "web/bun.lockb": "", "web/yarn.lock": "" }],
   ["npm", { "yarn.lock": "" }],
 ])("init: advises %s beside %j", async (manager, files) => {
-  await using place = await makeFolder({ "web/package.json": "{}", ...files });
-  const { next } = await initProject(join(place.folder, "web"));
+  await using folder = await makeFolder({ "web/package.json": "{}", ...files });
+  const { next } = await initProject(join(folder.folder, "web"));
   expect(next).toEqual(["install", "run worker", "run producer"].map((to) => `${manager} ${to}`));
 });
 
 test("init: under Plug'n'Play, what is declared counts as installed", async () => {
   const manifest = '{ "dependencies": { "etask": "1" } }';
-  await using place = await makeFolder({ "package.json": manifest, ".pnp.cjs": "", "a.js": "" });
-  expect((await initProject(place.folder)).next).toEqual(["yarn run worker", "yarn run producer"]);
-  expect((await initProject(place.folder, "ts")).next[0]).toBe("yarn install");
+  await using folder = await makeFolder({ "package.json": manifest, ".pnp.cjs": "", "a.js": "" });
+  expect((await initProject(folder.folder)).next).toEqual(["yarn run worker", "yarn run producer"]);
+  expect((await initProject(folder.folder, "ts")).next[0]).toBe("yarn install");
 });

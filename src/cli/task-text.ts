@@ -24,11 +24,11 @@ export function taskTable(tasks: readonly TaskView[], now: number): [string[], s
     Math.max(...[titles, ...rows].map((row) => row[column]?.length ?? 0)),
   );
   const used = widths.reduce((sum, width) => sum + width + 2, 0);
-  const room = Math.max(DETAIL_WIDTH_MIN, TABLE_WIDTH - used);
+  const available = Math.max(DETAIL_WIDTH_MIN, TABLE_WIDTH - used);
   const details = tasks.map((task) => {
     const [node, detail] = [nodeText(task), detailOf(task, now)];
     // The node is never cut off.
-    const width = Math.max(room, node.length + 3);
+    const width = Math.max(available, node.length + 3);
     return shortened([node, detail].filter(Boolean).join(": "), width);
   });
   const tags = tasks.map((task) => shortened(tagWords(task.tags).join(" "), TAGS_WIDTH_MAX));
@@ -186,13 +186,13 @@ function failureLines(failure: TaskFailure): string[] {
     failureLines(inner).map((line, index) => (index ? line : `${why} ${line}`));
   // A stack starts with the name and the message, which may have several lines.
   const messageAt = stack.indexOf(message);
-  const places = messageAt < 0 ? stack : stack.slice(messageAt + message.length);
+  const frames = messageAt < 0 ? stack : stack.slice(messageAt + message.length);
   return [
     ...failureText(failure).split("\n"),
-    ...places
+    ...frames
       .split("\n")
       .slice(1)
-      .map((place) => `  ${place.trim()}`),
+      .map((frame) => `  ${frame.trim()}`),
     ...errors.flatMap((each) => within("inner error:", each)),
     ...(cause ? within("caused by", cause) : []),
   ];

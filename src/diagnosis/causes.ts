@@ -109,7 +109,7 @@ export function errorTrait(error: TaskFailure): string {
 }
 
 /** Where a task is. */
-export function placeTraits({ name, queue, state, worker }: TaskView): string[] {
+export function locationTraits({ name, queue, state, worker }: TaskView): string[] {
   return [`type ${name}`, `queue ${queue}`, `state ${state}`, `worker ${worker}`];
 }
 

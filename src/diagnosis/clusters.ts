@@ -13,7 +13,7 @@ import type { Look } from "../broker/why/changes.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
 import { failureText } from "../task/failure.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
-import { placeText } from "../task/keys/worker-name.ts";
+import { locationText } from "../task/keys/worker-name.ts";
 import {
   clusterOf,
   clustersSharing,
@@ -143,17 +143,17 @@ function factsOf(
   task: TaskView | undefined,
 ): FindingFacts {
   const { kind, subject, rows } = cluster;
-  const place = `${kind} ${subject}`;
+  const location = `${kind} ${subject}`;
   const explains = [cluster, ...alike].map((each) => [
     "failing",
-    place,
+    location,
     `type ${each.rows[0]?.name}`,
   ]);
   const error = task && failureIn(task, cluster);
-  if (error && codesOf(error).length > 0) explains.push([place, errorTrait(error)]);
+  if (error && codesOf(error).length > 0) explains.push([location, errorTrait(error)]);
   if (kind === "release")
     explains.push(...rows.map(({ worker }) => ["code replay-failed", `worker ${worker.id}`]));
-  const traits = kind === "node" && isUnreached(error) ? [place, "unreached"] : [];
+  const traits = kind === "node" && isUnreached(error) ? [location, "unreached"] : [];
   return { explains, traits, failure: error };
 }
 
@@ -176,17 +176,17 @@ async function findingOf(
   const stored = (await readOutlines(scene.store, worst.tasks)).find(Boolean);
   const view = stored && viewOf(stored);
   const task = stored && scene.see(viewOf(stored));
-  const [place, advice] = await placeOf(scene, cluster, worst, task);
+  const [location, advice] = await describeLocation(scene, cluster, worst, task);
   const share = ({ failed, succeeded }: OutcomeTally) =>
     `${failed.toLocaleString("en")} of ${(failed + succeeded).toLocaleString("en")}`;
   const failure = task && failureIn(task, cluster);
-  const isPlace = kind === "node" || kind === "worker";
+  const isLocation = kind === "node" || kind === "worker";
   const statement: ProblemStatement = {
-    headline: `attempts of ${worst.name} are failing ${place}`,
+    headline: `attempts of ${worst.name} are failing ${location}`,
     cause:
       `Recently ${share(sumOfTallies(rows))} have failed, ` +
       `against ${share(others)} others${failure ? `: ${failureText(failure)}` : ""}`,
-    subject: isPlace ? { kind, name: cluster.subject } : { kind: "type", name: worst.name },
+    subject: isLocation ? { kind, name: cluster.subject } : { kind: "type", name: worst.name },
   };
   const example = view && { task: view.id, queue: view.queue };
   return {
@@ -198,12 +198,12 @@ async function findingOf(
 }
 
 /** Where the attempts of a cluster fail, and what to do about it. */
-async function placeOf(
+async function describeLocation(
   { store }: Scene,
   { kind, subject }: FailureCluster,
   { worker, tasks }: OutcomeRow,
   task: TaskView | undefined,
-): Promise<[place: string, advice: Advice]> {
+): Promise<[location: string, advice: Advice]> {
   switch (kind) {
     case "release": {
       const words = ["Roll it back, or deploy a fix", ". For its workers, run:"] as const;
@@ -211,7 +211,7 @@ async function placeOf(
     }
     case "worker":
       return [
-        `on worker ${placeText(worker)}`,
+        `on worker ${locationText(worker)}`,
         "Stop this worker, so that the others take its tasks. Then check its host and settings. " +
           "Queues and task types that only it serves wait meanwhile.",
       ];

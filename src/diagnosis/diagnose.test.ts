@@ -3,7 +3,7 @@ import { diagnose } from "../../test/support/diagnose.ts";
 import { viewHeldWork } from "../broker/why/why-queue.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
-import { handKey, taskKey, workerKey } from "../task/keys/keyspace.ts";
+import { inFlightKey, taskKey, workerKey } from "../task/keys/keyspace.ts";
 import { readyKey, sequenceTime } from "../task/keys/ready-keys.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { createVirtualClock } from "../testing/virtual-clock.ts";
@@ -41,7 +41,7 @@ function setup() {
       await write(taskKey(id, "spec"), { ...spec, id, queue: "default" });
       const state = { state: "running", attempt: 1, worker, hand: 1, at: 1 };
       await write(taskKey(id, "state"), state);
-      await write(handKey(worker, 1), { queues: { default: [id] } });
+      await write(inFlightKey(worker, 1), { queues: { default: [id] } });
     },
     problems: (options?: DiagnoseOptions) =>
       diagnose(store, clock, options).then((all) => all.filter(({ check }) => check !== "beat")),

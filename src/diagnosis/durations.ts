@@ -19,7 +19,7 @@ import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
-import { placeTraits } from "./causes.ts";
+import { locationTraits } from "./causes.ts";
 import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 import { checkHeldCalls } from "./held-calls.ts";
 import { readExisting, readFirst } from "./light-reads.ts";
@@ -110,7 +110,7 @@ async function lateFinding(
   const advised = withRemedy(reason, cancel?.remedy ?? usual);
   const explains = code === "running" ? own.map((each) => [`stalled behind ${each.task.id}`]) : [];
   // A wait for a signal or a snooze does not end when other tasks of its type move again.
-  const traits = code === "late" || code === "running" ? placeTraits(viewOf(task)) : [];
+  const traits = code === "late" || code === "running" ? locationTraits(viewOf(task)) : [];
   return [
     {
       ...warning(

@@ -147,8 +147,8 @@ function endOf(entry: Entry, more: boolean): End | undefined {
   const failed = parseFailedKey(entry.key);
   const letter = failed && readOr(entry, decodeFailed);
   const { name } = (failed ? letter : readOr(entry, decodeDue)) ?? {};
-  const place = failed ?? parseTroubleKey(entry.key);
-  if (!place || name === undefined) return undefined;
+  const parsed = failed ?? parseTroubleKey(entry.key);
+  if (!parsed || name === undefined) return undefined;
   const code = failed ? ("failed" as const) : ("expired" as const);
   const { reason, error: failure } = letter ?? {};
   const error = failure && filteredKindOf(failure, reason);
@@ -156,5 +156,5 @@ function endOf(entry: Entry, more: boolean): End | undefined {
   const kind = error && !isUnknown ? ` ${digestOf(error)}` : "";
   const subject = `${name} ${isUnknown ? "unknown" : (reason ?? code)}${kind}`;
   const hasBegun = letter?.began !== undefined;
-  return { ...place, name, code, reason, failure, error, isUnknown, hasBegun, subject, more };
+  return { ...parsed, name, code, reason, failure, error, isUnknown, hasBegun, subject, more };
 }

@@ -2,11 +2,11 @@ import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellWord } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
-import { placeText } from "../task/keys/worker-name.ts";
+import { locationText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
-import { placeTraits } from "./causes.ts";
+import { locationTraits } from "./causes.ts";
 import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
 
 const READS_MAX = 20;
@@ -33,7 +33,7 @@ export async function checkKeyWaits(
     `(${few(tasks.map(({ name }) => name))}${tags[0] ? `; tags: ${few(tags)}` : ""})`;
   const effect =
     `Such tasks cannot end, and hold slots for queue ${queue} on ` +
-    few(held.map(({ worker }) => placeText(worker)));
+    few(held.map(({ worker }) => locationText(worker)));
   const statement = { headline, details: [effect], subject: { kind: "type", count } } as const;
   const advice = advise(
     [
@@ -43,7 +43,7 @@ export async function checkKeyWaits(
     ],
     `etask tasks why ${shellWord(id)}`,
   );
-  const explains = tasks.flatMap((task) => [placeTraits(task), [`slots of ${task.queue}`]]);
+  const explains = tasks.flatMap((task) => [locationTraits(task), [`slots of ${task.queue}`]]);
   const facts = { key: "key waits", since: new Date(held[0].at), [FACTS]: { explains } };
   return [{ ...error("key-holds-slots", statement, advice), ...facts, task: id, queue }];
 }

@@ -13,7 +13,7 @@ import { readBounded } from "../store/bounded-reads.ts";
 import { scheduleKey } from "../task/keys/keyspace.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
-import { placeTraits } from "./causes.ts";
+import { locationTraits } from "./causes.ts";
 import {
   type Advice,
   advise,
@@ -72,7 +72,7 @@ export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> 
       const finding = warning(`schedule-${kind}`, statement, advice);
       const last = cause === "overlap" ? record.runs.at(-1) : undefined;
       const run = last && (await readOutline(store, last.id));
-      const traits = run ? placeTraits(viewOf(run)) : [];
+      const traits = run ? locationTraits(viewOf(run)) : [];
       if (cause === "unhandled") traits.push("due");
       return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: { traits } }];
     },

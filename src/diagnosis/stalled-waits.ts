@@ -12,7 +12,7 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { isDeferred } from "../task/records/current.ts";
 import { openLimits } from "../task/records/index-entries.ts";
-import { placeTraits } from "./causes.ts";
+import { locationTraits } from "./causes.ts";
 import type { Scene } from "./finding.ts";
 
 /** Most deferred tasks that are explained. */
@@ -61,7 +61,7 @@ function traitsOf(task: StoredTask, { code, subject }: WhyReason): string[] {
   const state = code === "retry-later" || code === "put-off" ? "scheduled" : view.state;
   const calls = task.state?.calls;
   return [
-    ...placeTraits({ ...view, state }),
+    ...locationTraits({ ...view, state }),
     `stalled behind ${subject?.kind === "task" ? subject.name : task.id}`,
     ...(typeof calls === "string" ? [`waits for node ${calls}`] : []),
   ];

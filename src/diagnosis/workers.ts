@@ -8,7 +8,7 @@ import { RESTART_HITS } from "../broker/why/rules.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { resumeRemedy } from "../broker/why/why-waiting.ts";
 import { BLOCKED_RANGE } from "../task/keys/diagnosis-keys.ts";
-import { placeText } from "../task/keys/worker-name.ts";
+import { locationText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readNamed } from "../task/read/task-reader.ts";
 import { decodeBlocked } from "../task/records/decode-members.ts";
@@ -22,7 +22,7 @@ export function workerFinding(workers: readonly LiveWorker[]): Finding {
   if (working.length === 0) {
     return warning("workers-missing", "no worker is running", "Start one: etask worker --app FILE");
   }
-  const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(placeText);
+  const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(locationText);
   if (stuck.length > 0) {
     const text = "handlers are still running after their attempts ended, and hold worker slots on";
     const advice = `Restart these workers, one at a time: ${RESTART_HITS}.`;
@@ -42,10 +42,10 @@ export async function checkBlockedWorkers(
     const at = blocked.get(worker.id)?.at;
     if (at === undefined) return [];
     const ids = running.tasks.filter((task) => task.worker === worker.id).map(({ id }) => id);
-    const place = placeText(worker);
+    const location = locationText(worker);
     const held = ids.length > 0 ? `, and holds these: ${firstFew(ids, 3)}` : "";
     const statement = {
-      headline: `the event loop of worker ${place} has been blocked for ${ageText(now - at)}`,
+      headline: `the event loop of worker ${location} has been blocked for ${ageText(now - at)}`,
       details: [`It takes no tasks${held}`],
       subject: { kind: "worker", name: worker.id },
     } as const;

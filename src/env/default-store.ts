@@ -103,9 +103,9 @@ export function directoryOf(embeddedUrl: string): string {
 
 /** Whether two URLs differ at most in their credentials, or in how they spell a directory. */
 export function isSameStore(first: string, second: string): boolean {
-  const placeOf = (url: string) =>
+  const locationOf = (url: string) =>
     url.startsWith("embedded:") ? resolve(expandHome(directoryOf(url))) : redactStoreUrl(url);
-  return placeOf(first) === placeOf(second);
+  return locationOf(first) === locationOf(second);
 }
 
 /** @throws StoreUrlError (`STORE_URL`) naming the variable. */

@@ -10,7 +10,7 @@ export interface ExtrasOutcome {
   /** If none was: the entries at the keys of the extra guards. */
   readonly found: readonly (Entry | undefined)[];
   /** False if the part had no room for the extra writes. They are left to the caller then. */
-  readonly hadRoom: boolean;
+  readonly didFit: boolean;
 }
 
 /** An operation that takes extras leaves room in its part for their guards. */
@@ -47,18 +47,18 @@ async function commitExtended(
   { guards, writes, settle }: Extras,
   more?: Extras,
 ): Promise<PartResult[]> {
-  const hadRoom = parts.every((part) => part.writes.length + writes.length <= PART_OPS_MAX);
+  const didFit = parts.every((part) => part.writes.length + writes.length <= PART_OPS_MAX);
   const keys = guards.map(({ key }) => key);
   const extended = parts.map((part) => ({
     ...part,
     guards: [...part.guards, ...guards],
-    ...(hadRoom && { writes: [...part.writes, ...writes] }),
+    ...(didFit && { writes: [...part.writes, ...writes] }),
     ...(keys.length > 0 && { otherwise: [...(part.otherwise ?? []), ...keys] }),
   }));
   const results = await commitWith(store, extended, more);
   const ownReads = (index: number) => parts[index]?.otherwise?.length ?? 0;
   const applied = results.some((result) => result.applied);
   const found = results[0]?.reads.slice(ownReads(0)) ?? [];
-  if (settle({ applied, found, hadRoom }) === "drop") return commitWith(store, parts, more);
+  if (settle({ applied, found, didFit }) === "drop") return commitWith(store, parts, more);
   return results.map((result, at) => ({ ...result, reads: result.reads.slice(0, ownReads(at)) }));
 }

@@ -140,7 +140,7 @@ class Visited implements RangeSource {
   }
 
   async range(range: KeyRange, { limit = 1_000 } = {}): Promise<RangePage> {
-    const [from, to] = [this.#placeOf(range.start), this.#placeOf(range.end)];
+    const [from, to] = [this.#positionOf(range.start), this.#positionOf(range.end)];
     this.count += to - from;
     this.reads += 1;
     const keys = this.#keys.slice(from, Math.min(to, from + limit));
@@ -148,7 +148,7 @@ class Visited implements RangeSource {
     return { entries, revision: 1, more: to - from > limit };
   }
 
-  #placeOf(key: string): number {
+  #positionOf(key: string): number {
     let [low, high] = [0, this.#keys.length];
     while (low < high) {
       const middle = (low + high) >> 1;

@@ -30,11 +30,11 @@ import { HistoryLostError } from "./store-errors.ts";
 /** A source of pages: a store, or a {@link PageReader} on one. */
 export type RangeSource = Pick<Store, "range">;
 
-/** The length of a read: a number of steps of the character at `place`, counted from 0. */
+/** The length of a read: a number of steps of the character at `column`, counted from 0. */
 interface Stretch {
-  readonly place: number;
+  readonly column: number;
   readonly steps: number;
-  /** It started at the end of a key that may be long and random, so `place` moves left faster. */
+  /** It started at the end of a key that may be long and random, so `column` moves left faster. */
   readonly jumps?: boolean;
 }
 
@@ -91,7 +91,7 @@ export class PageReader implements RangeSource {
     const known = this.#firstPages.get(start);
     let near = known ?? start;
     // A start that is much shorter than the last page's keys has skipped their whole group.
-    const follows = known === undefined && this.#stretch && this.#stretch.place <= start.length;
+    const follows = known === undefined && this.#stretch && this.#stretch.column <= start.length;
     let stretch = (follows && this.#stretch) || firstStretch(near);
     let at = revision === undefined ? {} : { revision };
     let bytes = 0;
@@ -145,9 +145,9 @@ export class PageReader implements RangeSource {
 }
 
 /** The end of a stretch that starts at `near`, within a range that ends at `end`. */
-function endOf(near: string, { place, steps }: Stretch, end: string): string {
-  const head = near.slice(0, place).padEnd(place, "0");
-  const from = near[place] ?? "0";
+function endOf(near: string, { column, steps }: Stretch, end: string): string {
+  const head = near.slice(0, column).padEnd(column, "0");
+  const from = near[column] ?? "0";
   const last = ["9", "Z", "z"].find((each) => from <= each) ?? "";
   const code = from.charCodeAt(0) + steps;
   // After the last digit or letter, the character before it moves on by one.
@@ -156,12 +156,12 @@ function endOf(near: string, { place, steps }: Stretch, end: string): string {
 }
 
 /** The stretch after one that ended at `to` and returned this share of the wanted entries. */
-function nextStretch({ place, steps, jumps }: Stretch, to: string, found: number): Stretch {
+function nextStretch({ column, steps, jumps }: Stretch, to: string, found: number): Stretch {
   // It was cut short at the last digit or letter, so its result says little.
-  if (to.length <= place) return { place, steps: STEPS_FIRST };
-  if (found >= FEW_SHARE) return { place, steps: steps * 2 };
+  if (to.length <= column) return { column, steps: STEPS_FIRST };
+  if (found >= FEW_SHARE) return { column, steps: steps * 2 };
   const jumped = jumps === true && found === 0;
-  return { place: Math.max(0, place - (jumped ? 2 : 1)), steps: STEPS_FIRST, jumps: jumped };
+  return { column: Math.max(0, column - (jumped ? 2 : 1)), steps: STEPS_FIRST, jumps: jumped };
 }
 
 /**
@@ -171,8 +171,8 @@ function nextStretch({ place, steps, jumps }: Stretch, to: string, found: number
 function firstStretch(near: string): Stretch {
   const ulid = /[0-9A-Z]{26}/.exec(near);
   const millis = /\/\d{13}\//.exec(near);
-  const place = ulid ? ulid.index + 8 : millis ? millis.index + 11 : Math.max(0, near.length - 5);
-  return { place, steps: STEPS_FIRST, jumps: !ulid && !millis };
+  const column = ulid ? ulid.index + 8 : millis ? millis.index + 11 : Math.max(0, near.length - 5);
+  return { column, steps: STEPS_FIRST, jumps: !ulid && !millis };
 }
 
 /**
@@ -185,12 +185,12 @@ function stretchOver(entries: readonly Entry[]): Stretch | undefined {
   if (entries.length < 3) return undefined;
   // Takes the half whose keys have more in common, because the other may contain a large gap.
   const halves = [
-    { one: first, other: middle, place: commonLength(first, middle) },
-    { one: middle, other: last, place: commonLength(middle, last) },
+    { one: first, other: middle, column: commonLength(first, middle) },
+    { one: middle, other: last, column: commonLength(middle, last) },
   ] as const;
-  const { one, other, place } = halves[0].place > halves[1].place ? halves[0] : halves[1];
-  const steps = other.charCodeAt(place) - (one.charCodeAt(place) || 0);
-  return { place, steps: 2 * steps + 1 };
+  const { one, other, column } = halves[0].column > halves[1].column ? halves[0] : halves[1];
+  const steps = other.charCodeAt(column) - (one.charCodeAt(column) || 0);
+  return { column, steps: 2 * steps + 1 };
 }
 
 function commonLength(one: string, other: string): number {

@@ -30,14 +30,14 @@ import { StoreClosedError, StoreRefusedError } from "./store-errors.ts";
 import { type StoreConfig, storeLocationOf } from "./store-url.ts";
 
 /** A directory, a URL or a configuration. */
-type Place = string | StoreConfig;
+type StoreKey = string | StoreConfig;
 
 interface Connection {
   readonly opening: Promise<Store>;
   users: number;
 }
 
-const OPEN = processWide("stores", () => new Map<Place, Connection>());
+const OPEN = processWide("stores", () => new Map<StoreKey, Connection>());
 
 /** Any key: only whether the store answers counts. */
 const PROBE = "meta";
@@ -52,10 +52,10 @@ const PROBE = "meta";
 export async function openSharedStore(url: string | StoreConfig): Promise<Store> {
   const location = storeLocationOf(url);
   if (location.driver === "memory") return openStore(url);
-  const place = location.driver === "embedded" ? resolve(location.directory) : placeOf(url);
-  const known = OPEN.get(place);
+  const key = location.driver === "embedded" ? resolve(location.directory) : keyOf(url);
+  const known = OPEN.get(key);
   if (known) {
-    const joined = await joinedTo(known, place);
+    const joined = await joinedTo(known, key);
     try {
       await joined.get(PROBE);
       return joined;
@@ -63,25 +63,25 @@ export async function openSharedStore(url: string | StoreConfig): Promise<Store>
       await joined.close();
       // It stays refused, as after its folder was deleted, while a new one may be accepted.
       if (!(error instanceof StoreRefusedError)) throw error;
-      if (OPEN.get(place) === known) OPEN.delete(place);
+      if (OPEN.get(key) === known) OPEN.delete(key);
     }
   }
   const connection: Connection = { opening: openStore(url), users: 0 };
-  OPEN.set(place, connection);
-  return joinedTo(connection, place);
+  OPEN.set(key, connection);
+  return joinedTo(connection, key);
 }
 
 /** Configurations share a connection only if they also have the same credentials. */
-function placeOf(store: Place): Place {
+function keyOf(store: StoreKey): StoreKey {
   if (typeof store === "string") return store;
-  const isSame = (place: Place) =>
-    typeof place !== "string" && isDeepStrictEqual(place.location, store.location);
+  const isSame = (key: StoreKey) =>
+    typeof key !== "string" && isDeepStrictEqual(key.location, store.location);
   return [...OPEN.keys()].find(isSame) ?? store;
 }
 
-async function joinedTo(connection: Connection, place: Place): Promise<Store> {
+async function joinedTo(connection: Connection, key: StoreKey): Promise<Store> {
   const forget = () => {
-    if (OPEN.get(place) === connection) OPEN.delete(place);
+    if (OPEN.get(key) === connection) OPEN.delete(key);
   };
   connection.users += 1;
   try {

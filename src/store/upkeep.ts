@@ -36,12 +36,12 @@ export interface StoreUpkeep {
   updateSteps?(update: string, identityKey: string): Promise<string[]>;
 
   /**
-   * @internal Notes that this process has seen a committed row of that table at `place`, so that
+   * @internal Notes that this process has seen a committed row of that table at `location`, so that
    * the next proof includes it (`epochs.ts`). Returns false if the store has left that place since:
    * then the row may be lost. `onDoubt` is called if the store moves to a server that has all its
    * revisions, but where it cannot look for the row.
    */
-  sawStepRow?(place: string, id: string, onDoubt?: () => void): boolean;
+  sawStepRow?(location: string, id: string, onDoubt?: () => void): boolean;
 }
 
 /** @internal Whether keys exist outside of a namespace; `hidden` if the user may not look. */

@@ -192,8 +192,8 @@ function errorsOf(thrown: Error): TaskFailure[] {
     // Only its cause tells one "fetch failed" from another.
     const inner = isError(error) ? memberOf(error, "cause") : undefined;
     const cause = inner !== undefined && { cause: failureOf(inner, CAUSE_DEPTH_MAX) };
-    const places = stack && { stack: shortened(stack, ERRORS_STACK_LENGTH_MAX) };
-    return { ...briefFailure({ ...failure, ...cause }), ...places };
+    const frames = stack && { stack: shortened(stack, ERRORS_STACK_LENGTH_MAX) };
+    return { ...briefFailure({ ...failure, ...cause }), ...frames };
   });
   const left = errors.length - kept.length;
   if (left > 0) kept.push({ name: "Error", message: `and ${left} more (not stored)` });

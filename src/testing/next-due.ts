@@ -1,5 +1,5 @@
 import type { App } from "../app/app.ts";
-import { nextRoomAt } from "../broker/limits/limit-view.ts";
+import { nextCapacityAt } from "../broker/limits/limit-view.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
 import {
   deadlineRange,
@@ -21,7 +21,7 @@ export async function nextDue(app: App, now: number, until: number): Promise<num
     nextTask(app, now, until),
     nextDeadline(app, now, until),
     nextRun(app, now),
-    nextRoomAt(app.checkedStore, now),
+    nextCapacityAt(app.checkedStore, now),
   ]);
   const next = Math.min(...times.map((at) => at ?? Number.POSITIVE_INFINITY));
   return next > until ? undefined : next;

@@ -77,11 +77,11 @@ export async function runHandler(
   const { steps = {}, attempt = 1, signal = new AbortController().signal, ...fields } = options;
   const own = await parseWith(task.input, `input of ${task.name}`, storedInput(input));
   const { name, queue = "default", priority = 5 } = task;
-  const place = { id: fields.id ?? "test", name, queue, priority };
+  const identity = { id: fields.id ?? "test", name, queue, priority };
   const given = new GivenSteps(steps);
   const alone = {
     task,
-    spec: { ...place, input: storedInput(input), createdAt: systemClock.now() },
+    spec: { ...identity, input: storedInput(input), createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: given.stuck,
@@ -91,7 +91,7 @@ export async function runHandler(
   return runStandalone(alone, async (workflow) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
-      ...place,
+      ...identity,
       idempotencyKey: idempotencyKeyOf(alone.spec, { is: "task" }),
       headers: {},
       tags: [],

@@ -16,7 +16,7 @@
 import { within } from "../base/async/within.ts";
 import { beforeProcessEnds } from "../base/process/last-acts.ts";
 import { type Clock, isSystemClock } from "../base/time/clock.ts";
-import { exitedPart, forgetHandPart } from "../broker/moves/rescue.ts";
+import { exitedPart, forgetInFlightPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
@@ -101,7 +101,7 @@ export class Departure {
     const done = [
       ...(wasRefused ? [refusedKey(worker)] : []),
       ...(hasLeft ? [lentKey(worker)] : []),
-    ].map((key) => forgetHandPart(key, worker));
+    ].map((key) => forgetInFlightPart(key, worker));
     if (done.length > 0) await store.commit(done).catch(() => {});
   }
 }

@@ -27,8 +27,8 @@ import { strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
 import { withCanvas } from "../canvas/plan.ts";
 import type { Session } from "../coordination/session.ts";
-import { IdleWork } from "../host/room/idle-work.ts";
-import type { RoomWatch } from "../host/room/room-watch.ts";
+import type { HeadroomWatch } from "../host/headroom/headroom-watch.ts";
+import { IdleWork } from "../host/headroom/idle-work.ts";
 import type { EpochStore } from "../store/epoch-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
@@ -83,7 +83,7 @@ import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts"
 const KINDS_REPORTED_MAX = 1_000;
 
 // A worker creates it at its start, when this module is loaded.
-export { RoomWatch } from "../host/room/room-watch.ts";
+export { HeadroomWatch } from "../host/headroom/headroom-watch.ts";
 export { Isolation };
 
 /** Dependencies that all lives of a worker share. */
@@ -100,7 +100,7 @@ export interface WorkerDeps {
   readonly streamBytesMax?: number;
   readonly slots: Slots;
   readonly isolation: Isolation;
-  readonly room: RoomWatch;
+  readonly headroom: HeadroomWatch;
   readonly idleWork: IdleWork;
   /** The revision at which the app last put a task into a queue. */
   readonly enqueuedAt?: (() => Revision) | undefined;
@@ -243,10 +243,10 @@ export class Incarnation {
       clock: this.#deps.runtime.clock,
       worker: this.worker,
       presence: this.#presence,
-      room: this.#deps.room,
+      headroom: this.#deps.headroom,
       slots: this.#deps.slots,
       hasSeenIdleTask: () => this.#mark.hasSeenIdleTask,
-      roomChanged: () => this.#taker.wake(),
+      headroomChanged: () => this.#taker.wake(),
     });
   }
 
@@ -347,7 +347,7 @@ export class Incarnation {
   }
 
   #createTaker(takenBatches: TakenBatches): Taker {
-    const { store, runtime, slots, room } = this.#deps;
+    const { store, runtime, slots, headroom } = this.#deps;
     return new Taker({
       store,
       runtime,
@@ -366,9 +366,9 @@ export class Incarnation {
       mark: this.#mark,
       knows: (entry) => this.#knows(entry),
       arbiter: this.#arbiter,
-      eventLoopDelayMs: () => room.sample?.eventLoopDelayMs ?? 0,
+      eventLoopDelayMs: () => headroom.sample?.eventLoopDelayMs ?? 0,
       enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
-      hasRoom: () => room.idle,
+      hasHeadroom: () => headroom.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),
       canPreempt: (queue) =>
         this.#preemptible.running > 0 &&
@@ -435,9 +435,9 @@ export class Incarnation {
 
   /** Call this after each sample of the host and whenever the number of slots may have changed. */
   sampled(): void {
-    const { room } = this.#deps;
+    const { headroom } = this.#deps;
     // Repeated each time, because a take in flight may start idle tasks after the room ended.
-    if (room.obstacles.some((obstacle) => obstacle !== "event-loop")) {
+    if (headroom.obstacles.some((obstacle) => obstacle !== "event-loop")) {
       this.#preempt({ count: Number.POSITIVE_INFINITY });
     }
     this.#status.update();

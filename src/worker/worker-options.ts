@@ -5,7 +5,7 @@ import {
   type IdleOptions,
   type ResolvedIdleOptions,
   resolveIdleOptions,
-} from "../host/room/idle-options.ts";
+} from "../host/headroom/idle-options.ts";
 import { LEASE_TTL_MS_MAX } from "../store/limits.ts";
 import { ALL_QUEUES, DEFAULT_QUEUE, requireQueue, requireWorkerName } from "../task/keys/names.ts";
 import {

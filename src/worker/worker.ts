@@ -13,9 +13,9 @@ import { VERSION } from "../base/version.ts";
 import type { DeclarationCheck } from "../broker/declarations/declaration-check.ts";
 import { startLeaseKeeper } from "../coordination/lease-keeper.ts";
 import { openSession } from "../coordination/session.ts";
+import type { HeadroomWatch } from "../host/headroom/headroom-watch.ts";
+import { IdleWork } from "../host/headroom/idle-work.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
-import { IdleWork } from "../host/room/idle-work.ts";
-import type { RoomWatch } from "../host/room/room-watch.ts";
 import { EpochStore } from "../store/epoch-store.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
@@ -85,14 +85,14 @@ export interface WorkerServices {
  * ```
  */
 export class Worker implements AsyncDisposable {
-  readonly #deps: Omit<WorkerDeps, "isolation" | "room">;
+  readonly #deps: Omit<WorkerDeps, "isolation" | "headroom">;
   readonly #stop = new AbortController();
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
   readonly #parts: Pick<WorkerServices, "starting" | "stopped" | "ran" | "layout">;
   /** Created at the start, so that a producer does not load its code. */
   #isolation: Isolation | undefined;
-  #room: RoomWatch | undefined;
+  #headroom: HeadroomWatch | undefined;
   #current: Incarnation | undefined;
   /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
   readonly #reclaiming = new Set<Incarnation>();
@@ -270,7 +270,7 @@ export class Worker implements AsyncDisposable {
 
   async #register(): Promise<void> {
     const { registry, options, idleWork } = this.#deps;
-    const { Isolation, RoomWatch } = LIFE.loaded ?? (await LIFE.load());
+    const { Isolation, HeadroomWatch } = LIFE.loaded ?? (await LIFE.load());
     this.#isolation ??= new Isolation({
       ...this.#deps,
       options: options.isolation,
@@ -278,13 +278,13 @@ export class Worker implements AsyncDisposable {
       sizeMax: concurrencyMax(options),
       replaced: (error) => this.#endAsReplaced(error),
     });
-    this.#room ??= new RoomWatch({
+    this.#headroom ??= new HeadroomWatch({
       ...this.#deps,
       limits: options.idle,
       work: idleWork,
       sampled: () => this.#sampled(),
     });
-    const deps = { ...this.#deps, isolation: this.#isolation, room: this.#room };
+    const deps = { ...this.#deps, isolation: this.#isolation, headroom: this.#headroom };
     if (!options.rehearsal?.loadsLazily) await deps.isolation.warmUp(registry.tasks);
     const { layout } = this.#parts;
     if (layout?.isStale) await layout.refresh();
@@ -300,7 +300,7 @@ export class Worker implements AsyncDisposable {
 
   /** Handles a new sample of the host. */
   #sampled(): void {
-    const sample = this.#room?.sample;
+    const sample = this.#headroom?.sample;
     const current = this.#current;
     if (!current) return;
     if (sample) this.#scaler?.step(sample, current.wantsSlots, current.worker);
@@ -319,9 +319,9 @@ export class Worker implements AsyncDisposable {
   }
 
   /** Samples the host if any option depends on it. */
-  async #watch({ runtime, room, options }: WorkerDeps): Promise<void> {
+  async #watch({ runtime, headroom, options }: WorkerDeps): Promise<void> {
     if (!options.idle && !options.scale) return;
-    await runLoop("room", runtime, this.#stop.signal, (signal) => room.run(signal));
+    await runLoop("room", runtime, this.#stop.signal, (signal) => headroom.run(signal));
   }
 
   async #liveOn(first: Incarnation, deps: WorkerDeps): Promise<void> {
@@ -370,7 +370,7 @@ async function beginIncarnation(
   declarations: DeclarationCheck | undefined,
 ): Promise<Incarnation> {
   const { Incarnation } = LIFE.loaded ?? (await LIFE.load());
-  const { options, registry, slots, room } = deps;
+  const { options, registry, slots, headroom } = deps;
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
   const record: WorkerRecord = {
     host: hostname(),
@@ -385,7 +385,7 @@ async function beginIncarnation(
     layout: LAYOUT_MAX,
     ...(allowedBytes(deps.resultBytesMax) > MESSAGE_PAYLOAD_BYTES_MAX && { large: 1 }),
     ...(options.scale && { scale: options.scale }),
-    ...(room.record && { room: room.record }),
+    ...(headroom.record && { room: headroom.record }),
   };
   const store = new EpochStore(deps.store);
   try {

@@ -149,8 +149,8 @@ async function createServers(options: EtcdServerOptions, size: number): Promise<
       const certificates = secure ? CERTIFICATES : undefined;
       const port = ports[index] as number;
       const [own, route = own] = [peer(index), routes[index]];
-      const place: Place = { folder, port, peer: own, route, name: `m${index}`, cluster };
-      return new ServerProcess(programs, options, certificates, place);
+      const setup: MemberSetup = { folder, port, peer: own, route, name: `m${index}`, cluster };
+      return new ServerProcess(programs, options, certificates, setup);
     }),
   );
 }
@@ -177,7 +177,7 @@ async function enableAuth(...servers: readonly ServerProcess[]): Promise<void> {
   for (const each of servers) each.usersOn = true;
 }
 
-interface Place {
+interface MemberSetup {
   readonly folder: string;
   readonly port: number;
   /** The URL where it listens to its peers. */
@@ -191,7 +191,7 @@ interface Place {
 class ServerProcess implements EtcdServer {
   #programs: EtcdPrograms;
   readonly #options: EtcdServerOptions;
-  readonly #place: Place;
+  readonly #setup: MemberSetup;
   readonly certificates: Certificates | undefined;
   /** Whether `etcdctl` has to name a user. */
   usersOn = false;
@@ -203,20 +203,20 @@ class ServerProcess implements EtcdServer {
     programs: EtcdPrograms,
     options: EtcdServerOptions,
     certificates: Certificates | undefined,
-    place: Place,
+    setup: MemberSetup,
   ) {
     this.#programs = programs;
     this.#options = options;
-    this.#place = place;
+    this.#setup = setup;
     this.certificates = certificates;
   }
 
   get endpoint(): { host: string; port: number } {
-    return { host: "127.0.0.1", port: this.#place.port };
+    return { host: "127.0.0.1", port: this.#setup.port };
   }
 
   get dataDir(): string {
-    return join(this.#place.folder, "data");
+    return join(this.#setup.folder, "data");
   }
 
   get version(): string {
@@ -225,7 +225,7 @@ class ServerProcess implements EtcdServer {
 
   get url(): string {
     const user = this.#options.auth === true ? `root:${encodeURIComponent(ROOT_PASSWORD)}@` : "";
-    const address = `${user}127.0.0.1:${this.#place.port}`;
+    const address = `${user}127.0.0.1:${this.#setup.port}`;
     if (this.certificates === undefined) return `etcd://${address}`;
     const { ca, clientCert, clientKey } = this.certificates;
     const parameters = new URLSearchParams({ ca });
@@ -248,9 +248,9 @@ class ServerProcess implements EtcdServer {
     });
     this.#child = child;
     this.#reaper?.kill("SIGKILL");
-    this.#reaper = child.pid === undefined ? undefined : startReaper(child.pid, this.#place.folder);
+    this.#reaper = child.pid === undefined ? undefined : startReaper(child.pid, this.#setup.folder);
     const { logs } = this.#options;
-    const log = logs && createWriteStream(join(logs, `${this.#place.name}.log`), { flags: "a" });
+    const log = logs && createWriteStream(join(logs, `${this.#setup.name}.log`), { flags: "a" });
     if (log) child.stderr.pipe(log);
     const said: string[] = [];
     const { promise, resolve, reject } = createDeferred<void>();
@@ -271,7 +271,7 @@ class ServerProcess implements EtcdServer {
   }
 
   #flags(): string[] {
-    const { port, peer, route, name, cluster } = this.#place;
+    const { port, peer, route, name, cluster } = this.#setup;
     const client = `${this.certificates ? "https" : "http"}://127.0.0.1:${port}`;
     const flags = [
       `--name=${name}`,
@@ -341,7 +341,7 @@ class ServerProcess implements EtcdServer {
 
   async leave(other: EtcdServer): Promise<void> {
     const members = await other.ctl("member", "list", "-w", "simple");
-    const own = members.split("\n").find((row) => row.includes(`, ${this.#place.name}, `));
+    const own = members.split("\n").find((row) => row.includes(`, ${this.#setup.name}, `));
     // It is gone already when the answer to an earlier try was lost.
     if (own !== undefined) await other.ctl("member", "remove", own.slice(0, own.indexOf(",")));
     await this.kill();
@@ -349,7 +349,7 @@ class ServerProcess implements EtcdServer {
   }
 
   async join(other: EtcdServer): Promise<void> {
-    const { name, route } = this.#place;
+    const { name, route } = this.#setup;
     // It is there already when the answer to an earlier try was lost.
     const members = await other.ctl("member", "list", "-w", "simple");
     if (!members.includes(`, ${route}, `)) {
@@ -361,7 +361,7 @@ class ServerProcess implements EtcdServer {
 
   async ctl(...args: string[]): Promise<string> {
     const scheme = this.certificates ? "https" : "http";
-    const flags = ["--endpoints", `${scheme}://127.0.0.1:${this.#place.port}`];
+    const flags = ["--endpoints", `${scheme}://127.0.0.1:${this.#setup.port}`];
     if (this.certificates) {
       const { ca, clientCert, clientKey } = this.certificates;
       flags.push("--cacert", ca, "--cert", clientCert, "--key", clientKey);
@@ -384,7 +384,7 @@ class ServerProcess implements EtcdServer {
   async stop(): Promise<void> {
     await this.kill();
     this.#reaper?.kill("SIGKILL");
-    await rm(this.#place.folder, { recursive: true, force: true });
+    await rm(this.#setup.folder, { recursive: true, force: true });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -79,18 +79,18 @@ export function Answer<T>({
 }
 
 /** The refusals on the page, the oldest first. */
-const refusals = signal<readonly { readonly place: object; readonly message: string }[]>([]);
+const refusals = signal<readonly { readonly owner: object; readonly message: string }[]>([]);
 
 /** Why an answer was refused. If several have the same error, only the first shows it. */
 function Refusal({ message }: { readonly message: string }) {
-  const place = useRef(null);
+  const owner = useRef(null);
   useLayoutEffect(() => {
-    refusals.value = [...refusals.peek(), { place, message }];
+    refusals.value = [...refusals.peek(), { owner, message }];
     return () => {
-      refusals.value = refusals.peek().filter((each) => each.place !== place);
+      refusals.value = refusals.peek().filter((each) => each.owner !== owner);
     };
   }, [message]);
-  if (refusals.value.find((each) => each.message === message)?.place !== place) return null;
+  if (refusals.value.find((each) => each.message === message)?.owner !== owner) return null;
   return (
     <p class="note bad" role="alert">
       {message}

@@ -1,7 +1,7 @@
 /** A task beside the list in which it was chosen, so that the list stays where it is. */
 import { useOwnKeys } from "../keys.ts";
 import { TaskPage } from "../pages/task.tsx";
-import { backHere } from "../place.ts";
+import { backHere } from "../scroll-position.ts";
 import { linkTo, route, setQuery, stepTo } from "../state.ts";
 
 /** Narrower windows have no room for both. */

@@ -48,7 +48,7 @@ export function Chart({
   picked.current = open;
   const marked = useRef(marks);
   marked.current = marks;
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const [scheme, setScheme] = useState(0);
   const data = [
@@ -66,7 +66,7 @@ export function Chart({
     };
   }, []);
   useEffect(() => {
-    const target = place.current;
+    const target = container.current;
     if (!target) return undefined;
     let gone = false;
     let sizes: ResizeObserver | undefined;
@@ -107,7 +107,7 @@ export function Chart({
           ))}
         </span>
       </figcaption>
-      <div ref={place} role="img" aria-label={`${title}: ${last.join(", ")} most recently`} />
+      <div ref={container} role="img" aria-label={`${title}: ${last.join(", ")} most recently`} />
     </figure>
   );
 }

@@ -70,8 +70,8 @@ export function Search() {
     if (!step || choices.length === 0) return;
     event.preventDefault();
     // One more than there are: back in the field.
-    const places = choices.length + 1;
-    chosen.value = ((chosen.value + 1 + step + places) % places) - 1;
+    const count = choices.length + 1;
+    chosen.value = ((chosen.value + 1 + step + count) % count) - 1;
   };
   return (
     <search>

@@ -3,7 +3,7 @@ import { useSignal } from "@preact/signals";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { TaskList, TaskQuery, TaskRow } from "../../src/client/index.ts";
 import { ask, type Shown, useAnswer } from "../answers.ts";
-import { cameBack } from "../place.ts";
+import { cameBack } from "../scroll-position.ts";
 import { past } from "../state.ts";
 
 /** An item in its place; `isGone`: it is no longer in the list. */

@@ -15,7 +15,7 @@ const EACH: Limit = { kind: "running", count: 3, byCustomer: true };
 const BACKLOG = 30_000;
 const BACKLOG_MS = 20_000;
 
-const PLACES: Limit = { kind: "running", count: 10 };
+const SLOTS: Limit = { kind: "running", count: 10 };
 const LASTS_MS = 100;
 
 const STARTS: Limit = { kind: "starts", count: 1_000 };
@@ -70,7 +70,7 @@ export const bitingLimits: Scenario = {
       title: "Process, 10 at once, tasks of 100 ms",
       forMs: bitingMs(sizes),
       run: async (stage) => {
-        const { share, costs } = await bite(stage, PLACES, LASTS_MS);
+        const { share, costs } = await bite(stage, SLOTS, LASTS_MS);
         return { share, ...costs };
       },
     },

@@ -37,12 +37,12 @@ test("event log: a failed attempt is logged with its error, stack and cause", ()
     "warn attempt failed, the task will be retried",
     "error task failed",
   ]);
-  const [first, ...places] = entry[2]?.split("\n") ?? [];
+  const [first, ...frames] = entry[2]?.split("\n") ?? [];
   expect(first).toContain(
     "id=t1 name=page.fetch queue=q ranMs=40 attempt=2 worker=w state=failed code=E_FETCH",
   );
   expect(first).toContain('error="TypeError: fetch failed"');
-  expect(places).toEqual([
+  expect(frames).toEqual([
     ...Array.from({ length: 4 }, () => "    at load (/app/tasks.ts:7:9)"),
     "    caused by Error: connect ECONNREFUSED",
   ]);

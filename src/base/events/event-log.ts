@@ -27,7 +27,7 @@ export type Logger = {
 
 type LogEntry = EventLogLine | ((event: unknown) => EventLogLine) | undefined;
 
-const PLACES_MAX = 4;
+const FRAMES_MAX = 4;
 const NOT_THE_USERS = /node:internal|[\\/]node_modules[\\/]etask[\\/]/;
 
 /** Logs warnings and errors to stderr as plain text. */
@@ -115,11 +115,11 @@ function errorFacts(error: unknown): LogFacts {
 
 /** The code, the text and the first places in the user's code of a stored error. */
 export function failureFacts({ code, ...failure }: Failure): LogFacts {
-  const places = placesIn(failure);
+  const frames = framesIn(failure);
   return {
     ...(code === undefined ? undefined : { code }),
     error: headOf(failure),
-    ...(places.length === 0 ? undefined : { stack: places.join("\n") }),
+    ...(frames.length === 0 ? undefined : { stack: frames.join("\n") }),
   };
 }
 
@@ -128,12 +128,12 @@ function headOf({ name, message }: Failure): string {
 }
 
 /** The first stack lines in the user's code, followed by those of causes and nested errors. */
-function placesIn({ stack = "", cause, errors = [] }: Failure): readonly string[] {
-  const places = stack.split("\n").filter((line) => /^\s+at /.test(line));
-  const own = places.filter((line) => !NOT_THE_USERS.test(line));
-  const caused = cause === undefined ? [] : [`caused by ${headOf(cause)}`, ...placesIn(cause)];
-  const parts = errors.flatMap((each) => [`inner error: ${headOf(each)}`, ...placesIn(each)]);
-  return [...own.slice(0, PLACES_MAX).map((line) => line.trim()), ...parts, ...caused];
+function framesIn({ stack = "", cause, errors = [] }: Failure): readonly string[] {
+  const frames = stack.split("\n").filter((line) => /^\s+at /.test(line));
+  const own = frames.filter((line) => !NOT_THE_USERS.test(line));
+  const caused = cause === undefined ? [] : [`caused by ${headOf(cause)}`, ...framesIn(cause)];
+  const parts = errors.flatMap((each) => [`inner error: ${headOf(each)}`, ...framesIn(each)]);
+  return [...own.slice(0, FRAMES_MAX).map((line) => line.trim()), ...parts, ...caused];
 }
 
 /**
@@ -147,9 +147,9 @@ export function logText(
 ): string {
   const { event: _name, stack, ...rest } = withoutRepeatedFields(message, facts);
   const pairs = Object.entries(rest).map(([name, value]) => `${name}=${shownFact(value)}`);
-  const places = typeof stack === "string" ? stack.split("\n") : [];
+  const frames = typeof stack === "string" ? stack.split("\n") : [];
   const first = [printable(message), faint(pairs.join(" "))].filter(Boolean).join("  ");
-  return [first, ...places.map((line) => faint(`    ${printable(line)}`))].join("\n");
+  return [first, ...frames.map((line) => faint(`    ${printable(line)}`))].join("\n");
 }
 
 /** Drops details that the message already contains. */

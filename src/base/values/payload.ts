@@ -295,7 +295,7 @@ class Copier {
       throw this.notJson("an invalid Date", "pass a valid one, or null");
     }
     // A Buffer is written as one number per byte, so it is refused before that happens.
-    if (ArrayBuffer.isView(value)) this.#requireRoom(2 * value.byteLength);
+    if (ArrayBuffer.isView(value)) this.#requireSpace(2 * value.byteLength);
     return value.toJSON(String(this.#members.at(-1) ?? ""));
   }
 
@@ -314,10 +314,10 @@ class Copier {
   #count(atLeast: number, atMost: number): void {
     this.#bytesAtLeast += atLeast;
     this.bytesAtMost += atMost;
-    this.#requireRoom(0);
+    this.#requireSpace(0);
   }
 
-  #requireRoom(bytes: number): void {
+  #requireSpace(bytes: number): void {
     const enough = this.#measuredBytes;
     if (this.#bytesAtLeast + bytes > enough)
       throw tooLarge(this.#rules, enough + 1, `more than ${enough}`);

@@ -100,36 +100,36 @@ class EnqueueList {
   async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let sending: Promise<EnqueueFailure> | undefined;
     for (let from = 0; from < this.#requests.length; ) {
-      const places: number[] = [];
+      const indexes: number[] = [];
       const specs: EncodedSpec[] = [];
       let bytes = 0;
-      for (; from < this.#requests.length && places.length < BATCH_TASKS; from += 1) {
+      for (; from < this.#requests.length && indexes.length < BATCH_TASKS; from += 1) {
         if (bytes >= BATCH_BYTES) break;
         if (typeof this.#known[from] === "object") continue;
         const encoded = this.#deps.encode(this.#request(from), this.#deps.sequenceAt(from));
-        places.push(from);
+        indexes.push(from);
         specs.push(encoded);
         bytes += encoded.bytes.byteLength;
       }
       // Each batch is encoded while the one before it is being written.
       const failure = await sending;
       if (failure) return failure;
-      sending = this.#sendBatch(places, new EnqueueBatch(specs), deps);
+      sending = this.#sendBatch(indexes, new EnqueueBatch(specs), deps);
     }
     return sending;
   }
 
   async #sendBatch(
-    places: readonly number[],
+    indexes: readonly number[],
     batch: EnqueueBatch,
     deps: EnqueueBatchDeps,
   ): Promise<EnqueueFailure> {
     const failure = await batch.send(deps);
-    for (const [at, place] of places.entries()) {
+    for (const [at, index] of indexes.entries()) {
       const outcome = batch.outcome(at);
       // An earlier try may have applied it.
-      if (outcome === "no" && this.#known[place] === "unknown") continue;
-      this.#known[place] = typeof outcome === "string" ? outcome : this.#deps.handleOf(outcome);
+      if (outcome === "no" && this.#known[index] === "unknown") continue;
+      this.#known[index] = typeof outcome === "string" ? outcome : this.#deps.handleOf(outcome);
     }
     return failure;
   }

@@ -23,7 +23,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 import { ENQUEUE_OBSERVER } from "./enqueue-observer.ts";
 
-const HAS_ROOM = keyAbsent(ADMISSION_KEY);
+const HAS_SPACE = keyAbsent(ADMISSION_KEY);
 const SIGNAL_AGAIN = "Repeating the call is safe only if it has a signalId.";
 
 /** Commits a new task, and lets a worker of this process begin it at once if one is free. */
@@ -69,7 +69,7 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
   const entry = firstEntry(spec, encoded);
   const claim = claimAddition(spec, claimSeen);
   const writes = [put(key, encoded), put(entry.key, entry.value())];
-  const guards = [keyAbsent(key), HAS_ROOM];
+  const guards = [keyAbsent(key), HAS_SPACE];
   const otherwise = [key];
   writes.push(...deadlineWrites(spec), ...claim.writes);
   guards.push(...claim.guards);

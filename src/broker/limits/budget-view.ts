@@ -40,7 +40,7 @@ export async function readBudgets(
 }
 
 /** The times at which these budgets next get more room. */
-export function roomTimes({ byKey }: BudgetsSeen): number[] {
+export function capacityTimes({ byKey }: BudgetsSeen): number[] {
   return [...byKey.values()].flatMap(({ record: { slices, perMs, next } }) => [
     ...slices.slice(0, 1).map(([, last]) => last + perMs),
     ...(next ? [next.until] : []),

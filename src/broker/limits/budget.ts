@@ -66,9 +66,9 @@ export class Budget {
 
   /** When a task may start if nothing changes: `now`, later, or `Infinity`. */
   fitsAt(cost: number, waiter?: Waiter): number {
-    const own = this.#roomAt(cost);
+    const own = this.#fitsAt(cost);
     const ahead = waiter && this.ahead(waiter);
-    return ahead ? Math.max(own, Math.min(ahead.until, this.#roomAt(cost + ahead.cost))) : own;
+    return ahead ? Math.max(own, Math.min(ahead.until, this.#fitsAt(cost + ahead.cost))) : own;
   }
 
   /** Counts a cost for one period from `at`, whether or not it fits. */
@@ -89,7 +89,7 @@ export class Budget {
       .filter(([, , sum]) => sum > 0);
     const next = this.#next;
     if (!next) return;
-    this.#next = { ...next, until: Math.min(next.until, this.#roomAt(next.cost) + this.#graceMs) };
+    this.#next = { ...next, until: Math.min(next.until, this.#fitsAt(next.cost) + this.#graceMs) };
   }
 
   /** Keeps room for a task that can start at `at`, unless another one is ahead of it. */
@@ -110,7 +110,7 @@ export class Budget {
     return Math.max(GRACE_MS_MIN, Math.ceil(this.rate.perMs / 10));
   }
 
-  #roomAt(cost: number): number {
+  #fitsAt(cost: number): number {
     let excess = this.used + cost - this.rate.count;
     if (excess <= 0) return this.now;
     for (const [, last, sum] of this.#slices) {

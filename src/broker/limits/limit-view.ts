@@ -25,7 +25,7 @@ import {
   numberFor,
   type PermitRecord,
 } from "../../task/records/limit-record.ts";
-import { readBudgets, roomTimes } from "./budget-view.ts";
+import { capacityTimes, readBudgets } from "./budget-view.ts";
 import { lentTo } from "./lent-to.ts";
 import { readLimit, type StoredLimit } from "./limit-settings.ts";
 import { type SubqueueKind, sampleKinds, subqueueKinds } from "./subqueue-sample.ts";
@@ -130,11 +130,13 @@ export async function viewLimit(
 }
 
 /** When the next pause or rate-limit permit expires, among limits with waiting tasks. */
-export async function nextRoomAt(store: Store, now: number): Promise<number | undefined> {
+export async function nextCapacityAt(store: Store, now: number): Promise<number | undefined> {
   const times = await mapConcurrent([...(await countWaiting(store)).keys()], async (name) => {
     const { settings } = await readLimit(store, name);
     const budgets =
-      !settings || settings.budget ? roomTimes(await readBudgets(store, name, settings, now)) : [];
+      !settings || settings.budget
+        ? capacityTimes(await readBudgets(store, name, settings, now))
+        : [];
     if (!settings) return budgets;
     const { permits } = await permitsOf(store, name, settings, now);
     const starts = permits.map(({ key, at, perMs = 0 }) => {

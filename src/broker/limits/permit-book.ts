@@ -289,15 +289,15 @@ export class PermitBook {
   }
 
   /** About how many more tasks with these limits could start now. */
-  room(limits: readonly LimitRecord[], now: number): number {
-    const rooms = limits.map((given) => {
+  available(limits: readonly LimitRecord[], now: number): number {
+    const counts = limits.map((given) => {
       const limit = this.inForce(given);
       if (limit.kind === "ready") return Number.POSITIVE_INFINITY;
       if (isBudget(limit)) return this.#fitting(limit, now);
       const { count, perMs } = this.numberOf(limit);
       return count - (this.#semaphores.get(semaphoreOf(limit))?.count(0, perMs, now) ?? 0);
     });
-    return Math.max(0, Math.min(...rooms));
+    return Math.max(0, Math.min(...counts));
   }
 
   /**

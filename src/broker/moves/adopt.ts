@@ -6,7 +6,7 @@ import { type Guard, keyAbsent, keyPresent, type Part, put } from "../../store/p
 import type { Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
-import { handKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { type Acceptance, decides, isDown, isUnderWay } from "../../task/nodes/acceptances.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
@@ -86,7 +86,7 @@ export function adoption(
     guards: [alive, stateAsRead(task), cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey)],
     writes: [
       put(stateKey, encodeState(spec, state)),
-      put(handKey(worker, hand), taken),
+      put(inFlightKey(worker, hand), taken),
       ...permitsIn(state).map((key) => put(key, form.encodePermit({ id, worker }))),
       ...(cancelWrites ?? []),
     ],

@@ -4,7 +4,7 @@
  * One part does this. It is guarded by the states of the steps as they were read and by an
  * unchanged bell, and it also creates the steps that the task has just asked for. If it is refused,
  * something has happened meanwhile, and the task resumes at once. Only if the store accepts no new
- * tasks does it sleep for {@link NO_ROOM_MS} first.
+ * tasks does it sleep for {@link NO_SPACE_MS} first.
  */
 import { type Guard, keyAbsent, type Part, type Write } from "../../store/part.ts";
 import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
@@ -27,7 +27,7 @@ import { acquitted } from "./suspects.ts";
 const POLL_MS = 60_000;
 
 /** How long a task sleeps when the store had no room for its steps. */
-const NO_ROOM_MS = 10_000;
+const NO_SPACE_MS = 10_000;
 
 /** A step that is created when its parent falls asleep. */
 export interface StepStart {
@@ -138,8 +138,8 @@ export function sleepRefusalKeys({ id }: Attempt, { starts }: Sleep): readonly s
 }
 
 /** The sleep for a full store. It starts no steps; timers and signals still end it. */
-export function sleepUntilRoom(sleep: Sleep, at: number): Sleep {
+export function sleepForSpace(sleep: Sleep, at: number): Sleep {
   const { next: _cannotStart, ...rest } = sleep;
-  const until = Math.min(sleep.until ?? Number.POSITIVE_INFINITY, at + NO_ROOM_MS);
+  const until = Math.min(sleep.until ?? Number.POSITIVE_INFINITY, at + NO_SPACE_MS);
   return { ...rest, on: [], starts: [], waitsFor: "room in the store for its steps", until };
 }

@@ -71,7 +71,7 @@ export function beginUndo(
  * Puts a task first in line when its undo begins or is retried: it gets the highest priority, and
  * the age of its enqueue. At its end it gets its own priority back.
  */
-export function placedForUndo(task: IndexedTask, from: StateRecord, to: StateRecord): StateRecord {
+export function boostedForUndo(task: IndexedTask, from: StateRecord, to: StateRecord): StateRecord {
   if (!to.undo || !isWhole(task) || task.ending?.priority === undefined) return to;
   if (isFinal(to.state)) return amended(to, { priority: task.ending.priority });
   const begins = !isUndoing(from) || isFinal(from.state);

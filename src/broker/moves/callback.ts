@@ -16,7 +16,7 @@ import { mailRange, stepKey } from "../../task/keys/step-keys.ts";
 import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState, generationOf } from "../../task/records/current.ts";
 import {
-  type CallbackPlace,
+  type CallbackAddress,
   callbackSignal,
   callbackToken,
   isCallbackSeed,
@@ -31,7 +31,7 @@ import { keyOfSent, signalWrites } from "./signal.ts";
 const UNREAD_MAX = 100;
 
 /** A value for the callback of a token. */
-export interface CallbackValue extends CallbackPlace {
+export interface CallbackValue extends CallbackAddress {
   readonly token: string;
   readonly value: unknown;
   /** Unique for this call. */
@@ -39,7 +39,7 @@ export interface CallbackValue extends CallbackPlace {
 }
 
 /** A value that is stored. */
-export interface SentValue extends CallbackPlace {
+export interface SentValue extends CallbackAddress {
   /** The key of the wait. */
   readonly wait: string;
   readonly mailKey: string;

@@ -18,11 +18,11 @@ import { readBounded } from "../../store/bounded-reads.ts";
 import { PAGE_BYTES } from "../../store/limits.ts";
 import { sizeOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { handRange } from "../../task/keys/keyspace.ts";
+import { inFlightRange } from "../../task/keys/keyspace.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { decodeHand } from "../../task/records/decode.ts";
+import { decodeInFlight } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { tasksBetween } from "../../task/steps/above.ts";
@@ -103,9 +103,9 @@ export async function cancelBelow(
 
 /** Tells all running tasks below an ended one to stop. */
 async function stopRunning(store: Store, runtime: Runtime, ended: OverTask): Promise<void> {
-  const { entries } = await listAll(store, handRange());
+  const { entries } = await listAll(store, inFlightRange());
   const taken = entries.flatMap((entry) => {
-    const { queues = {} } = readOr(entry, decodeHand) ?? {};
+    const { queues = {} } = readOr(entry, decodeInFlight) ?? {};
     return Object.values(queues).flat();
   });
   const below = new Set(taken.filter((id) => id.startsWith(`${ended.id}/`)));

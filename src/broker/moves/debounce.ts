@@ -47,8 +47,13 @@ export function debouncePart(
   // With another input, permits that the task has kept may belong to another key.
   const kept = isDeepStrictEqual(spec.limits, task.spec.limits) ? current.kept : undefined;
   const before = positionOf(task.spec, task.state);
-  const place = { ...before, priority: Math.max(before.priority, priority) };
-  const next = waitingState(current, at, { dueAt: due > at ? due : undefined }, { ...place, kept });
+  const position = { ...before, priority: Math.max(before.priority, priority) };
+  const next = waitingState(
+    current,
+    at,
+    { dueAt: due > at ? due : undefined },
+    { ...position, kept },
+  );
   const deadlines = deadlineWrites(spec);
   const written = new Set(deadlines.map(({ key }) => key));
   const gone = deadlineDeletes(task).filter(({ key }) => !written.has(key));

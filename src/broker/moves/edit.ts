@@ -116,21 +116,21 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
   const moves = edit.dueAt !== undefined && wasNeverReady(task.spec, current);
   const readyAt = moves ? Math.max(edit.dueAt, at) : undefined;
   const spec = changedSpec(task, { input: edit.input, readyAt });
-  const place = { ...positionOf(spec, task.state), ...movedTo(edit) };
+  const position = { ...positionOf(spec, task.state), ...movedTo(edit) };
   const { calls, kept } = current;
   // Permits that the task has kept may belong to another key now, or to the node of its old input.
   const leavesNode = current.accepted && spec.inputSince !== task.spec.inputSince;
   const keeps = kept && !leavesNode && isDeepStrictEqual(spec.limits, task.spec.limits);
   if (calls && edit.dueAt === undefined && edit.input === undefined) {
     const due = { dueAt: current.dueAt, dated: true };
-    return move(task, waitingState(current, at, due, place), { spec });
+    return move(task, waitingState(current, at, due, position), { spec });
   }
   // Another input may need another agent.
   const waits = calls ? toPending(current, at, { waitsFor: undefined }) : current;
   const dueAt = requireInTime(spec, current, dueAfter(waits, edit.dueAt, at));
   const dated = edit.dueAt === undefined || edit.dated;
   const paid = isOtherInput(task.spec, edit.input) ? undefined : current.paid;
-  const changes = { ...place, paid, kept: keeps ? kept : undefined };
+  const changes = { ...position, paid, kept: keeps ? kept : undefined };
   const state = waitingState(waits, at, { dueAt, dated }, changes);
   const isSame = !moves && spec.round === task.spec.round;
   const also = isSame ? [] : deadlinesMoved([task.spec, current], [spec, state]);

@@ -27,7 +27,7 @@ import { toEnded } from "../../task/records/next-state.ts";
 import { type CancelFacts, encodeRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
 import type { EndedState } from "../../task/records/state-record.ts";
-import { deadlinesWithSteps, type Sleep, type StepStart, sleepUntilRoom } from "./asleep.ts";
+import { deadlinesWithSteps, type Sleep, type StepStart, sleepForSpace } from "./asleep.ts";
 import type { FinishFacts, FinishPart, Outcome } from "./attempt-outcome.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
@@ -115,7 +115,7 @@ export async function endAttempt(
         outcome = refusal.snooze;
         break;
       case "store-full":
-        outcome = sleepUntilRoom(refusal.sleep, at);
+        outcome = sleepForSpace(refusal.sleep, at);
         break;
       case "sleep-outdated": {
         const records = [...refusal.sleep.writes, ...refusal.existing.map(({ taken }) => taken)];

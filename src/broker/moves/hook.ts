@@ -85,8 +85,8 @@ export function hookWrites(hook: SpecRecord, others: readonly Write[]): Write[] 
   const ready = firstEntry(spec, bytes);
   const own = [put(taskKey(spec.id, "spec"), bytes), put(ready.key, ready.value())];
   const tags = tagWrites(spec);
-  const hasRoom = tags.length <= 2 || others.length + own.length + tags.length <= WRITES_MAX;
-  return [...own, ...(hasRoom ? tags : tagWrites({ ...spec, tags: [UNINDEXED] }))];
+  const tagsFit = tags.length <= 2 || others.length + own.length + tags.length <= WRITES_MAX;
+  return [...own, ...(tagsFit ? tags : tagWrites({ ...spec, tags: [UNINDEXED] }))];
 }
 
 /** A large task that fails as it is created keeps the only copy of its input. */

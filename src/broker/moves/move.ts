@@ -17,7 +17,7 @@ import { amendedEnd } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isEnded, type StateRecord } from "../../task/records/state-record.ts";
 import { overWrite } from "../../task/steps/over.ts";
-import { beginUndo, placedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
+import { beginUndo, boostedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { hookFor, hookWrites } from "./hook.ts";
 import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentNews } from "./parent-news.ts";
@@ -57,8 +57,8 @@ export function movePart(
     const { state, ...undoing } = beginUndo(task, from, wanted, also);
     return movePart(task, from, state, { ...facts, ...undoing });
   }
-  const placed = placedForUndo(spec, from, wanted);
-  const end = isUndoing(placed) && isEnded(placed) ? undoFailed(id, placed) : placed;
+  const boosted = boostedForUndo(spec, from, wanted);
+  const end = isUndoing(boosted) && isEnded(boosted) ? undoFailed(id, boosted) : boosted;
   const hook = isFinal(from.state) ? undefined : hookFor(spec, end, facts.seeds);
   const to = hook ? withHook(end, hook.id) : end;
   const of = isFinal(to.state) ? spec.parent : undefined;

@@ -8,10 +8,10 @@
  */
 import { keyAbsent, keyPresent, keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { handKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { NO_TASKS, stoppingKey } from "../../task/processes/stopping-key.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
-import { decodeHand } from "../../task/records/decode.ts";
+import { decodeInFlight } from "../../task/records/decode.ts";
 import { formOf, NEWEST } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
@@ -20,14 +20,14 @@ import type { StateRecord } from "../../task/records/state-record.ts";
 import { unknownTask } from "./rescue.ts";
 
 /** The key of the entry that should list a running task. */
-export function handKeyOf({ worker = "", hand = 0 }: StateRecord): string {
-  return handKey(worker, hand);
+export function inFlightKeyOf({ worker = "", hand = 0 }: StateRecord): string {
+  return inFlightKey(worker, hand);
 }
 
 /** Whether an entry under `hand/` lists a task. That of a newer etask is assumed to. */
 export function listsTask(entry: Entry | undefined, id: string): boolean {
   if (!entry) return false;
-  const record = readOr(entry, decodeHand);
+  const record = readOr(entry, decodeInFlight);
   if (!record) return isNewerRecord(entry.value);
   return Object.values(record.queues).some((ids) => ids.includes(id));
 }
@@ -39,8 +39,8 @@ export async function isUnlisted(
   state: StateRecord,
   stateRevision: Revision,
 ): Promise<boolean> {
-  const hand = await store.get(handKeyOf(state));
-  if (listsTask(hand, id)) return false;
+  const list = await store.get(inFlightKeyOf(state));
+  if (listsTask(list, id)) return false;
   return (await store.get(taskKey(id, "state")))?.modRevision === stateRevision;
 }
 
@@ -48,11 +48,11 @@ export async function isUnlisted(
 export async function relist(store: Store, id: string): Promise<boolean> {
   const { task, state, stateRevision } = await readRecords(store, id);
   if (state?.state !== "running" || state.worker === undefined) return false;
-  const key = handKeyOf(state);
+  const key = inFlightKeyOf(state);
   const entry = await store.get(key);
   if (listsTask(entry, id)) return false;
   const { queue } = task ? positionOf(task.spec, state) : unknownTask(id, state);
-  const others = entry && readOr(entry, decodeHand)?.queues;
+  const others = entry && readOr(entry, decodeInFlight)?.queues;
   const queues = new Map(Object.entries(others ?? {}));
   queues.set(queue, [...(queues.get(queue) ?? []), id]);
   // The other tasks may need a newer rescuer than this one does.

@@ -24,23 +24,23 @@ import { del, keyAbsent, keyPresent, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
-  handRange,
+  inFlightRange,
   lostKey,
   signalRange,
   workerKey,
-  workerOfHandKey,
+  workerOfInFlightKey,
   workerOfSignalKey,
 } from "../../task/keys/keyspace.ts";
 import { listAcceptances } from "../../task/nodes/acceptances.ts";
 import { lossRevision } from "../../task/processes/loss-record.ts";
 import { exitedKey, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeHand } from "../../task/records/decode.ts";
+import { decodeInFlight } from "../../task/records/decode.ts";
 import type { LostRecord, WorkerRecord } from "../../task/records/member-records.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { Adopter } from "./adopt.ts";
 import { freePermitsOf } from "./permits.ts";
-import { forgetHandPart } from "./rescue.ts";
+import { forgetInFlightPart } from "./rescue.ts";
 import { RescueGrace } from "./rescue-grace.ts";
 import type { Remains } from "./suspects.ts";
 import { type Rescue, TaskRescue } from "./task-rescue.ts";
@@ -70,7 +70,7 @@ export interface RescueOf {
  * each. A worker may be listed twice.
  */
 export async function* workersWithTraces(store: Store): AsyncGenerator<string, void> {
-  yield* workersUnder(store, handRange(), workerOfHandKey);
+  yield* workersUnder(store, inFlightRange(), workerOfInFlightKey);
   yield* workersUnder(store, signalRange(), workerOfSignalKey);
 }
 
@@ -106,18 +106,18 @@ export async function rescueWorker(
 ): Promise<number | undefined> {
   const goneAt = await goneRevision(store, who.worker);
   if (goneAt === undefined) return undefined;
-  const { entries } = await listAll(store, handRange(who.worker));
-  const hands = readHands(entries);
+  const { entries } = await listAll(store, inFlightRange(who.worker));
+  const lists = readLists(entries);
   const wasRestored = await isFromBeforeRestore(store, entries);
-  const remains = { ...remainsOf(who.worker, hands), ...(wasRestored && { stopping: true }) };
-  const accepted = hands.length > 0 ? await listAcceptances(store) : [];
+  const remains = { ...remainsOf(who.worker, lists), ...(wasRestored && { stopping: true }) };
+  const accepted = lists.length > 0 ? await listAcceptances(store) : [];
   const from = keyAbsent(workerKey(who.worker));
   const grace = new RescueGrace(store, who.worker, who.sinceOutageMs);
   const facts = { ...who, from, remains, accepted, grace };
   const rescue = new TaskRescue(store, runtime, facts);
   // If the worker took a task twice, after a failure, two batches list it. The tasks taken last are
   // returned first: if one of them is accused, workers should find it before the others.
-  const ids = [...new Set(hands.toReversed().flatMap((hand) => hand.ids))];
+  const ids = [...new Set(lists.toReversed().flatMap((list) => list.ids))];
   let done = true;
   for (let index = 0; index < ids.length; index += TASKS_AT_ONCE) {
     if (signal.aborted) return undefined;
@@ -132,9 +132,9 @@ export async function rescueWorker(
     done = (await rescue.run(some, index === 0 && !wasRestored ? note : undefined)) && done;
   }
   const inUse = { tasks: rescue.left, isLent: (key: string) => grace.needsPermit(key) };
-  if (done && hands.length > 0) done = await freePermitsOf(store, who.worker, goneAt, inUse);
+  if (done && lists.length > 0) done = await freePermitsOf(store, who.worker, goneAt, inUse);
   // What remains is left to the next rescuer, which needs the whole list.
-  if (done && rescue.left.size === 0) await forgetHands(store, who.worker, hands);
+  if (done && rescue.left.size === 0) await forgetLists(store, who.worker, lists);
   // A spared task can still be cancelled.
   if (!signal.aborted && grace.retryInMs === undefined) await clearSignals(store, who.worker);
   return grace.retryInMs;
@@ -166,43 +166,47 @@ export async function rescueOwn(
 }
 
 /** The tasks that a worker took in one commit. */
-export interface Hand {
+export interface InFlightList {
   readonly key: string;
   readonly ids: readonly string[];
 }
 
 /** Skips damaged entries, which stay for an operator to inspect. */
-export function readHands(entries: readonly Entry[]): Hand[] {
+export function readLists(entries: readonly Entry[]): InFlightList[] {
   return entries.flatMap((entry) => {
-    const record = readOr(entry, decodeHand);
+    const record = readOr(entry, decodeInFlight);
     return record ? [{ key: entry.key, ids: Object.values(record.queues).flat() }] : [];
   });
 }
 
 /** Whether a worker has taken nothing since the store lost writes, which explains its end. */
-async function isFromBeforeRestore(store: Store, hands: readonly Entry[]): Promise<boolean> {
-  if (hands.length === 0) return false;
+async function isFromBeforeRestore(store: Store, lists: readonly Entry[]): Promise<boolean> {
+  if (lists.length === 0) return false;
   const recordedAt = await lossRevision(store);
   const noticedAt = Math.max(recordedAt, store.epochs?.current.since ?? 0);
-  return hands.every(({ modRevision }) => modRevision <= noticedAt);
+  return lists.every(({ modRevision }) => modRevision <= noticedAt);
 }
 
-function remainsOf(worker: string, hands: readonly Hand[]): Remains {
-  const stray = hands.find(({ key }) => key === strayKey(worker));
-  const taken = hands.filter((hand) => hand.ids.length > 0 && hand !== stray);
+function remainsOf(worker: string, lists: readonly InFlightList[]): Remains {
+  const stray = lists.find(({ key }) => key === strayKey(worker));
+  const taken = lists.filter((list) => list.ids.length > 0 && list !== stray);
   return {
     ...(stray && { stray: stray.ids[0] ?? "" }),
-    stopping: hands.some(({ key }) => key === stoppingKey(worker)),
-    exited: hands.some(({ key }) => key === exitedKey(worker)),
+    stopping: lists.some(({ key }) => key === stoppingKey(worker)),
+    exited: lists.some(({ key }) => key === exitedKey(worker)),
     count: new Set(taken.flatMap(({ ids }) => ids)).size,
     newest: taken.at(-1)?.ids ?? [],
   };
 }
 
-async function forgetHands(store: Store, worker: string, hands: readonly Hand[]): Promise<void> {
-  for (let index = 0; index < hands.length; index += PARTS_AT_ONCE) {
-    const some = hands.slice(index, index + PARTS_AT_ONCE);
-    await store.commit(some.map(({ key }) => forgetHandPart(key, worker)));
+async function forgetLists(
+  store: Store,
+  worker: string,
+  lists: readonly InFlightList[],
+): Promise<void> {
+  for (let index = 0; index < lists.length; index += PARTS_AT_ONCE) {
+    const some = lists.slice(index, index + PARTS_AT_ONCE);
+    await store.commit(some.map(({ key }) => forgetInFlightPart(key, worker)));
   }
 }
 

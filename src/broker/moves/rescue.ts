@@ -110,8 +110,8 @@ export function rescuePart(
     const final = toEnded(state, "failed", at, failedMs, failing);
     return { part: movePart(spec, state, final, { guards, parent, seeds }), state: ends("failed") };
   }
-  const place = { ...positionOf(spec, state), reserved: state.reserved };
-  const pending = toPending(state, at, { ...changes, ...place });
+  const position = { ...positionOf(spec, state), reserved: state.reserved };
+  const pending = toPending(state, at, { ...changes, ...position });
   const outcome = facts.remains.stopping ? "shutdown" : "worker-lost";
   const also = [attemptWrite(spec.id, state, facts.at, outcome)];
   return { part: movePart(spec, state, pending, { guards, also }), state: "pending" };
@@ -176,7 +176,7 @@ export function strayPart(
 }
 
 /** Deletes the list of one batch of a vanished worker, once none of its tasks runs any more. */
-export function forgetHandPart(key: string, worker: string): Part {
+export function forgetInFlightPart(key: string, worker: string): Part {
   return { guards: [keyAbsent(workerKey(worker))], writes: [del(key)] };
 }
 

@@ -109,10 +109,10 @@ export function aloneMs(counts: Partial<Counts>): number {
   return Math.min(ALONE_MS_MAX, ALONE_MS * 2 ** (lossesOf(counts) - SUSPECT_FROM));
 }
 
-/** The leading tasks of a list that a worker with `places` slots may start together. */
+/** The leading tasks of a list that a worker with `slots` slots may start together. */
 export function startedTogether<Task extends Partial<Counts>>(
   tasks: readonly Task[],
-  places: number,
+  slots: number,
 ): readonly Task[] {
   if (!tasks.some(isSuspect)) return tasks;
   const accused = tasks.find((task) => task.accused);
@@ -121,7 +121,7 @@ export function startedTogether<Task extends Partial<Counts>>(
   const other = tasks.findIndex((task) => levelOf(task) !== level);
   const alike = other < 0 ? tasks : tasks.slice(0, other);
   if (level === 0) return alike;
-  return alike.slice(0, level === SUSPECT_FROM ? Math.ceil(places / GROUPS) : 1);
+  return alike.slice(0, level === SUSPECT_FROM ? Math.ceil(slots / GROUPS) : 1);
 }
 
 /**

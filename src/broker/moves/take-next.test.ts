@@ -3,7 +3,7 @@ import { createMemoryStorage } from "../../store/memory/index.ts";
 import { del, keyAbsent, type Part, put } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
-import { handKey, workerKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey, workerKey } from "../../task/keys/keyspace.ts";
 import { parseReadyKey } from "../../task/keys/ready-keys.ts";
 import { decodeReady } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
@@ -30,7 +30,7 @@ const END: Part = {
 };
 const LATER: Part = {
   ...END,
-  writes: [...END.writes, put("task/t/1#state", encodeRecord({})), del(handKey("w", 1))],
+  writes: [...END.writes, put("task/t/1#state", encodeRecord({})), del(inFlightKey("w", 1))],
 };
 const taker = { worker: "w", alive: keyAbsent("none"), settingsRevision: () => 0 };
 

@@ -9,7 +9,7 @@ import {
 } from "../../store/part.ts";
 import type { Entry, PartResult, Revision } from "../../store/store.ts";
 import type { Attempt, LentPermit } from "../../task/attempts/attempt.ts";
-import { handKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
 import { subqueueRange } from "../../task/keys/limit-keys.ts";
 import {
   levelOf,
@@ -30,7 +30,7 @@ import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
 import {
   countsOf,
   encodeRecord,
-  type HandRecord,
+  type InFlightRecord,
   type ReadyRecord,
 } from "../../task/records/records.ts";
 import type { RunningState } from "../../task/records/state-record.ts";
@@ -177,13 +177,13 @@ export function takeBatch(
     );
     return permitted === fresh.state ? fresh : running(permitted, form);
   });
-  const hand = {
-    guards: [taker.alive, keyAbsent(handKey(taker.worker, batch))],
-    writes: [put(handKey(taker.worker, batch), form.encode(handOf(entries)))],
-    witness: handKey(taker.worker, batch),
+  const inFlight = {
+    guards: [taker.alive, keyAbsent(inFlightKey(taker.worker, batch))],
+    writes: [put(inFlightKey(taker.worker, batch), form.encode(inFlightOf(entries)))],
+    witness: inFlightKey(taker.worker, batch),
   };
   const isLent = ({ permits }: ReadyEntry) => permits?.wanted.some(({ lentFor }) => lentFor);
-  if (entries.some(isLent)) hand.writes.push(put(lentKey(taker.worker), LENDS));
+  if (entries.some(isLent)) inFlight.writes.push(put(lentKey(taker.worker), LENDS));
   const settings = entries.map(({ position }) => taker.settingsRevision(position.queue));
   const { refusedAt } = taker;
   const refused =
@@ -193,7 +193,7 @@ export function takeBatch(
     takePart(taker, entry, states[index] as Running, sameSettings(entry.position.queue), refused),
   );
   return {
-    parts: [hand, ...takes],
+    parts: [inFlight, ...takes],
     attempts: (results) =>
       entries.flatMap((entry, index) => {
         const result = results[index + 1];
@@ -308,7 +308,7 @@ function lentBy({ wanted, lent }: Permits, fence: Revision): readonly LentPermit
   return [...lent, ...more];
 }
 
-function handOf(entries: readonly ReadyEntry[]): HandRecord {
+function inFlightOf(entries: readonly ReadyEntry[]): InFlightRecord {
   const queues = new Map<string, string[]>();
   for (const { position, record } of entries) {
     const ids = queues.get(position.queue) ?? [];

@@ -76,7 +76,7 @@ export function attemptWrite(
 }
 
 /** Places the task behind all waiting ones; a step keeps the age of its parent. */
-export function placeAgain({ ready, position }: Attempt, own: string): string {
+export function requeueSequence({ ready, position }: Attempt, own: string): string {
   return ready.parent ? sequenceWithin(position.sequence, own) : own;
 }
 
@@ -90,7 +90,7 @@ export function retried(
   const changes = {
     ...waiting(attempt, attempt.state.attempt),
     ...acquitted(attempt.state),
-    sequence: placeAgain(attempt, nextSequence()),
+    sequence: requeueSequence(attempt, nextSequence()),
     error,
     ...(attempt.state.stopped && { stopped: 0 }),
     ...firstStartOf(attempt.state),
@@ -179,7 +179,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlier)),
     ...acquitted(attempt.state),
     // A whole backlog may be paused in this way, and would keep all newer tasks waiting.
-    ...(pause === "worker" && { sequence: placeAgain(attempt, facts.nextSequence()) }),
+    ...(pause === "worker" && { sequence: requeueSequence(attempt, facts.nextSequence()) }),
     ...(!isUnprepared(outcome) &&
       (unbegun
         ? { refused: refused + 1 }
@@ -239,9 +239,9 @@ export function snoozeAgain(
   const entry = found.get(agentKey(calls.agent));
   const seen = entry?.modRevision ?? 0;
   const agent = entry && agentIn(entry);
-  const hasRoom = agent && (agent.free !== 0 || agent.freeWhileDrained) && !agent.leaving;
+  const hasCapacity = agent && (agent.free !== 0 || agent.freeWhileDrained) && !agent.leaving;
   const { unreachable: _outdated, ...wait } = calls;
-  if (seen !== calls.seen && !hasRoom) return { ...outcome, calls: { ...wait, seen } };
+  if (seen !== calls.seen && !hasCapacity) return { ...outcome, calls: { ...wait, seen } };
   return { ...outcome, delayMs: CALL_AGAIN_MS, unguarded: true };
 }
 

@@ -15,7 +15,7 @@ import { put, type Write } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { claimKey, zombiesPrefix } from "../../task/keys/claim-keys.ts";
-import { handKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
@@ -61,7 +61,7 @@ export function zombieWrites(task: Task, running: StateRecord): Write[] {
 export async function zombieOf(store: Store, mark: Entry): Promise<Zombie | undefined> {
   const { id, root, worker, hand } = readOr(mark, decodePermit) ?? {};
   if (id === undefined || worker === undefined || hand === undefined) return undefined;
-  const batch = await store.get(handKey(worker, hand));
+  const batch = await store.get(inFlightKey(worker, hand));
   return batch && { id, root: root ?? id, worker, keys: [mark.key, batch.key] };
 }
 

@@ -12,9 +12,9 @@ import { backoffMs } from "../../base/time/backoff.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
-import { handKey, handRange, taskKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey, inFlightRange, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeHand, decodeState } from "../../task/records/decode.ts";
+import { decodeInFlight, decodeState } from "../../task/records/decode.ts";
 
 const POLL_MS_FIRST = 20;
 const POLL_MS_MAX = 1_000;
@@ -22,7 +22,7 @@ const POLL_MS_MAX = 1_000;
 interface Held {
   readonly id: string;
   /** Key under which its worker listed it. */
-  readonly hand: string;
+  readonly listKey: string;
 }
 
 /**
@@ -50,13 +50,13 @@ export async function untilDrained(
 }
 
 async function firstRunning(store: Store, queue: string): Promise<Held | undefined> {
-  const { entries } = await listAll(store, handRange());
+  const { entries } = await listAll(store, inFlightRange());
   for (const entry of entries) {
-    const { queues = {} } = readOr(entry, decodeHand) ?? {};
+    const { queues = {} } = readOr(entry, decodeInFlight) ?? {};
     // A queue may have the name of an inherited property, such as `toString`.
     const ids = Object.hasOwn(queues, queue) ? queues[queue] : undefined;
     for (const id of ids ?? []) {
-      const held = { id, hand: entry.key };
+      const held = { id, listKey: entry.key };
       if (await isRunning(store, held)) return held;
     }
   }
@@ -67,9 +67,9 @@ async function firstRunning(store: Store, queue: string): Promise<Held | undefin
  * Whether a task still runs as listed. If it was put back and taken again, it is in another list,
  * maybe for another queue.
  */
-async function isRunning(store: Store, { id, hand }: Held): Promise<boolean> {
+async function isRunning(store: Store, { id, listKey }: Held): Promise<boolean> {
   const entry = await store.get(taskKey(id, "state"));
   const state = entry && readOr(entry, decodeState);
   if (state?.state !== "running" || state.hand === undefined) return false;
-  return handKey(state.worker ?? "", state.hand) === hand;
+  return inFlightKey(state.worker ?? "", state.hand) === listKey;
 }

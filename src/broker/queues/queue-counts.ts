@@ -85,19 +85,19 @@ async function countScheduled(store: Store, now: number, most: number) {
   const counts = new Map<string, number>();
   // A task that is rescheduled meanwhile may be on two pages.
   const seen = new Set<string>();
-  const unplaced: string[] = [];
+  const withoutQueue: string[] = [];
   const isWhole = await readDue(store, now, most, (entry) => {
     const id = idOfDueKey(entry.key);
     if (id === undefined || seen.has(id)) return;
     seen.add(id);
     const due = readOr(entry, decodeDue);
     const queue = due?.spec?.queue ?? due?.queue;
-    if (queue === undefined) unplaced.push(id);
+    if (queue === undefined) withoutQueue.push(id);
     add(counts, queue);
   });
   // One at a time, because an input may have megabytes.
   let [read, bytes] = [0, 0];
-  for (const id of unplaced.slice(0, TASKS_MAX)) {
+  for (const id of withoutQueue.slice(0, TASKS_MAX)) {
     if (bytes >= TASK_BYTES_MAX) break;
     const { entries, revision } = await store.range(taskRange(id));
     const task = joinTask(entries, revision);
@@ -105,7 +105,7 @@ async function countScheduled(store: Store, now: number, most: number) {
     for (const { value } of entries) bytes += value.byteLength;
     read += 1;
   }
-  return { counts, exact: isWhole && read === unplaced.length };
+  return { counts, exact: isWhole && read === withoutQueue.length };
 }
 
 /**

@@ -275,7 +275,7 @@ async function sampleDepth(
   prefersKeys: boolean,
 ): Promise<Omit<Depth, "waiting">> {
   const { subqueues, complete, keysOnly } = await sampleSubqueues(store, queue, prefersKeys);
-  const places: Place[] = [
+  const ranges: QueueRange[] = [
     ...shardsOf(queue).map(({ prefix }) => ({ prefix, keysOnly: false, limits: undefined })),
     ...subqueues
       .filter(({ long }) => long)
@@ -284,8 +284,8 @@ async function sampleDepth(
   const lined = subqueues.flatMap(({ heads, long, limits }) =>
     long ? [] : waitingIn(heads, keysOnly, limits),
   );
-  const oldest = await mapConcurrent(places, (place) => oldestOfLevels(store, place));
-  const idle = await mapConcurrent([...places.entries()], async ([index, { prefix }]) =>
+  const oldest = await mapConcurrent(ranges, (range) => oldestOfLevels(store, range));
+  const idle = await mapConcurrent([...ranges.entries()], async ([index, { prefix }]) =>
     oldest[index]?.some(({ idle: isIdle }) => isIdle)
       ? countIn(store, prefixRange(idlePrefix(prefix)))
       : 0,
@@ -298,7 +298,7 @@ async function sampleDepth(
 }
 
 /** A shard or a line, and whether its keys suffice. */
-interface Place extends Pick<LimitedSubqueue, "limits"> {
+interface QueueRange extends Pick<LimitedSubqueue, "limits"> {
   readonly prefix: string;
   readonly keysOnly: boolean;
 }
@@ -309,7 +309,7 @@ interface Place extends Pick<LimitedSubqueue, "limits"> {
  */
 async function oldestOfLevels(
   store: Store,
-  { prefix, keysOnly, limits }: Place,
+  { prefix, keysOnly, limits }: QueueRange,
 ): Promise<WaitingEntry[]> {
   const end = prefixEnd(prefix);
   let start = prefix;
@@ -343,8 +343,8 @@ async function quietQueues(store: Store, now: number): Promise<string[]> {
     firstOfEach(new PageReader(store), failedRange(), READS_MAX),
     sampleScheduled(store, now, READS_MAX),
   ]);
-  const unplaced = due.filter(({ spec, queue }) => !spec && queue === undefined);
-  const started = new Map(unplaced.map(({ name, id }) => [name, id]));
+  const withoutQueue = due.filter(({ spec, queue }) => !spec && queue === undefined);
+  const started = new Map(withoutQueue.map(({ name, id }) => [name, id]));
   const tasks = await readOutlines(store, [...started.values()]);
   return [
     ...failed.flatMap(({ key }) => parseFailedKey(key)?.queue ?? []),

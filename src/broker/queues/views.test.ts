@@ -5,7 +5,7 @@ import { createMemoryStorage } from "../../store/memory/index.ts";
 import { keyPresent, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { resolveDelayOptions } from "../../task/define/enqueue-options.ts";
-import { handKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { listRunning } from "../../task/read/running-view.ts";
 import { encodeRecord } from "../../task/records/records.ts";
@@ -213,7 +213,7 @@ test("workers: a damaged record is left out", async () => {
   await register("w1");
   await store.commit([
     { guards: [], writes: [put(workerKey("w0"), Buffer.from("{"))] },
-    { guards: [], writes: [put(handKey("w1", 1), Buffer.from("[]"))] },
+    { guards: [], writes: [put(inFlightKey("w1", 1), Buffer.from("[]"))] },
   ]);
   expect((await listWorkers(store)).map(({ id }) => id)).toEqual(["w1"]);
 });

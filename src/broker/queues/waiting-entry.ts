@@ -33,15 +33,15 @@ export interface WaitingEntry extends ReadyPosition {
 export function waitingOf(entry: Entry): WaitingEntry | undefined {
   const position = parseReadyKey(entry.key);
   if (!position) return undefined;
-  const placedAt = timeOf(position.sequence);
+  const positionMs = timeOf(position.sequence);
   const ready = readOr(entry, decodeReady);
   // A step has the position of its task, and a resumed workflow the one that it had before, so the
   // position does not tell since when they are ready.
   const { spec, since = ready?.parent && spec?.createdAt } = ready ?? {};
-  const readyAt = since ?? (placedAt && Math.max(placedAt, spec?.dueAt ?? 0));
+  const readyAt = since ?? (positionMs && Math.max(positionMs, spec?.dueAt ?? 0));
   const limits = ready ? openLimits(ready, ready) : [];
   const { id = "", name = "" } = ready ?? {};
-  const enqueuedAt = since ?? placedAt;
+  const enqueuedAt = since ?? positionMs;
   return { ...position, id, name, enqueuedAt, readyAt, limits, unread: undefined };
 }
 

@@ -64,9 +64,9 @@ async function carryOutStored(
   page: readonly WaitingRequest[],
   signal: AbortSignal,
 ): Promise<void> {
-  const places = page.flatMap(({ stored }) => stored ?? []);
+  const storedKeys = page.flatMap(({ stored }) => stored ?? []);
   // The search is no read of the store, so `fresh-reads.ts` has not seen these revisions.
-  const read = await mapConcurrent(places, ({ key, revision }) =>
+  const read = await mapConcurrent(storedKeys, ({ key, revision }) =>
     getSince(deps.store, key, revision),
   );
   const entries = read.flatMap((entry) => entry ?? []);

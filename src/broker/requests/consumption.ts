@@ -37,8 +37,8 @@ export class Consumption {
     return {
       guards: [keyUnchanged(key, modRevision)],
       writes: this.#writesFor(task),
-      settle: ({ applied, found: [request], hadRoom }) => {
-        this.isDone = applied ? hadRoom : request === undefined;
+      settle: ({ applied, found: [request], didFit }) => {
+        this.isDone = applied ? didFit : request === undefined;
         if (this.isDone && !applied) throw new Error(`${key} was carried out already.`);
       },
     };
@@ -55,11 +55,11 @@ export class Consumption {
   }
 
   #writesFor(task: string | undefined): Write[] {
-    const { marker, place } = parseRequestKey(this.#request.key);
+    const { marker, position } = parseRequestKey(this.#request.key);
     const writes = [del(this.#request.key), del(marker)];
     if (!this.#call || task === undefined || task === this.#call.id) return writes;
     const key = joinedKey(this.#call.id);
-    const cleanup = cleanupWrite(task, `joined.${place}`, { keys: [key] });
+    const cleanup = cleanupWrite(task, `joined.${position}`, { keys: [key] });
     return [...writes, put(key, encodeRecord({ id: task, requestedAt: this.#call.at })), cleanup];
   }
 }

@@ -15,7 +15,7 @@ export async function deleteRequest(store: Store, { key, modRevision }: Entry): 
 }
 
 /**
- * Deletes the requests that would create the task `id`, or the one that `request/{place}` names.
+ * Deletes the requests that would create the task `id`, or the one that `request/{position}` names.
  * Returns whether there was any.
  */
 export async function removeRequests(store: Store, id: string): Promise<boolean> {
@@ -26,13 +26,13 @@ export async function removeRequests(store: Store, id: string): Promise<boolean>
     if (found.isCut || found.some(({ stored }) => !stored)) await requests.takeIn();
   }
   const markers = requestedRange(id);
-  const places = (await store.range(markers)).entries.map(
+  const positions = (await store.range(markers)).entries.map(
     ({ key }) => REQUEST_PREFIX + key.slice(markers.start.length),
   );
   const deleted = await mapConcurrent(
-    id.startsWith(REQUEST_PREFIX) ? [id, ...places] : places,
-    async (place) => {
-      const [request] = (await store.range(prefixRange(`${place}#`))).entries;
+    id.startsWith(REQUEST_PREFIX) ? [id, ...positions] : positions,
+    async (position) => {
+      const [request] = (await store.range(prefixRange(`${position}#`))).entries;
       return request !== undefined && deleteRequest(store, request);
     },
   );

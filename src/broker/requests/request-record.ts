@@ -91,7 +91,7 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   if (!sql) return record;
   const value = inputOf(sql.value, bytesMax, `signal ${signal}`);
   if (op === "signal" || op === "cancel") return { ...record, value };
-  const { signalId = parseRequestKey(entry.key).place, ...options } = record.options as {
+  const { signalId = parseRequestKey(entry.key).position, ...options } = record.options as {
     signalId?: string;
     unique?: UniqueOptions & { readonly key: string };
   };

@@ -95,7 +95,7 @@ export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
   const retriedBy = byHook !== undefined && hasSteps(task.state) && { byHook };
   const spec = { ...nextSpec(task, way, Math.max(wanted, at)), ...retriedBy };
   const counts = nextCounts(task, way, spec);
-  const place = {
+  const position = {
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),
   };
@@ -103,10 +103,10 @@ export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
   const waitsFor = awaitedBy(facts);
   if (waitsFor === undefined) {
     const dated = edit.dated ?? call?.dated === 1;
-    return { spec, state: waitingState(counts, at, { dueAt, dated }, place) };
+    return { spec, state: waitingState(counts, at, { dueAt, dated }, position) };
   }
   const state = toScheduled(counts, at, {
-    ...place,
+    ...position,
     waitsFor,
     hooks: hooks.length > 0 ? hooks : undefined,
     ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, way.is === "again"),

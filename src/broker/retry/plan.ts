@@ -70,7 +70,7 @@ export interface PlanAndAdvice extends RetryPlan {
 }
 
 /** Where a child workflow is in the plan of the topmost one. */
-interface Place {
+interface Position {
   /** The names of the steps above it. */
   readonly path: readonly string[];
   /** The names of the repeated steps after which it has started. */
@@ -153,9 +153,14 @@ async function aboutFailedUndos(
   ];
 }
 
-async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place): Promise<Subplan> {
+async function planSteps(
+  store: Store,
+  run: EndedRun,
+  edit: Edit,
+  position: Position,
+): Promise<Subplan> {
   const { task } = run;
-  const { path } = place;
+  const { path } = position;
   const all = namesInPlan(run, stepsOfRun(run), path);
   if (beginsAnew(task, edit)) {
     const repeated = await forgottenAtMostOnce(store, run, stepsOfRun(run));
@@ -186,7 +191,7 @@ async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place):
   const { histories, spec } = decideRetry(run, edit);
   const plans: Subplan[] = [];
   for (const decision of histories)
-    plans.push(await planHistory(store, decision, spec, edit, place));
+    plans.push(await planHistory(store, decision, spec, edit, position));
   const merged = mergedPlan(plans);
   return { ...merged, mayBeDone: [...repeatedChunk(run), ...(merged.mayBeDone ?? [])] };
 }
@@ -196,10 +201,10 @@ async function planHistory(
   decision: StepsDecision,
   { retried }: RetryDecision["spec"],
   { from }: Edit,
-  place: Place,
+  position: Position,
 ): Promise<Subplan> {
   const { run, reruns, keeps, forgets } = decision;
-  const { path, above } = place;
+  const { path, above } = position;
   const children = await childrenOf(store, decision);
   const tasks = children.map(({ task }) => task);
   const plain = tasks.filter(({ state }) => !hasSteps(state));
@@ -218,7 +223,7 @@ async function planHistory(
   ];
   const flows = children.filter(({ task }) => hasSteps(task.state));
   const plans = await readBounded(store, flows, (child, store) =>
-    planChild(store, decision, child, choiceBelow(retried, child.key), place),
+    planChild(store, decision, child, choiceBelow(retried, child.key), position),
   );
   const within = flows.filter((_, index) => plans[index]?.repeats).map(({ key }) => key);
   const own: Subplan = {
@@ -318,7 +323,7 @@ async function planChild(
   { run, reruns }: StepsDecision,
   { key, task }: Child,
   edit: Edit,
-  { path, above }: Place,
+  { path, above }: Position,
 ): Promise<Subplan> {
   const own = [...path, ...namesInPlan(run, [key], [])];
   const earlier = reruns.filter((other) => {

@@ -24,7 +24,7 @@ import type {
 } from "../../task/define/control.ts";
 import { actOnMany, type ManyProgress, type ManyWork } from "../../task/query/act-on-many.ts";
 import { type Selection, selectionOf } from "../../task/query/filter.ts";
-import { placeIn } from "../../task/query/listing.ts";
+import { positionIn } from "../../task/query/listing.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing } from "../../task/records/current.ts";
@@ -160,18 +160,18 @@ export async function retryMany(
   }
   const state = statesOf(filter);
   const isFailed = state.every((each) => each === "failed");
-  const place = isFailed ? placeIn(from) : undefined;
+  const position = isFailed ? positionIn(from) : undefined;
   // Steps are retried with the task that they belong to, unless their undo has failed.
   const hadEnded: Selection["fits"] = (task, { parent }) =>
     task.stateRevision <= begin &&
     (!parent || isUndoing(task.state)) &&
     (task.state?.at ?? 0) <= selection.untilMs;
   const selection = selectionOf({ ...filter, state }, clock.now(), hadEnded);
-  if (!place) await beforeListing?.(filter);
-  const begin = place?.ms ?? (await currentRevision(store));
+  if (!position) await beforeListing?.(filter);
+  const begin = position?.ms ?? (await currentRevision(store));
   const ids: string[] = [];
   const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);
-  const start = place ? place.id : from;
+  const start = position ? position.id : from;
   const warned: Warned[] = [];
   const skips = skipWarnings || skipCautions;
   const edit = resolveEdit("retryMany change", change, clock.now());

@@ -1,7 +1,7 @@
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
-import { placeText } from "../../task/keys/worker-name.ts";
+import { locationText } from "../../task/keys/worker-name.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
@@ -49,7 +49,7 @@ export async function holdersOf(
   const workers = await readWorkers(store);
   const first = hanging.map(({ id = "", worker }) => {
     const live = workers.find((each) => each.id === worker);
-    return { id, hangsIn: live ? `the worker on ${placeText(live)}` : `worker ${worker}` };
+    return { id, hangsIn: live ? `the worker on ${locationText(live)}` : `worker ${worker}` };
   });
   return [...first, ...all.filter(({ id }) => !hanging.some((each) => each.id === id))];
 }

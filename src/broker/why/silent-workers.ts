@@ -8,7 +8,7 @@ import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreDeniedError } from "../../store/store-errors.ts";
 import { nameOfKey, reclaimedKey, WORKERS_RANGE, workerKey } from "../../task/keys/keyspace.ts";
-import { placeText } from "../../task/keys/worker-name.ts";
+import { locationText } from "../../task/keys/worker-name.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
 
@@ -19,7 +19,7 @@ const READS_MAX = 20;
 export interface SilentWorker {
   readonly id: string;
   /** Its host and process. */
-  readonly place: string;
+  readonly location: string;
   readonly silentMs: number;
   /** Until its lease expires. */
   readonly leftMs: number;
@@ -42,7 +42,7 @@ async function silentAmong(
     if (!record) return [];
     const { ttlMs, leftMs } = time;
     const worker = { ...record, id: nameOfKey(entry.key) };
-    return [{ id: worker.id, place: placeText(worker), silentMs: ttlMs - leftMs, leftMs }];
+    return [{ id: worker.id, location: locationText(worker), silentMs: ttlMs - leftMs, leftMs }];
   });
   return found.flat().sort((a, b) => a.leftMs - b.leftMs);
 }
@@ -90,8 +90,8 @@ export async function findGone(
 }
 
 /** Completes "The …" or "Its …". */
-export function silenceText({ place, silentMs }: SilentWorker): string {
-  return `worker on ${place} has not renewed its lease for ${ageText(silentMs)}, and may be dead`;
+export function silenceText({ location, silentMs }: SilentWorker): string {
+  return `worker on ${location} has not renewed its lease for ${ageText(silentMs)}, and may be dead`;
 }
 
 /** A sentence that says when the worker's tasks will return. */

@@ -2,7 +2,7 @@ import { byWhom } from "../../base/text/by-whom.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { failureText } from "../../task/failure.ts";
-import { placeText } from "../../task/keys/worker-name.ts";
+import { locationText } from "../../task/keys/worker-name.ts";
 import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -89,7 +89,7 @@ export async function whyRunning(
   if (isHandled) {
     const since = state?.takenAt === undefined ? "" : ` for ${ageText(now - state.takenAt)}`;
     const where = worker
-      ? `on ${placeText(worker)}`
+      ? `on ${locationText(worker)}`
       : `on worker ${state?.worker}, which lost its lease and has reclaimed it`;
     const agent = seen.agent === undefined ? "" : `, on agent ${seen.agent}`;
     const text = `Attempt ${state?.attempt} has been running${since} ${where}${agent}`;

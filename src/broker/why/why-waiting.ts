@@ -9,7 +9,7 @@ import { limitOnceMore } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { subqueueRange, subqueuesRange } from "../../task/keys/limit-keys.ts";
 import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
-import { placeText } from "../../task/keys/worker-name.ts";
+import { locationText } from "../../task/keys/worker-name.ts";
 import { REVIEW_AUTHOR } from "../../task/processes/loss-record.ts";
 import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { workersFor } from "../../task/read/missing-worker.ts";
@@ -133,22 +133,22 @@ async function busyReason(
   const theirs = running.filter((task) => workers.some(({ id }) => id === task.worker));
   const ofQueue = theirs.filter((task) => task.queue === queue);
   const runs = (id: string) => ofQueue.filter(({ worker }) => worker === id).length;
-  const free = withPlace(workers, running);
+  const free = withFreeSlot(workers, running);
   if (free.some(({ id }) => runs(id) < limit)) return undefined;
   if (free.length > 0) {
     const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${before}`;
     const remedy: Look = `etask tasks list --queue ${queue} --state running`;
     return behind(store, because("queue-limit", text, remedy), ofQueue, now, readsLeases);
   }
-  const places = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
+  const slots = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
   const whose = counted(workers.length, "worker");
-  const text = `All slots are busy: ${counted(places, "slot")} on ${whose}${hangingText(workers)}${before}`;
+  const text = `All slots are busy: ${counted(slots, "slot")} on ${whose}${hangingText(workers)}${before}`;
   const remedy = template(`etask worker --app FILE --queue ${queue}`, "etask workers list");
   const reason = because("places-taken", text, remedy);
   return behind(store, reason, theirs, now, readsLeases);
 }
 
-function withPlace(
+function withFreeSlot(
   workers: readonly LiveWorker[],
   running: readonly RunningTask[],
 ): readonly LiveWorker[] {
@@ -167,7 +167,7 @@ function heldBackReason(
 ): WhyReason | undefined {
   const isHeld = ({ obstacle }: LiveWorker) =>
     obstacle?.code === "beside-suspect" || (isIdle && obstacle?.code === "spare-place");
-  const free = withPlace(workers, running);
+  const free = withFreeSlot(workers, running);
   if (free.length === 0 || !free.every(isHeld)) return undefined;
   const each = free.map(({ id, obstacle }) => `worker ${id} ${obstacle?.text}`);
   const text = `It is waiting for a worker that is allowed to start it: ${firstFew(each, 3)}`;
@@ -179,7 +179,7 @@ function hangingText(workers: readonly LiveWorker[]): string {
   const stuck = workers.filter(({ hanging = 0 }) => hanging > 0);
   if (stuck.length === 0) return "";
   const count = stuck.reduce((sum, { hanging = 0 }) => sum + hanging, 0);
-  const where = stuck.map((worker) => `on ${placeText(worker)}`);
+  const where = stuck.map((worker) => `on ${locationText(worker)}`);
   const whose = `${count} held by handlers still running after their attempts ended`;
   return `, ${whose}: restart the worker ${firstFew(where, 3)} (${RESTART_HITS})`;
 }

@@ -1,6 +1,6 @@
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
-import { placeText } from "../../task/keys/worker-name.ts";
+import { locationText } from "../../task/keys/worker-name.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
@@ -13,10 +13,10 @@ import { RESTART_HITS } from "./rules.ts";
 /** Why a task with `replace` waits although the tasks before it have ended. */
 export async function whyZombie(store: Store, { id, root, worker }: Zombie): Promise<WhyReason> {
   const live = (await readWorkers(store)).find((each) => each.id === worker);
-  const place = live ? `the worker on ${placeText(live)}` : `worker ${worker}`;
+  const location = live ? `the worker on ${locationText(live)}` : `worker ${worker}`;
   const text =
     `It waits for the work that it replaces: the handler of task ${id} has ignored its signal, ` +
-    `and is still running in ${place}`;
+    `and is still running in ${location}`;
   // One cancel covers all zombies below the root, but it must not hit a new run of that.
   const target = (await hasEnded(store, root)) ? root : id;
   const reason = because("earlier-steps", text, "etask workers list");

@@ -43,8 +43,8 @@ async function init({ output }: Cli, where = ".", { ts, js }: InitOptions): Prom
   for (const [path, fate] of Object.entries(files)) {
     output.line(`${(fate === "kept" ? "unchanged" : fate).padEnd(10)}  ${path}`);
   }
-  const place = relative("", folder);
-  output.line(`Next${place === "" ? "" : `, in ${place}`}:`);
+  const location = relative("", folder);
+  output.line(`Next${location === "" ? "" : `, in ${location}`}:`);
   for (const command of next.slice(0, -1)) output.line(`  ${command}`);
   output.line("Then, in a second terminal in the same folder:");
   output.line(`  ${next.at(-1)}`);

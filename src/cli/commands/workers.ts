@@ -56,7 +56,7 @@ function printLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>)
     runningText(worker),
     ageText(now - worker.startedAt.getTime()),
     ...(hasReleases ? [worker.release ?? "-"] : []),
-    roomText(worker),
+    headroomText(worker),
   ]);
   const titles = ["ID", "HOST", "PID", "QUEUES", "TASK TYPES", "CONCURRENCY", "RUNNING", "SINCE"];
   if (hasReleases) titles.push("RELEASE");
@@ -74,7 +74,7 @@ function concurrencyText({ concurrency, scale }: WorkerView): string {
 }
 
 /** Whether a worker takes idle tasks, and the load of its host when that last changed. */
-function roomText({ room, concurrency, scale }: WorkerView): string {
+function headroomText({ room, concurrency, scale }: WorkerView): string {
   if (!room) return "-";
   if (!room.idle) return `no: ${room.why.join("; ")}`;
   const only = concurrency === 1 && !scale ? ", with preempt only" : "";

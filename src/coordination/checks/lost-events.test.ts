@@ -138,7 +138,7 @@ test.each(RANGE_CASES)("lost events: $loss, at any key of $prefix", async (given
   const { loss, cause, prefix } = given;
   const situation = fc.record({
     count: fc.constantFrom(3, 15, 17, 40, 300),
-    place: fc.nat(),
+    position: fc.nat(),
     afterMs: fc.nat(20 * MINUTE),
     hasBeat: fc.boolean(),
     isLast: fc.boolean(),
@@ -152,7 +152,7 @@ test.each(RANGE_CASES)("lost events: $loss, at any key of $prefix", async (given
     await world.clock.advance(drawn.afterMs);
     if (leavesNoTrace) world.commit(put("other", NOTHING));
     if (leavesNoTrace) await world.clock.advance(9 * MINUTE);
-    cause(world, keys[drawn.place % keys.length] ?? "", prefix);
+    cause(world, keys[drawn.position % keys.length] ?? "", prefix);
     if (!drawn.isLast) world.commit(put(`${prefix}heard`, NOTHING));
     await world.clock.advance(15 * MINUTE);
     expect(copy.wrongKeys()).toEqual([]);
@@ -160,14 +160,14 @@ test.each(RANGE_CASES)("lost events: $loss, at any key of $prefix", async (given
   await fc.assert(property, { numRuns: 15 });
 });
 
-test.each([0, 999, 1_000, 2_499])("lost events: at key %i of several pages", async (place) => {
+test.each([0, 999, 1_000, 2_499])("lost events: at key %i of several pages", async (position) => {
   const world = setup();
   const keys = fill(world, "ready/q/", 2_500);
   const copy = copyOf(world, "ready/q/");
   world.commit(put("ready/q/heard", NOTHING));
   await world.clock.advance(20 * MINUTE);
   expect(copy.lists()).toBe(1);
-  LOSSES["put and delete"](world, keys[place] ?? "");
+  LOSSES["put and delete"](world, keys[position] ?? "");
   await world.clock.advance(15 * MINUTE);
   expect(copy.wrongKeys()).toEqual([]);
 });
@@ -211,15 +211,15 @@ const RESULT_CASES = ["stays", "splits", "begins later"].flatMap((wide) =>
 test.each(RESULT_CASES)("lost events: a result's $loss, if the wide watch $wide", async (given) => {
   const { wide, loss } = given;
   const situation = fc.record({
-    place: fc.nat(),
+    position: fc.nat(),
     afterMs: fc.nat(MINUTE),
     laterMs: fc.nat(30_000),
     hasBeat: fc.boolean(),
   });
-  const property = fc.asyncProperty(situation, async ({ place, afterMs, laterMs, hasBeat }) => {
+  const property = fc.asyncProperty(situation, async ({ position, afterMs, laterMs, hasBeat }) => {
     const world = setup(hasBeat);
     const { ids, ended, enqueue, wait } = awaiting(world, wide === "begins later" ? 20 : 120);
-    const id = ids[place % ids.length] ?? "";
+    const id = ids[position % ids.length] ?? "";
     await world.clock.advance(afterMs);
     if (loss === "silence") world.silence("task/", 10 * MINUTE);
     if (loss === "silence") world.commit(end(id));

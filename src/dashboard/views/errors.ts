@@ -27,14 +27,14 @@ export const ERRORS: View = {
     const { letters, complete } = await readFailures(deps.store);
     const retried = await readRetrying(deps.store, deps.now);
     const [failed, retrying] = [letters.filter(fits), retried.tasks.flatMap(letterOf).filter(fits)];
-    const placeOf = placesIn([...failed, ...retrying]);
+    const bucketOf = bucketsIn([...failed, ...retrying]);
     const groupsOf = async (alike: readonly DeadLetter[]) =>
       (await groupFailures(deps.store, alike, deps))
         // A search must not find what was redacted.
         .filter(({ last }) => fits(last))
         .sort((a, b) => (sort === "size" ? b.letters.length - a.letters.length : 0))
         .slice(0, GROUPS_SHOWN_MAX)
-        .map((group) => answerOf(group, placeOf));
+        .map((group) => answerOf(group, bucketOf));
     return {
       groups: await groupsOf(failed),
       retrying: { groups: await groupsOf(retrying), complete: !retried.more },
@@ -54,7 +54,7 @@ function letterOf({ view: { id, name, queue, attempt, error }, at }: Retrying): 
 /**
  * Returns in which twelfth of the time between the first and the last failure something happened.
  */
-function placesIn(letters: readonly DeadLetter[]): (at: Date) => number {
+function bucketsIn(letters: readonly DeadLetter[]): (at: Date) => number {
   const times = letters.map(({ failedAt }) => failedAt.getTime());
   const since = times.reduce((least, each) => Math.min(least, each), Number.POSITIVE_INFINITY);
   const until = times.reduce((most, each) => Math.max(most, each), 0);
@@ -62,11 +62,14 @@ function placesIn(letters: readonly DeadLetter[]): (at: Date) => number {
   return (at) => Math.floor(((at.getTime() - since) / spanMs) * TIMES);
 }
 
-function answerOf({ key, last, letters }: FailureGroup, placeOf: (at: Date) => number): ErrorGroup {
+function answerOf(
+  { key, last, letters }: FailureGroup,
+  bucketOf: (at: Date) => number,
+): ErrorGroup {
   const times = new Array<number>(TIMES).fill(0);
   let first = last.failedAt;
   for (const { failedAt } of letters) {
-    const at = placeOf(failedAt);
+    const at = bucketOf(failedAt);
     times[at] = (times[at] ?? 0) + 1;
     if (failedAt < first) first = failedAt;
   }

@@ -201,17 +201,17 @@ async function inGroup(
   const { letters, complete } = await readFailures(deps.store);
   const within = letters.filter(({ failedAt }) => isWithin(range, failedAt));
   const groups = await groupFailures(deps.store, within, deps);
-  const placeOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
-  const places = (groups.find(({ key }) => key === deps.query.get("group"))?.letters ?? [])
-    .map((letter) => ({ id: letter.id, place: placeOf(letter) }))
-    .filter(({ place }) => cursor === undefined || place < cursor)
-    .toSorted((a, b) => (a.place < b.place ? 1 : -1));
-  const page = places.slice(0, limit);
+  const positionOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
+  const positions = (groups.find(({ key }) => key === deps.query.get("group"))?.letters ?? [])
+    .map((letter) => ({ id: letter.id, position: positionOf(letter) }))
+    .filter(({ position }) => cursor === undefined || position < cursor)
+    .toSorted((a, b) => (a.position < b.position ? 1 : -1));
+  const page = positions.slice(0, limit);
   const read = await readBounded(deps.store, page, async ({ id }, store) => {
     const task = await readOutline(store, id);
     return task && matchOf({ store, fits }, { id, task });
   });
   const tasks = read.filter((task) => task !== undefined);
-  const next = places.length > limit ? page.at(-1)?.place : undefined;
+  const next = positions.length > limit ? page.at(-1)?.position : undefined;
   return { items: tasks, cursor: next, ...(!complete && { partial: true }) };
 }

@@ -68,9 +68,9 @@ export class Terminal {
     );
     while (rest !== "") {
       if (this.#column >= SHOWN_LINE_LENGTH_MAX) this.#endLine("");
-      const room = SHOWN_LINE_LENGTH_MAX - this.#column;
-      const splitsPair = (rest.codePointAt(room - 1) ?? 0) > 0xffff;
-      const piece = rest.slice(0, splitsPair ? room + 1 : room);
+      const remaining = SHOWN_LINE_LENGTH_MAX - this.#column;
+      const splitsPair = (rest.codePointAt(remaining - 1) ?? 0) > 0xffff;
+      const piece = rest.slice(0, splitsPair ? remaining + 1 : remaining);
       const before = this.#line.slice(0, this.#column).padEnd(this.#column);
       this.#column += piece.length;
       this.#line = before + piece + this.#line.slice(this.#column);

@@ -11,7 +11,7 @@ import {
   type IdleOptions,
   type ResolvedIdleOptions,
   resolveIdleOptions,
-} from "../../host/room/idle-room.ts";
+} from "../../host/headroom/node-headroom.ts";
 import { requireStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoreConfig } from "../../store/store-url.ts";

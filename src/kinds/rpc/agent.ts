@@ -38,7 +38,7 @@ import { withCheckedWatches } from "../../coordination/checks/checked-store.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { programStoreWarning } from "../../env/default-store.ts";
 import { storeWarning } from "../../env/store-warnings.ts";
-import { IdleRoom } from "../../host/room/idle-room.ts";
+import { NodeHeadroom } from "../../host/headroom/node-headroom.ts";
 import { withFreshReads } from "../../store/fresh-reads.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
@@ -91,7 +91,7 @@ export class Agent implements AsyncDisposable {
   readonly #strays: StrayCalls;
   #stopLossReports: ReturnType<typeof reportLosses> | undefined;
   readonly #drain: AgentDrain;
-  readonly #idleRoom: IdleRoom;
+  readonly #headroom: NodeHeadroom;
   readonly #standstill: Standstill;
   readonly #capacityReporter = new CapacityReporter();
   readonly #stop = new AbortController();
@@ -124,7 +124,7 @@ export class Agent implements AsyncDisposable {
     const [address, giveUp] = [() => this.address, this.#giveUp.signal];
     this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
     this.#drain = new AgentDrain(store, options);
-    this.#idleRoom = new IdleRoom({ clock, random }, options.idle, () => {
+    this.#headroom = new NodeHeadroom({ clock, random }, options.idle, () => {
       this.#dispatcher.preempt();
       this.#capacityReporter.notify();
     });
@@ -138,7 +138,7 @@ export class Agent implements AsyncDisposable {
       waitlist: this.#waitlist,
       book: this.#book,
       drain: this.#drain,
-      idleRoom: this.#idleRoom,
+      headroom: this.#headroom,
       name,
       codec,
       restarts: () => this.#restarts,
@@ -192,9 +192,9 @@ export class Agent implements AsyncDisposable {
       this.#live(),
       runLoop("drain", options, stop, () => this.#followDrain()),
       runLoop("drain", options, stop, () => this.#tidyWaitlist(stop)),
-      this.#capacityReporter.run({ places: dispatcher, report, waits }, options, stop),
+      this.#capacityReporter.run({ slots: dispatcher, report, waits }, options, stop),
       this.#drain.run(() => this.#reportDrained(), stop),
-      this.#idleRoom.run(stop),
+      this.#headroom.run(stop),
     ]);
     // Also while the agent stops, because its methods may go on for long.
     void this.#recovery.run(this.#giveUp.signal);

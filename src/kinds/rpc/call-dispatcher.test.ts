@@ -4,7 +4,7 @@ import { runInNewContext } from "node:vm";
 import type { ServiceError } from "@grpc/grpc-js";
 import { expect, test } from "vitest";
 import { createDeferred } from "../../base/async/deferred.ts";
-import { IdleRoom } from "../../host/room/idle-room.ts";
+import { NodeHeadroom } from "../../host/headroom/node-headroom.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../../testing/virtual-clock.ts";
 import type { AgentMethod } from "./agent-method.ts";
@@ -62,7 +62,7 @@ function dispatcherOf(
     isWanted,
     wasAway: () => false,
     confirm: async ({ fence }) => fence,
-    idleRoom: new IdleRoom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
+    headroom: new NodeHeadroom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
     waitlist: { admits: async () => true, refused: () => {} },
     book: {
       accept: async () => true,

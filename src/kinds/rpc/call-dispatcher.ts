@@ -44,10 +44,10 @@
 import { status } from "@grpc/grpc-js";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
-import type { IdleRoom } from "../../host/room/idle-room.ts";
+import type { NodeHeadroom } from "../../host/headroom/node-headroom.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import type { MethodEnd } from "../../task/nodes/acceptances.ts";
-import type { RoomRecord } from "../../task/read/live-agents.ts";
+import type { HeadroomRecord } from "../../task/read/live-agents.ts";
 import type { AgentCodec } from "./agent-codec.ts";
 import type { AgentDrain } from "./agent-drain.ts";
 import type { AgentMethod } from "./agent-method.ts";
@@ -80,7 +80,7 @@ export interface CallDispatcherOptions extends KeepOptions {
   /** The revision of the task's state if the store shows the caller as its holder, else 0. */
   readonly confirm: (request: CallRequest) => Promise<number>;
   /** The node's room for idle calls. */
-  readonly idleRoom: IdleRoom;
+  readonly headroom: NodeHeadroom;
   readonly waitlist: Pick<Waitlist, "admits" | "refused">;
   readonly book: Pick<CallBook, "accept" | "ended" | "flush" | "isWriting">;
   readonly drain: Pick<AgentDrain, "exempts" | "changed">;
@@ -143,14 +143,14 @@ export class CallDispatcher {
   }
 
   /** The room for idle calls. */
-  get room(): RoomRecord {
+  get room(): HeadroomRecord {
     const others = this.#calls.open.filter(({ request }) => request.idle !== true);
-    return this.#deps.idleRoom.recordWith(others.length);
+    return this.#deps.headroom.recordWith(others.length);
   }
 
   /** Tells idle calls to stop if they are in the way, and may be stopped. */
   preempt(): void {
-    if (this.#deps.idleRoom.work.running === 0 || this.room.idle) return;
+    if (this.#deps.headroom.work.running === 0 || this.room.idle) return;
     const inTheWay = this.#calls.open.filter(isPreemptible);
     for (const call of inTheWay) call.abort("preempted");
     if (inTheWay.length > 0) this.#deps.refused();
@@ -367,7 +367,7 @@ export class CallDispatcher {
 
   /** Takes a call to its end. Never rejects. */
   async #serve(call: ServedCall, older: ServedCall | undefined): Promise<void> {
-    const { book, idleRoom, clock } = this.#deps;
+    const { book, headroom, clock } = this.#deps;
     if (older) {
       const bounds = { ms: SUPERSEDE_MS, clock, signals: [call.signal] };
       if (!(await within(this.#calls.untilRemoved(older), bounds))) {
@@ -376,7 +376,7 @@ export class CallDispatcher {
       }
     }
     if (call.change("admit")) {
-      const ended = call.request.idle ? idleRoom.work.begin() : () => {};
+      const ended = call.request.idle ? headroom.work.begin() : () => {};
       const end = await this.#run(call);
       ended();
       if (end) book.ended(call.request.task, end, call.isSent);
@@ -413,7 +413,7 @@ export class CallDispatcher {
   async #whyNot(call: ServedCall): Promise<Refusal | undefined> {
     const { waitlist, wasAway } = this.#deps;
     const later = (why: string) => this.#refused(call.request, why);
-    if (!(await waitlist.admits(call.request, this.#places()))) {
+    if (!(await waitlist.admits(call.request, this.#slots()))) {
       return later("An earlier task is waiting.");
     }
     if (call.hasExpired) return later("The task has expired.");
@@ -427,7 +427,7 @@ export class CallDispatcher {
     return later(this.#whyShut(call.isExempt) ?? unrecorded);
   }
 
-  #places(): WaitlistSlots {
+  #slots(): WaitlistSlots {
     if (!this.isDrained) return this;
     return {
       free: this.freeWhileDrained,

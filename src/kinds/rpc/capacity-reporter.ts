@@ -12,24 +12,24 @@
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { untilOver } from "../../base/async/within.ts";
-import type { RoomRecord } from "../../task/read/live-agents.ts";
+import type { HeadroomRecord } from "../../task/read/live-agents.ts";
 
 /** Minimum interval, because many calls may end one after the other. */
 const PAUSE_MS = 100;
 
 /** The agent's current room. */
-export interface Places {
+export interface AgentSlots {
   readonly free: number;
   readonly callsMax: number;
   /** For idle calls. */
-  readonly room: RoomRecord;
+  readonly room: HeadroomRecord;
 }
 
 /** The agent as its teller sees it. */
 export interface ReportingAgent {
-  readonly places: Places;
+  readonly slots: AgentSlots;
   /** Updates the agent's key. */
-  report(what: Pick<Places, "free" | "room">): Promise<void>;
+  report(what: Pick<AgentSlots, "free" | "room">): Promise<void>;
   /** Which tasks wait for the agent; `"idle"` if there are only idle ones. */
   waits(): Promise<"ordinary" | "idle" | undefined>;
 }
@@ -66,7 +66,7 @@ export class CapacityReporter {
       while (!signal.aborted) {
         await this.#wakeup.wait(signal);
         if (signal.aborted) return;
-        const { free, callsMax } = agent.places;
+        const { free, callsMax } = agent.slots;
         // Idle work can wait a little longer than urgent calls.
         const isSlow = free < callsMax / 2 || this.#full === "idle";
         // A call that was refused beside a free place would come back at once, and in vain.
@@ -84,13 +84,13 @@ export class CapacityReporter {
     });
   }
 
-  async #check({ places, report, waits }: ReportingAgent): Promise<void> {
+  async #check({ slots, report, waits }: ReportingAgent): Promise<void> {
     const mustReport = this.#mustReport;
     this.#mustReport = false;
     // A call that ends during this check needs another one.
     this.#isAwaited = true;
     const waiting = await waits();
-    const { free, room } = places;
+    const { free, room } = slots;
     const full = free === 0 ? "all" : !room.idle ? "idle" : "";
     const goesOn = full === "" ? waiting !== undefined : full === "idle" && waiting === "ordinary";
     const hasChanged = full !== this.#full && (mustReport || this.#full !== "");

@@ -96,11 +96,11 @@ export class Waitlist {
   }
 
   /** Whether it is the turn of a call that has a place. If so, its task leaves the line. */
-  async admits({ task, order }: CallRequest, places: WaitlistSlots): Promise<boolean> {
-    if (order && places.free < HEAD) {
-      const before = await this.#before(order, places);
+  async admits({ task, order }: CallRequest, slots: WaitlistSlots): Promise<boolean> {
+    if (order && slots.free < HEAD) {
+      const before = await this.#before(order, slots);
       const now = this.#clock.monotonic();
-      if (new Map(before).size > places.free) {
+      if (new Map(before).size > slots.free) {
         const since = this.#heldUp.get(task) ?? now;
         remember(this.#heldUp, task, since, HEAD);
         for (const [, other] of before) other.until = Math.min(other.until, now + KEPT_MS);
@@ -116,17 +116,17 @@ export class Waitlist {
   }
 
   /** The tasks that have a place before this order. */
-  async #before(order: string, places: WaitlistSlots) {
+  async #before(order: string, slots: WaitlistSlots) {
     // In this order, because a task with labels that leaves its line becomes an expected one.
     await this.read().catch(() => {});
     await this.#readExpected().catch(() => {});
     const now = this.#clock.monotonic();
     const all = [...this.#waiting, ...this.#labelled, ...this.#expected].filter(
-      ([id, other]) => other.until > now && !places.has(id),
+      ([id, other]) => other.until > now && !slots.has(id),
     );
     if (all.every(([, other]) => other.order >= this.#passed)) this.#passed = "";
     const before = all.filter(([, other]) => other.order >= this.#passed && other.order < order);
-    const competes = await Promise.all(before.map(([id]) => places.isOpenTo?.(id) ?? true));
+    const competes = await Promise.all(before.map(([id]) => slots.isOpenTo?.(id) ?? true));
     return before.filter((_, index) => competes[index]);
   }
 

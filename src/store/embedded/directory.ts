@@ -15,9 +15,9 @@ import { dirname, join } from "node:path";
 import type { Random } from "../../base/values/random.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { requireSound, requireWhole } from "./damage.ts";
+import { requireSpace, SPACE_FILE } from "./free-space.ts";
 import { GATE_FILE, GATE_LOCK_FILE } from "./gate.ts";
 import { NOTICE_FILE } from "./notice.ts";
-import { ROOM_FILE, requireRoom } from "./room.ts";
 import {
   closeDataFile,
   DATA_FILE,
@@ -54,7 +54,7 @@ export function openDirectory(directory: string, random: Random): Tables {
   refuseDeno(directory);
   const made = prepareDirectory(directory);
   requireSound(join(directory, DATA_FILE));
-  refusing(directory, () => requireRoomForLocks(directory));
+  refusing(directory, () => requireSpaceForLocks(directory));
   const file = refusing(directory, () => openDataFile(directory));
   try {
     refusing(directory, () => requireOurs(file));
@@ -101,7 +101,7 @@ function prepareDirectory(directory: string): boolean {
 
 function isForeign(file: string): boolean {
   const known = [...STORE_FILES, IGNORE_FILE, VOLUME_FOLDER];
-  return !known.includes(file) && !file.startsWith(ROOM_FILE);
+  return !known.includes(file) && !file.startsWith(SPACE_FILE);
 }
 
 /**
@@ -138,11 +138,11 @@ function makeDirectory(directory: string): void {
  * LMDB maps its lock files into memory, and the system kills a process that touches a page of them
  * for which the disk has no space. So before such a file is created, this checks for free space.
  */
-function requireRoomForLocks(directory: string): void {
+function requireSpaceForLocks(directory: string): void {
   const locks = [LOCK_FILE, GATE_LOCK_FILE].map((file) =>
     statSync(join(directory, file), { throwIfNoEntry: false }),
   );
-  if (locks.some((lock) => lock === undefined || lock.blocks === 0)) requireRoom(directory, 0);
+  if (locks.some((lock) => lock === undefined || lock.blocks === 0)) requireSpace(directory, 0);
 }
 
 /** The list of tables in the file tells whether it is ours, before anything is written. */

@@ -9,7 +9,7 @@ import {
   StoreRefusedError,
   StoreUnavailableError,
 } from "../store-errors.ts";
-import { requireRoom } from "./room.ts";
+import { requireSpace } from "./free-space.ts";
 import { DATA_FILE, isBroken, type Tables, TransactionError } from "./tables.ts";
 
 /** Why a request failed, as data, because errors lose their class on the way between threads. */
@@ -82,7 +82,7 @@ function isFull(directory: string, code: number): boolean {
   try {
     const { bavail, bsize } = statfsSync(directory);
     if (bavail * bsize < SPACE_BYTES_MIN) return true;
-    requireRoom(directory, statSync(join(directory, DATA_FILE)).size);
+    requireSpace(directory, statSync(join(directory, DATA_FILE)).size);
     return false;
   } catch (error) {
     return FULL_NAMES.includes(String((error as { code?: unknown }).code));

@@ -39,7 +39,7 @@ const GUARD_KINDS = ["absent", "present", "unchanged", "created"] as const;
 const NEW_KEY = 0x8000;
 
 /** Upper bound for a guard, read or write without its key and value. */
-const ROOM_BYTES = 32;
+const OVERHEAD_BYTES = 32;
 
 /** Parts are packed here first, because their size is not known. */
 let scratch = Buffer.allocUnsafeSlow(65_536);
@@ -49,8 +49,8 @@ export function packParts(parts: readonly Part[]): PackedParts {
   const known = new Map<string, number>();
   const leases: string[] = [];
   let at = 0;
-  const packKey = (key: string, room = 0) => {
-    reserve(at + key.length + room + ROOM_BYTES);
+  const packKey = (key: string, extra = 0) => {
+    reserve(at + key.length + extra + OVERHEAD_BYTES);
     const index = known.get(key);
     if (index !== undefined) {
       at = scratch.writeUInt16LE(index, at);
@@ -61,7 +61,7 @@ export function packParts(parts: readonly Part[]): PackedParts {
     at += scratch.write(key, at, "latin1");
   };
   for (const { guards, writes, otherwise = [] } of parts) {
-    reserve(at + ROOM_BYTES);
+    reserve(at + OVERHEAD_BYTES);
     at = scratch.writeUInt8(guards.length, at);
     at = scratch.writeUInt8(writes.length, at);
     at = scratch.writeUInt8(otherwise.length, at);

@@ -19,7 +19,7 @@ import type { Revision } from "../store.ts";
 import { hasSqlState } from "./failure.ts";
 import type { Statements } from "./statements.ts";
 
-const FORMER_PLACES_MAX = 16;
+const FORMER_LOCATIONS_MAX = 16;
 const NO_PRIVILEGE = "42501";
 
 /** What a proof has found. */
@@ -48,7 +48,7 @@ export class Continuity {
   readonly #s: string;
   /** The rows of steps that no revision covers yet, each with what to call if it is in doubt. */
   readonly #stepRows = new Map<string, () => void>();
-  readonly #formerPlaces = new Map<string, true>();
+  readonly #formerLocations = new Map<string, true>();
 
   constructor(statements: Statements, s: string) {
     this.#statements = statements;
@@ -56,8 +56,8 @@ export class Continuity {
   }
 
   /** See `StoreUpkeep.sawStepRow`. `server` is the one that was proven last. */
-  sawStepRow(server: string, place: string, id: string, onDoubt: () => void): boolean {
-    if (place !== placeOf(server)) return !this.#formerPlaces.has(place);
+  sawStepRow(server: string, location: string, id: string, onDoubt: () => void): boolean {
+    if (location !== locationOf(server)) return !this.#formerLocations.has(location);
     this.#stepRows.set(id, onDoubt);
     return true;
   }
@@ -78,8 +78,8 @@ export class Continuity {
     this.#stepRows.clear();
     this.doubts += doubted.length;
     for (const onDoubt of doubted) onDoubt();
-    if (placeOf(server) === placeOf(next)) return;
-    remember(this.#formerPlaces, placeOf(server), true, FORMER_PLACES_MAX);
+    if (locationOf(server) === locationOf(next)) return;
+    remember(this.#formerLocations, locationOf(server), true, FORMER_LOCATIONS_MAX);
   }
 
   /** Asks whether the store has `seen`, a revision of the server `known`. @throws StoreError */
@@ -124,7 +124,7 @@ export class Continuity {
   }
 }
 
-/** The start of the server and the database; `PLACE_SQL` in `sql/common.ts` gives the same. */
-function placeOf(server: string): string {
+/** The start of the server and the database; `LOCATION_SQL` in `sql/common.ts` gives the same. */
+function locationOf(server: string): string {
   return server.slice(0, server.lastIndexOf("/"));
 }

@@ -6,7 +6,7 @@
 import { type Guard, isSameGuard, type Part } from "../part.ts";
 
 /** A guard and the number of its part. */
-interface Placed {
+interface PartGuard {
   readonly part: number;
   /** `undefined` fills a position. It is sent as "the key NULL is absent", which always holds. */
   readonly guard: Guard | undefined;
@@ -15,18 +15,18 @@ interface Placed {
 /** All guards of a commit. */
 interface Arranged {
   /** Each at the position of the write of its key, if its part has one. */
-  readonly distinct: Placed[];
+  readonly distinct: PartGuard[];
   /** Equal to one of `distinct`, such as the guard on the worker's key that every take has. */
-  readonly repeats: readonly Placed[];
+  readonly repeats: readonly PartGuard[];
 }
 
-const GAP: Placed = { part: 0, guard: undefined };
+const GAP: PartGuard = { part: 0, guard: undefined };
 
 /** Arranges the guards of valid parts. The writes keep their order, which is that of the events. */
 export function arrangeGuards(parts: readonly Part[]): Arranged {
-  const atWrites: (Placed | undefined)[] = [];
-  const others: Placed[] = [];
-  const repeats: Placed[] = [];
+  const atWrites: (PartGuard | undefined)[] = [];
+  const others: PartGuard[] = [];
+  const repeats: PartGuard[] = [];
   const seen = new Map<string, Guard>();
   for (const [part, { guards, writes }] of parts.entries()) {
     const first = atWrites.length;
@@ -41,6 +41,6 @@ export function arrangeGuards(parts: readonly Part[]): Arranged {
       }
     }
   }
-  const filled = atWrites.map((placed) => placed ?? others.pop() ?? GAP);
+  const filled = atWrites.map((atWrite) => atWrite ?? others.pop() ?? GAP);
   return { distinct: filled.concat(others), repeats };
 }

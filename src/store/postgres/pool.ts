@@ -136,7 +136,7 @@ export class Pool {
   }
 
   /** How many more connections may be opened. */
-  get #room(): number {
+  get #remaining(): number {
     const others = this.#idle.length + this.#connecting.size + this.#closingCount;
     return this.#size.max - this.#takenCount - others;
   }
@@ -202,7 +202,7 @@ export class Pool {
   }
 
   #grow(waiter: Waiter): void {
-    if (this.#room <= 0 || this.#connecting.size > 1) return;
+    if (this.#remaining <= 0 || this.#connecting.size > 1) return;
     const [connectingSince] = this.#connecting.values();
     const shortMs = OVERDUE_MS + 2 * this.#lastConnectMs;
     const isUrgent = this.#takenCount === 0 || this.#second.statements >= BUSY_STATEMENTS;
@@ -211,7 +211,7 @@ export class Pool {
         ? waiter.since + (isUrgent ? 0 : GROW_AFTER_MS)
         : connectingSince + shortMs;
     if (this.#clock.monotonic() >= Math.max(dueAt, this.#fullUntil)) {
-      const mayBeLong = connectingSince === undefined && this.#room > 1;
+      const mayBeLong = connectingSince === undefined && this.#remaining > 1;
       this.#connect(mayBeLong ? this.#location.connectTimeoutMs : shortMs)
         .catch((error: unknown) => this.#connectFailed(error))
         .then(() => this.#dispatch());
@@ -245,7 +245,7 @@ export class Pool {
 
   #connectFailed(error: unknown): void {
     // A server without room for another connection still answers on those that it has.
-    const isFull = sqlStateOf(error) === TOO_MANY_CONNECTIONS && this.#room < this.#size.max;
+    const isFull = sqlStateOf(error) === TOO_MANY_CONNECTIONS && this.#remaining < this.#size.max;
     if (isFull) this.#fullUntil = this.#clock.monotonic() + FULL_MS;
     else this.#failWaiting(error);
   }

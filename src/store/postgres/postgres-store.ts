@@ -278,8 +278,8 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   /** @internal */
-  sawStepRow(place: string, id: string, onDoubt: () => void = () => {}): boolean {
-    return this.#database.continuity.sawStepRow(this.#database.server, place, id, onDoubt);
+  sawStepRow(location: string, id: string, onDoubt: () => void = () => {}): boolean {
+    return this.#database.continuity.sawStepRow(this.#database.server, location, id, onDoubt);
   }
 
   close(): Promise<void> {

@@ -113,8 +113,8 @@ export function redactPostgresUrl(text: string): string {
   if (url === undefined || typeof parsePostgresUrl(text) === "string") return "postgres://…";
   const pairs = url.search.slice(1).split("&");
   const query = pairs.filter((pair) => SHOWN_PARAMETERS.includes(pair.replace(/=.*/, "")));
-  const place = `${url.protocol}//${url.host.replace(NO_HOST, "")}${url.pathname}`;
-  return query.length === 0 ? place : `${place}?${query.join("&")}`;
+  const location = `${url.protocol}//${url.host.replace(NO_HOST, "")}${url.pathname}`;
+  return query.length === 0 ? location : `${location}?${query.join("&")}`;
 }
 
 /** The schema of the store. Prisma writes `public` into every URL, so that is no choice. */

@@ -36,7 +36,7 @@ const LATE_MAX = { ms: 100, revisions: 32 };
 const NEWEST = Number.POSITIVE_INFINITY;
 const NO_EVENTS: readonly WatchEvent[] = [];
 
-interface Place {
+interface WatchState {
   /** Everything up to here is in the watch's buffer. */
   position: Revision;
   /** It is catching up, and its consumer has not asked for the next batch yet. */
@@ -74,7 +74,7 @@ export class Watches implements SubscriptionOwner {
   readonly #database: Database;
   readonly #location: PostgresLocation;
   readonly #clock: Clock;
-  readonly #places = new Map<Subscription, Place>();
+  readonly #states = new Map<Subscription, WatchState>();
   readonly #trust: HintTrust;
   readonly #recent: RecentKeys;
   /** The last commit of this process, until the watches have had a round to follow it. */
@@ -100,7 +100,7 @@ export class Watches implements SubscriptionOwner {
     this.#recent = new RecentKeys(this.#trust);
     database.statements.onLost = () => this.#listener?.renew();
     database.epochs.onLoss(({ error }) => {
-      for (const watch of [...this.#places.keys()]) watch.fail(error);
+      for (const watch of [...this.#states.keys()]) watch.fail(error);
     });
     database.onServer = () => {
       this.#listener?.renew();
@@ -115,7 +115,7 @@ export class Watches implements SubscriptionOwner {
   }
 
   get count(): number {
-    return this.#places.size;
+    return this.#states.size;
   }
 
   /** Whether there are watches, or there have just been some. */
@@ -131,7 +131,7 @@ export class Watches implements SubscriptionOwner {
     const watch = new Subscription(range, after, signal, this);
     if (this.#isClosed) watch.close(new StoreClosedError());
     if (watch.over || this.#isClosed) return watch;
-    this.#places.set(watch, { position: after, awaitsConsumer: false, holdsProcess: !background });
+    this.#states.set(watch, { position: after, awaitsConsumer: false, holdsProcess: !background });
     if (!background) holdProcess();
     this.#cancelIdleTimer();
     this.#listener ??= new Listener(this.#location, this.#clock, (notification) => {
@@ -146,7 +146,7 @@ export class Watches implements SubscriptionOwner {
 
   /** Saves reading a durable revision that this process has written, where possible. */
   committed(applied: readonly Part[], revision: Revision, hint: Hint | undefined): void {
-    if (this.#places.size > 0) this.#own = { revision, parts: applied };
+    if (this.#states.size > 0) this.#own = { revision, parts: applied };
     this.#noteRevision(revision, hint);
   }
 
@@ -161,21 +161,21 @@ export class Watches implements SubscriptionOwner {
   }
 
   waiting(watch: Subscription): void {
-    const place = this.#places.get(watch);
-    if (!place?.awaitsConsumer) return;
-    place.awaitsConsumer = false;
+    const state = this.#states.get(watch);
+    if (!state?.awaitsConsumer) return;
+    state.awaitsConsumer = false;
     this.#read(this.#database.seen);
   }
 
   left(watch: Subscription): void {
-    if (this.#places.get(watch)?.holdsProcess) releaseProcess();
-    if (!this.#places.delete(watch) || this.#places.size > 0) return;
+    if (this.#states.get(watch)?.holdsProcess) releaseProcess();
+    if (!this.#states.delete(watch) || this.#states.size > 0) return;
     this.#cancelIdleTimer = this.#clock.after(KEEP_IDLE_MS, () => this.#stopListening());
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const watch of [...this.#places.keys()]) watch.close(new StoreClosedError());
+    for (const watch of [...this.#states.keys()]) watch.close(new StoreClosedError());
     this.#cancelIdleTimer();
     this.#cancelLateTimer?.();
     this.#stopListening();
@@ -205,14 +205,14 @@ export class Watches implements SubscriptionOwner {
 
   #noteRevision(revision: Revision, hint: Hint | undefined): void {
     if (hint) this.#recent.add(revision, hint);
-    if (this.#isAsking) this.#followDuringRead(this.#places.keys());
+    if (this.#isAsking) this.#followDuringRead(this.#states.keys());
     this.#read(hint ? 0 : revision);
   }
 
   /** Moves the watches on, at least to `wanted`, after what the current turn adds. */
   #read(wanted: Revision): void {
     this.#wanted = Math.max(this.#wanted, wanted);
-    if (this.#isReading || this.#places.size === 0) return;
+    if (this.#isReading || this.#states.size === 0) return;
     this.#isReading = true;
     inMicrotask(this.#catchUp);
   }
@@ -235,10 +235,10 @@ export class Watches implements SubscriptionOwner {
     const { seen } = this.#database;
     const wanted = this.#wanted;
     const behind: Behind[] = [];
-    for (const [watch, place] of this.#places) {
-      if (watch.paused || place.awaitsConsumer) continue;
-      this.#followHints(watch, place);
-      const { position } = place;
+    for (const [watch, state] of this.#states) {
+      if (watch.paused || state.awaitsConsumer) continue;
+      this.#followHints(watch, state);
+      const { position } = state;
       if (watch.paused) continue;
       this.#wanted = 0;
       if (position < Math.max(seen, wanted)) behind.push({ watch, position });
@@ -257,20 +257,20 @@ export class Watches implements SubscriptionOwner {
   #followDuringRead(watches: Iterable<Subscription>): void {
     if (!this.#isAsking) return;
     for (const watch of watches) {
-      const place = this.#places.get(watch);
-      if (place && !place.awaitsConsumer) this.#followHints(watch, place);
+      const state = this.#states.get(watch);
+      if (state && !state.awaitsConsumer) this.#followHints(watch, state);
     }
   }
 
-  #followHints(watch: Subscription, place: Place): void {
-    let { position } = place;
+  #followHints(watch: Subscription, state: WatchState): void {
+    let { position } = state;
     while (!watch.paused) {
       const events = this.#knownEvents(watch.range, position + 1);
       if (!events) break;
       position += 1;
-      if (events.length > 0) moveTo(position, watch, place, events);
+      if (events.length > 0) moveTo(position, watch, state, events);
     }
-    if (position > place.position) moveTo(position, watch, place, NO_EVENTS);
+    if (position > state.position) moveTo(position, watch, state, NO_EVENTS);
   }
 
   #knownEvents(range: KeyRange, revision: Revision): readonly WatchEvent[] | undefined {
@@ -295,7 +295,7 @@ export class Watches implements SubscriptionOwner {
     const values = [after, boundsOf(watches.map(({ range }) => range))];
     const columns = ["integer", "integer", "text?", "boolean?"] as const;
     const read = this.#database.read({ text, prepared: text, values, columns, isOnce: true });
-    const first = () => watches.filter((watch) => this.#places.get(watch)?.position === after);
+    const first = () => watches.filter((watch) => this.#states.get(watch)?.position === after);
     const failed = (error: StoreError) =>
       checksRoles && this.#trust.failed(error) ? undefined : this.#fail(first(), error);
     this.#isAsking = true;
@@ -318,13 +318,13 @@ export class Watches implements SubscriptionOwner {
     reached: Revision,
     newest: Revision,
   ): void {
-    const place = this.#places.get(watch);
-    if (!place || reached <= place.position) return;
+    const state = this.#states.get(watch);
+    if (!state || reached <= state.position) return;
     const events = all.filter(
-      ({ key, modRevision }) => modRevision > place.position && inRange(watch.range, key),
+      ({ key, modRevision }) => modRevision > state.position && inRange(watch.range, key),
     );
-    moveTo(reached, watch, place, events);
-    if (events.length > 0) place.awaitsConsumer = reached < newest;
+    moveTo(reached, watch, state, events);
+    if (events.length > 0) state.awaitsConsumer = reached < newest;
   }
 
   /** Ends the watches with a final error, and throws any other. */
@@ -340,11 +340,11 @@ export class Watches implements SubscriptionOwner {
 function moveTo(
   position: Revision,
   watch: Subscription,
-  place: Place,
+  state: WatchState,
   events: readonly WatchEvent[],
 ): void {
   const { feed } = watch;
-  place.position = position;
+  state.position = position;
   if (events.length > 0) feed.accept({ events, fragment: false });
   else if (position - feed.position >= SILENT_REVISIONS_MAX) feed.progress(position);
   else return;

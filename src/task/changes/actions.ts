@@ -90,8 +90,8 @@ export async function actOnTask<T>(
       put(key, encodeRecord(action)),
       cleanupWrite(id, cleanupEntryName(task), { prefix: actionsPrefix(id, task.createRevision) }),
     ];
-    const settle: Extras["settle"] = ({ applied, hadRoom }) => {
-      if (applied) followUp = { prefix, writes: hadRoom ? [] : writes };
+    const settle: Extras["settle"] = ({ applied, didFit }) => {
+      if (applied) followUp = { prefix, writes: didFit ? [] : writes };
     };
     return { part, answer, record: { guards: [], writes, settle }, extras };
   };

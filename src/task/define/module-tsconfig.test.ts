@@ -101,10 +101,10 @@ test.each([
   [alias("a/*", "./src/*"), alias("a/b/*", "./*"), ["web/c", "src/b/c"]],
   [alias("a/b/*", "./src/*"), alias("a/*", "./*"), ["src/c", "web/b/c"]],
   [alias("a/b/c", "./src/c"), { baseUrl: null }, ["src/c"]],
-])("tsconfig: with the root's %j and the nearest's %j, a/b/c is in %j", (outer, own, places) => {
+])("tsconfig: with the root's %j and the nearest's %j, a/b/c is in %j", (outer, own, locations) => {
   const config = merged(outer, own).extended ?? {};
   const match = reader.createPathsMatcher({ path: "/elsewhere/tsconfig.json", config });
-  expect(match?.("a/b/c")).toEqual(places.map((place) => join(root, place)));
+  expect(match?.("a/b/c")).toEqual(locations.map((location) => join(root, location)));
 });
 
 test("tsconfig: the root's baseUrl does not hide a dependency of the nearest's package", () => {

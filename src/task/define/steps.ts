@@ -283,8 +283,8 @@ export class StepFailedError extends EtaskError implements FailureHints {
 
   constructor(step: string, failure: TaskFailure, id?: string, input?: string) {
     const { name, message } = failure;
-    const place = input ? `input ${input}: ` : "";
-    super(`The step ${step} failed: ${place}${name}${message && `: ${message}`}`, {
+    const prefix = input ? `input ${input}: ` : "";
+    super(`The step ${step} failed: ${prefix}${name}${message && `: ${message}`}`, {
       cause: rebuildError(failure),
     });
     this.step = step;

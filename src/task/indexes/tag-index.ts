@@ -5,7 +5,7 @@
  */
 import { put, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
-import { stepTagPrefix, tagPlace, tagPrefix } from "../keys/tag-keys.ts";
+import { stepTagPrefix, tagPosition, tagPrefix } from "../keys/tag-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { positionOf } from "../records/position.ts";
 import { COMMON, type Decoder, decoder } from "../records/record-members.ts";
@@ -27,8 +27,10 @@ export function tagWrites(spec: SpecRecord, before: readonly string[] = []): Wri
   if (added.length === 0) return [];
   const { id, parent } = spec;
   const { sequence } = positionOf(spec, undefined);
-  const place = parent ? `${id}#${sequence}` : tagPlace(spec.createdAt, sequence);
-  const keys = [...new Set(added.map((tag) => (parent ? stepTagPrefix : tagPrefix)(tag) + place))];
+  const position = parent ? `${id}#${sequence}` : tagPosition(spec.createdAt, sequence);
+  const keys = [
+    ...new Set(added.map((tag) => (parent ? stepTagPrefix : tagPrefix)(tag) + position)),
+  ];
   const value = encodeRecord({ id });
   const cleanup = cleanupWrite(id, `tags${before.length}-${sequence}`, { keys });
   return [...keys.map((key) => put(key, value)), cleanup];

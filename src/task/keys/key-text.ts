@@ -48,9 +48,9 @@ export function storedKey(
   if (digest !== undefined && copied.length <= lengthMax) return copied;
   const whole = `${MARK}${encode(given)}`;
   if (whole.length <= lengthMax) return whole;
-  const room = Math.floor(((lengthMax - MARK.length - DIGEST_LENGTH - 1) * 3) / 4);
+  const bytesMax = Math.floor(((lengthMax - MARK.length - DIGEST_LENGTH - 1) * 3) / 4);
   const hash = createHash("sha256").update(given).digest("base64url").slice(0, DIGEST_LENGTH);
-  return `${MARK}${encode(firstBytes(given, room))}:${hash}`;
+  return `${MARK}${encode(firstBytes(given, bytesMax))}:${hash}`;
 }
 
 /** Decodes a stored key; a long one becomes its beginning and its digest. */

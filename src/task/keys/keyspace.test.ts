@@ -8,10 +8,10 @@ import {
   dueTime,
   expireKey,
   expireRange,
-  handKey,
-  handRange,
   idOfDueKey,
   idOfExpireKey,
+  inFlightKey,
+  inFlightRange,
   laterDueRange,
   nameOfKey,
   parseTaskKey,
@@ -21,7 +21,7 @@ import {
   tasksRange,
   WORKERS_RANGE,
   workerKey,
-  workerOfHandKey,
+  workerOfInFlightKey,
 } from "./keyspace.ts";
 import { requireId, requireQueue } from "./names.ts";
 import {
@@ -194,11 +194,11 @@ test.each(["due/", "due/x", "due/202601010000/1/a", "due/202601010000/0000000000
 );
 
 test("keys: hands belong to their worker and sort by batch; workers to nobody", () => {
-  expect(workerOfHandKey(handKey("w1", 3))).toBe("w1");
-  expect(handKey("w1", 9) < handKey("w1", 10)).toBe(true);
-  expect(inRange(handRange("w1"), handKey("w1", 10))).toBe(true);
-  expect(inRange(handRange("w1"), handKey("w11", 1))).toBe(false);
-  expect(workerOfHandKey("hand/w1")).toBeUndefined();
+  expect(workerOfInFlightKey(inFlightKey("w1", 3))).toBe("w1");
+  expect(inFlightKey("w1", 9) < inFlightKey("w1", 10)).toBe(true);
+  expect(inRange(inFlightRange("w1"), inFlightKey("w1", 10))).toBe(true);
+  expect(inRange(inFlightRange("w1"), inFlightKey("w11", 1))).toBe(false);
+  expect(workerOfInFlightKey("hand/w1")).toBeUndefined();
   expect(nameOfKey(workerKey("w1"))).toBe("w1");
   expect(inRange(WORKERS_RANGE, workerKey("w1"))).toBe(true);
 });

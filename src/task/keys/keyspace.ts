@@ -199,23 +199,23 @@ function parseTimedKey(family: FamilyName, key: string): { at: number; id: strin
 const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/${MARK}?(.+)$`);
 
 /** `hand/{worker}/{batch}`: what a worker took in one commit. */
-export function handKey(worker: string, batch: number): string {
+export function inFlightKey(worker: string, batch: number): string {
   return `${PREFIX.hand}${worker}/${String(batch).padStart(8, "0")}`;
 }
 
 /** All hand entries of one worker, or of all workers. */
-export function handRange(worker?: string): KeyRange {
+export function inFlightRange(worker?: string): KeyRange {
   return prefixRange(worker === undefined ? PREFIX.hand : `${PREFIX.hand}${worker}/`);
 }
 
 /** The worker in a hand key; `undefined` for other keys. */
-export function workerOfHandKey(key: string): string | undefined {
+export function workerOfInFlightKey(key: string): string | undefined {
   const parts = key.split("/");
   return parts.length === 3 && parts[0] === "hand" ? parts[1] : undefined;
 }
 
 /** The number in the key of a batch; `undefined` for other keys. */
-export function batchOfHandKey(key: string): number | undefined {
+export function batchOfInFlightKey(key: string): number | undefined {
   const number = /\/(\d+)$/.exec(key)?.[1];
   return number === undefined ? undefined : Number(number);
 }

@@ -152,10 +152,10 @@ export function sequenceTime(sequence: string): number {
 
 /**
  * Builds a sequence that queues a task next to its owner, such as a step next to its workflow. The
- * time comes from `place`. The rest comes from `own`, which keeps the ready key unique.
+ * time comes from `earlier`. The rest comes from `own`, which keeps the ready key unique.
  */
-export function sequenceWithin(place: string, own: string): string {
-  return `${place.slice(0, TIME_LENGTH)}${own.slice(TIME_LENGTH)}`;
+export function sequenceWithin(earlier: string, own: string): string {
+  return `${earlier.slice(0, TIME_LENGTH)}${own.slice(TIME_LENGTH)}`;
 }
 
 /** The lower bound of all sequences created at or after `ms`. */

@@ -18,12 +18,14 @@ export function requestedRange(id: string): KeyRange {
 }
 
 /** What the key of a request says; `marker` is its key in {@link requestedRange}. */
-export function parseRequestKey(key: string): Record<"place" | "transaction" | "marker", string> {
-  const [place = "", id = ""] = key.slice(REQUEST_PREFIX.length).split("#");
+export function parseRequestKey(
+  key: string,
+): Record<"position" | "transaction" | "marker", string> {
+  const [position = "", id = ""] = key.slice(REQUEST_PREFIX.length).split("#");
   return {
-    place,
-    transaction: place.split(".")[2] ?? "",
-    marker: requestedRange(id).start + place,
+    position,
+    transaction: position.split(".")[2] ?? "",
+    marker: requestedRange(id).start + position,
   };
 }
 

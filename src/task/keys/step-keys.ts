@@ -139,7 +139,7 @@ export function unusedKey(id: string): string {
 }
 
 /** The index of the first input under such a key. */
-export function placeInKey(key: string): number {
+export function indexInKey(key: string): number {
   return Number(key.slice(key.lastIndexOf("/") + 1));
 }
 

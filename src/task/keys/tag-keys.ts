@@ -11,7 +11,7 @@ const ZERO = DIGITS.charCodeAt(0);
 const INVERTED: number[] = [];
 for (let at = 0; at < 32; at += 1) INVERTED[DIGITS.charCodeAt(at)] = DIGITS.charCodeAt(31 - at);
 
-/** `tag/{tag}#`, followed by a {@link tagPlace}: the top-level tasks with a tag. */
+/** `tag/{tag}#`, followed by a {@link tagPosition}: the top-level tasks with a tag. */
 export function tagPrefix(tag: string): string {
   return `${PREFIX.tag}${storedKey("tag", tag, STORED_LENGTH_MAX)}#`;
 }
@@ -22,7 +22,7 @@ export function stepTagPrefix(tag: string): string {
 }
 
 /** `{milliseconds}/{sequence}`, both inverted, because stores only read in ascending order. */
-export function tagPlace(createdAt: number, sequence: string): string {
+export function tagPosition(createdAt: number, sequence: string): string {
   const codes: number[] = [];
   for (let at = 0; at < sequence.length; at += 1)
     codes.push(INVERTED[sequence.charCodeAt(at)] ?? ZERO);
@@ -30,7 +30,7 @@ export function tagPlace(createdAt: number, sequence: string): string {
   return `${String(MS_MAX - Math.floor(createdAt)).padStart(13, "0")}/${inverted}`;
 }
 
-/** Whether it is a {@link tagPlace}. */
-export function isTagPlace(text: unknown): boolean {
+/** Whether it is a {@link tagPosition}. */
+export function isTagPosition(text: unknown): boolean {
   return typeof text === "string" && /^\d{13}\/[0-9A-Z]{1,64}$/.test(text);
 }

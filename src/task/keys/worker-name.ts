@@ -16,7 +16,7 @@ export function nameInId(worker: string): string | undefined {
 }
 
 /** Where a worker is, for sentences such as "Attempt 1 runs on media-1". */
-export function placeText({
+export function locationText({
   id,
   host,
   pid,

@@ -1,5 +1,5 @@
 import { PREFIX } from "../keys/families.ts";
-import type { HandRecord } from "../records/records.ts";
+import type { InFlightRecord } from "../records/records.ts";
 
 /**
  * `hand/{worker}/stopping`: the worker is stopping, and still runs tasks. It sorts after all hands
@@ -39,4 +39,4 @@ export function exitedKey(worker: string): string {
 }
 
 /** The value of the other keys: a hand without tasks. */
-export const NO_TASKS: HandRecord = { queues: {} };
+export const NO_TASKS: InFlightRecord = { queues: {} };

@@ -23,7 +23,7 @@ import {
   inTimeOrder,
   type Listed,
   type Listing,
-  placeIn,
+  positionIn,
   unlessLarge,
 } from "./listing.ts";
 
@@ -45,8 +45,8 @@ export async function* longestRunningFirst(listing: Listing): Slices {
   if (after === undefined) {
     const revision = await currentRevision(store);
     const { tasks, complete } = await listRunning(store, queue === undefined ? {} : { queue });
-    const places = tasks.map(({ id, takenAt }) => ({ id, ms: takenAt?.getTime() ?? 0 }));
-    const listed = inTimeOrder(places, cursor, 1);
+    const positions = tasks.map(({ id, takenAt }) => ({ id, ms: takenAt?.getTime() ?? 0 }));
+    const listed = inTimeOrder(positions, cursor, 1);
     if (complete) return yield { listed, cursor: undefined, revision, keys: 0 };
   }
   yield* readWanted(listing, held(store, after), ({ state }) => state?.state === "running");
@@ -64,15 +64,15 @@ export async function* oldestWorkflowFirst(listing: Listing): Slices {
   const parts = readWanted(listing, possibleWorkflows(store, after), isOpenWorkflow);
   if (after !== undefined) return yield* parts;
   // Throws for the cursor of another list.
-  placeIn(cursor);
+  positionIn(cursor);
   const found: Listed[] = [];
   let keys = 0;
   for await (const part of parts) {
     found.push(...part.listed);
     keys += part.keys;
     if (part.cursor === undefined) {
-      const places = found.map((each) => ({ ...each, ms: each.task?.spec.createdAt ?? 0 }));
-      yield { ...part, listed: inTimeOrder(places, cursor, 1) };
+      const positions = found.map((each) => ({ ...each, ms: each.task?.spec.createdAt ?? 0 }));
+      yield { ...part, listed: inTimeOrder(positions, cursor, 1) };
     } else if (keys >= KEYS_READ_MAX) {
       yield { ...part, listed: found, keys };
       yield* parts;

@@ -24,7 +24,7 @@ import { readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
 import { readLetter } from "./dead-letter.ts";
 import { longestRunningFirst, oldestWorkflowFirst } from "./in-progress.ts";
-import { type IndexSlice, inTimeOrder, type Listing, placeIn, wrongCursor } from "./listing.ts";
+import { type IndexSlice, inTimeOrder, type Listing, positionIn, wrongCursor } from "./listing.ts";
 
 /** Most queues whose failures are merged by time. */
 const QUEUES_MAX = 100;
@@ -138,7 +138,7 @@ async function* newestFailureFirst(listing: Listing): Slices {
   const queues = queue === undefined ? await queuesIn(store, failedRange()) : [queue];
   if (queues.length > QUEUES_MAX) return yield* byQueue();
   for (let after = cursor; ; ) {
-    const last = placeIn(after) ?? { ms: clock.now() + FUTURE_MS, id: "" };
+    const last = positionIn(after) ?? { ms: clock.now() + FUTURE_MS, id: "" };
     const found = await mapConcurrent(queues, (each) => {
       const rangeOf = (from: number, to: number) => ({
         start: failedKey(each, from, ""),

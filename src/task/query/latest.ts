@@ -46,8 +46,8 @@ import {
   type IndexSlice,
   type Listed,
   type Listing,
-  placeIn,
-  type TimePlace,
+  positionIn,
+  type TimePosition,
 } from "./listing.ts";
 import { replayCreated } from "./replay-created.ts";
 
@@ -66,12 +66,12 @@ const AHEAD_MS_MAX = 60_000;
 const RARE_MAX = 2_000;
 
 /** A place in the order by revision, whose `ms` is the revision. */
-type RevisionPlace = TimePlace;
+type RevisionPosition = TimePosition;
 
 /** A step in one of the two orders: a task, or the end of a span. */
-interface Visit extends TimePlace, CheckedTask {
+interface Visit extends TimePosition, CheckedTask {
   /** Set in the order by revision. */
-  readonly created?: RevisionPlace;
+  readonly created?: RevisionPosition;
 }
 
 type Visits = AsyncGenerator<Visit, undefined>;
@@ -94,8 +94,8 @@ interface Search extends Listing {
   readonly range: KeyRange;
   readonly now: number;
   /** Only tasks behind these places are listed. Without the second, the first decides alone. */
-  readonly after: TimePlace;
-  readonly afterCreated: RevisionPlace | undefined;
+  readonly after: TimePosition;
+  readonly afterCreated: RevisionPosition | undefined;
 }
 
 /** Lists the tasks that match, newest first. */
@@ -106,8 +106,8 @@ export async function* latestFirst(given: Listing): AsyncGenerator<IndexSlice, v
     ...given,
     range: tasksRange(prefix),
     now: clock.now(),
-    after: placeIn(time) ?? { ms: Math.min(untilMs + AHEAD_MS_MAX, INSTANT_MS_MAX), id: "" },
-    afterCreated: placeIn(created),
+    after: positionIn(time) ?? { ms: Math.min(untilMs + AHEAD_MS_MAX, INSTANT_MS_MAX), id: "" },
+    afterCreated: positionIn(created),
   };
   const found = (await surveyRare(listing)) ?? (await survey(listing));
   const { revision, partial = false } = found;
@@ -230,11 +230,11 @@ async function* backThroughRevisions(
   { seen }: Survey,
   reader: CandidateReader,
 ): Visits {
-  const placed = seen.map((task) => {
+  const timed = seen.map((task) => {
     const spec = task.entries.find(({ key }) => key === taskKey(task.id, "spec"));
     return { ...task, ms: spec?.createRevision ?? 0 };
   });
-  for await (const task of reader.check(newestFirst(placed, listing.afterCreated))) {
+  for await (const task of reader.check(newestFirst(timed, listing.afterCreated))) {
     // A task that was ruled out unread holds up no other.
     const { id, createdAt = Number.POSITIVE_INFINITY } = task;
     if (task.createdAt === undefined && !apparentTimeIn(id)) listing.onSkipped?.(1);
@@ -266,8 +266,8 @@ async function* backThroughTime(
       spanMs = Math.ceil(spanMs / 10);
       continue;
     }
-    const placed = [...surveyed.filter(({ ms }) => ms >= sinceMs && ms < untilMs), ...read.placed];
-    for await (const task of reader.check(newestFirst(placed, listing.after))) {
+    const timed = [...surveyed.filter(({ ms }) => ms >= sinceMs && ms < untilMs), ...read.timed];
+    for await (const task of reader.check(newestFirst(timed, listing.after))) {
       const { id, createdAt } = task;
       if (createdAt === undefined) listing.onSkipped?.(1);
       const isOfOtherOrder = inBothOrders.has(id) && !timeInId(id, createdAt ?? 0);
@@ -292,7 +292,7 @@ async function readSpan(
     readonly whole: boolean;
   },
 ) {
-  const placed: (ListCandidate & TimePlace)[] = [];
+  const timed: (ListCandidate & TimePosition)[] = [];
   const limit = Math.min(span.keysMax, RANGE_LIMIT_MAX);
   let keys = 0;
   for (const run of runs) {
@@ -304,20 +304,20 @@ async function readSpan(
       const read: TasksRead = await readTaskKeys(listing.store, range, limit);
       keys += read.keys;
       const much = read.rest !== undefined || keys > span.keysMax;
-      if (much && !span.whole) return { placed, keys, cut: true };
+      if (much && !span.whole) return { timed, keys, cut: true };
       for (const task of candidatesOf(read)) {
-        placed.push({ ...task, ms: timeAmong(run.time, task.id, listing.now) });
+        timed.push({ ...task, ms: timeAmong(run.time, task.id, listing.now) });
       }
       range = read.rest;
     }
   }
-  return { placed, keys, cut: false };
+  return { timed, keys, cut: false };
 }
 
 /** Those behind a place, in the order of the list. */
-function newestFirst<Placed extends TimePlace>(
-  all: readonly Placed[],
-  after: TimePlace | undefined,
-): Placed[] {
+function newestFirst<Timed extends TimePosition>(
+  all: readonly Timed[],
+  after: TimePosition | undefined,
+): Timed[] {
   return all.filter((each) => !after || byTime(each, after) < 0).sort((a, b) => byTime(b, a));
 }

@@ -51,13 +51,13 @@ export interface IndexSlice {
 export type TaskIndex = (listing: Listing) => AsyncIterable<IndexSlice>;
 
 /** The position of a task in a list that is sorted by time. */
-export interface TimePlace {
+export interface TimePosition {
   readonly ms: number;
   readonly id: string;
 }
 
 /** The place in the cursor of a list by time; `undefined` without a cursor. */
-export function placeIn(cursor: string | undefined): TimePlace | undefined {
+export function positionIn(cursor: string | undefined): TimePosition | undefined {
   if (cursor === undefined) return undefined;
   const [, ms, id = ""] = /^(\d{1,15})\/(.*)$/s.exec(cursor) ?? [];
   if (ms === undefined) throw wrongCursor(cursor);
@@ -65,19 +65,19 @@ export function placeIn(cursor: string | undefined): TimePlace | undefined {
 }
 
 /** Orders by time, then by id. */
-export function byTime(a: TimePlace, b: TimePlace): number {
+export function byTime(a: TimePosition, b: TimePosition): number {
   return a.ms - b.ms || Number(a.id > b.id) - Number(a.id < b.id);
 }
 
 /** Those after the cursor, the oldest first, or with `direction` -1 the newest. */
 export function inTimeOrder(
-  places: readonly (TimePlace & Pick<Listed, "task">)[],
+  positions: readonly (TimePosition & Pick<Listed, "task">)[],
   cursor: string | undefined,
   direction: 1 | -1,
 ): Listed[] {
-  const after = placeIn(cursor);
-  return places
-    .filter((place) => !after || direction * byTime(place, after) > 0)
+  const after = positionIn(cursor);
+  return positions
+    .filter((position) => !after || direction * byTime(position, after) > 0)
     .sort((a, b) => direction * byTime(a, b))
     .map(({ ms, ...listed }) => ({ ...listed, cursor: `${ms}/${listed.id}` }));
 }

@@ -11,7 +11,7 @@ import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, prefixEnd } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { idOfTagEntry } from "../indexes/tag-index.ts";
-import { isTagPlace, tagPrefix } from "../keys/tag-keys.ts";
+import { isTagPosition, tagPrefix } from "../keys/tag-keys.ts";
 import { LISTED_BYTES_MAX, roughBytes } from "../read/outline.ts";
 import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
@@ -101,25 +101,25 @@ export async function queryIndex<Item>(
     revision ??= part.revision;
     spent += part.keys;
     let next = 0;
-    const hasRoom = () => items.length < query.limit && bytes < LISTED_BYTES_MAX;
+    const hasCapacity = () => items.length < query.limit && bytes < LISTED_BYTES_MAX;
     const isAffordable = () => next === 0 || spent < KEYS_READ_MAX || listed[next]?.task;
-    while (next < listed.length && hasRoom() && isAffordable()) {
+    while (next < listed.length && hasCapacity() && isAffordable()) {
       const some = listed.slice(next, next + Math.max(CHECKED_MIN, query.limit - items.length));
       for await (const picked of readInBatches(query.store, some, pick)) {
         for (const item of picked) {
-          if (!hasRoom()) break;
+          if (!hasCapacity()) break;
           if (item !== undefined) items.push(item);
           bytes += roughBytes(item);
           if (!listed[next]?.task) spent += cost;
           next += 1;
         }
-        if (!hasRoom()) break;
+        if (!hasCapacity()) break;
       }
     }
     if (next === listed.length && part.cursor === undefined) {
       return { items, cursor: undefined, revision, ...(part.partial && { partial: true }) };
     }
-    if (next < listed.length || !hasRoom())
+    if (next < listed.length || !hasCapacity())
       return { items, cursor: listed[next - 1]?.cursor, revision };
     if (spent >= KEYS_READ_MAX) return { items, cursor: part.cursor, revision };
   }
@@ -129,7 +129,7 @@ export async function queryIndex<Item>(
 /** A cursor is a place in the tag's index. */
 async function* byTag(listing: Listing): AsyncGenerator<IndexSlice, void> {
   let { cursor } = listing;
-  if (cursor !== undefined && !isTagPlace(cursor)) throw wrongCursor(cursor);
+  if (cursor !== undefined && !isTagPosition(cursor)) throw wrongCursor(cursor);
   const prefix = tagPrefix(listing.tag as string);
   const reader = new PageReader(listing.store);
   for (let limit = Math.min(listing.limit, RANGE_LIMIT_MAX); ; limit = RANGE_LIMIT_MAX) {
@@ -137,8 +137,8 @@ async function* byTag(listing: Listing): AsyncGenerator<IndexSlice, void> {
     const page = await reader.range({ start, end: prefixEnd(prefix) }, { limit });
     const listed = page.entries.flatMap((entry) => {
       const id = idOfTagEntry(entry);
-      const place = entry.key.slice(prefix.length);
-      return id === undefined ? [] : [{ id, cursor: place, existedAt: entry.modRevision }];
+      const position = entry.key.slice(prefix.length);
+      return id === undefined ? [] : [{ id, cursor: position, existedAt: entry.modRevision }];
     });
     cursor = page.more ? page.entries.at(-1)?.key.slice(prefix.length) : undefined;
     yield { listed, cursor, revision: page.revision, keys: page.entries.length };

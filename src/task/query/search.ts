@@ -7,7 +7,7 @@ import { ENCRYPTED } from "../../base/values/envelope.ts";
 import type { Store } from "../../store/store.ts";
 import type { Page } from "../read/page.ts";
 import type { TaskView } from "../read/view.ts";
-import { type Listed, placeIn } from "./listing.ts";
+import { type Listed, positionIn } from "./listing.ts";
 import { matchOf, type Query, type QueryPage, queryIndex, queryTasks } from "./query.ts";
 
 export { isOpenWorkflow } from "./in-progress.ts";
@@ -63,7 +63,7 @@ async function filtered(query: Query): Promise<Found & QueryPage> {
   });
   // Each step of a list by time also reads tasks of other times.
   const [since, until] = [page.cursor, query.cursor].map((cursor) =>
-    query.order === "latest" && !query.tag ? placeIn(cursor)?.ms : undefined,
+    query.order === "latest" && !query.tag ? positionIn(cursor)?.ms : undefined,
   );
   const own = [...createdAt.values()].filter((ms) => ms >= (since ?? 0) && ms <= (until ?? ms));
   const backTo = since === undefined ? undefined : new Date(since).toISOString();

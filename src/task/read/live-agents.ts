@@ -25,7 +25,7 @@ import { readNamed, readOr } from "./task-reader.ts";
 export { agentKey } from "../keys/keyspace.ts";
 export type { AgentChoice } from "../keys/names.ts";
 export { isIdleOrder } from "../keys/ready-keys.ts";
-export type { AgentRecord, RestartRecord, RoomRecord } from "../records/member-records.ts";
+export type { AgentRecord, HeadroomRecord, RestartRecord } from "../records/member-records.ts";
 
 /** Reads an agent's record; a damaged one is reported and read as `undefined`. */
 export function agentIn(entry: Entry): AgentRecord | undefined {

@@ -1,8 +1,8 @@
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { handKey, handRange, taskKey, workerOfHandKey } from "../keys/keyspace.ts";
-import { decodeHand, decodeState } from "../records/decode.ts";
+import { inFlightKey, inFlightRange, taskKey, workerOfInFlightKey } from "../keys/keyspace.ts";
+import { decodeInFlight, decodeState } from "../records/decode.ts";
 import { readOr } from "./task-reader.ts";
 
 /** Most tasks checked by default; each costs a read. */
@@ -28,7 +28,7 @@ export interface RunningList {
 }
 
 interface Held {
-  readonly hand: string;
+  readonly listKey: string;
   readonly worker: string;
   readonly queue: string;
   readonly id: string;
@@ -45,8 +45,8 @@ export async function listRunning(
   options: { worker?: string; queue?: string; looks?: number } = {},
 ): Promise<RunningList> {
   const { worker, queue, looks = RUNNING_READS_MAX } = options;
-  const hands = await listAll(store, handRange(worker));
-  const held = hands.entries
+  const lists = await listAll(store, inFlightRange(worker));
+  const held = lists.entries
     .flatMap(heldIn)
     .filter((each) => queue === undefined || each.queue === queue);
   const found = await mapConcurrent(held.slice(0, looks), (each) => pollAt(store, each));
@@ -58,28 +58,28 @@ export async function listRunning(
 
 /** The ids of all tasks that may be running, without a check of each; some may have ended. */
 export async function listHeld(store: Store): Promise<readonly string[]> {
-  const { entries } = await listAll(store, handRange());
+  const { entries } = await listAll(store, inFlightRange());
   return entries.flatMap(heldIn).map(({ id }) => id);
 }
 
 function heldIn(entry: Entry): Held[] {
-  const worker = workerOfHandKey(entry.key);
-  const record = worker === undefined ? undefined : readOr(entry, decodeHand);
+  const worker = workerOfInFlightKey(entry.key);
+  const record = worker === undefined ? undefined : readOr(entry, decodeInFlight);
   if (worker === undefined || record === undefined) return [];
   return Object.entries(record.queues).flatMap(([queue, ids]) =>
-    ids.map((id) => ({ hand: entry.key, worker, queue, id })),
+    ids.map((id) => ({ listKey: entry.key, worker, queue, id })),
   );
 }
 
 async function pollAt(
   store: Store,
-  { hand, worker, queue, id }: Held,
+  { listKey, worker, queue, id }: Held,
 ): Promise<RunningTask | undefined> {
   const entry = await store.get(taskKey(id, "state"));
   const state = entry && readOr(entry, decodeState);
   if (state?.state !== "running" || state.worker !== worker) return undefined;
   // An older batch of the same worker may still list the task.
-  if (state.hand === undefined || handKey(worker, state.hand) !== hand) return undefined;
+  if (state.hand === undefined || inFlightKey(worker, state.hand) !== listKey) return undefined;
   const takenAt = state.takenAt === undefined ? undefined : new Date(state.takenAt);
   return { id, worker, queue, attempt: state.attempt, takenAt };
 }

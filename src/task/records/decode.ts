@@ -48,7 +48,7 @@ export {
   decodeClaim,
   decodeExpire,
   decodeFailed,
-  decodeHand,
+  decodeInFlight,
   decodeLog,
   decodeProgress,
 } from "./entry-records.ts";

@@ -256,16 +256,16 @@ export interface FailedRecord extends RecordOf<typeof FAILED> {
 /** Reads a dead letter. */
 export const decodeFailed: Decoder<FailedRecord> = decoder(GUARDS, FAILED);
 
-const HAND = {
+const IN_FLIGHT = {
   /** The ids taken, by the queue that they waited in. */
   queues: "idsByQueue",
 } as const;
 
 /** `hand/{worker}/{batch}` */
-export interface HandRecord extends RecordOf<typeof HAND, EntryKinds> {}
+export interface InFlightRecord extends RecordOf<typeof IN_FLIGHT, EntryKinds> {}
 
 /** Reads which tasks a worker took in one batch. */
-export const decodeHand: Decoder<HandRecord> = decoder(GUARDS, HAND);
+export const decodeInFlight: Decoder<InFlightRecord> = decoder(GUARDS, IN_FLIGHT);
 
 /** A result that arrived after its task had ended. */
 export interface LateResult {

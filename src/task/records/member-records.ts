@@ -84,7 +84,7 @@ export interface MemberKinds extends Kinds {
   readonly obstacle: ObstacleRecord | undefined;
   readonly scale: { readonly min: number; readonly max: number };
   readonly outcomes: readonly OutcomeCounts[] | undefined;
-  readonly room: RoomRecord;
+  readonly room: HeadroomRecord;
   readonly keyWaits: KeyWaitsRecord | undefined;
   readonly times: readonly number[];
   readonly methodEnd: MethodEnd;
@@ -142,8 +142,8 @@ export const FULL = {
 /** `full/{digest}/{worker}` */
 export interface FullRecord extends RecordOf<typeof FULL> {}
 
-/** The checked fields of {@link RoomRecord}. */
-export const ROOM = {
+/** The checked fields of {@link HeadroomRecord}. */
+export const HEADROOM = {
   /** Why there is no room, as text; empty while there is. */
   why: "texts",
   /** CPU used by other processes, as a share of what this process may use, 0 to 1. */
@@ -161,7 +161,7 @@ export const ROOM = {
  * The capacity of a process's host, measured when it last became enough for idle tasks or too
  * little.
  */
-export interface RoomRecord extends RecordOf<typeof ROOM> {
+export interface HeadroomRecord extends RecordOf<typeof HEADROOM> {
   /** Whether there is room for idle tasks. */
   readonly idle: boolean;
 }

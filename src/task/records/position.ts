@@ -3,16 +3,16 @@ import type { SpecRecord } from "./records.ts";
 import type { StateRecord } from "./state-record.ts";
 
 /** The fields of a task that determine its place in the queue. */
-export type PlacedTask = Pick<SpecRecord, "id" | "queue" | "priority"> &
+export type PositionFields = Pick<SpecRecord, "id" | "queue" | "priority"> &
   Partial<Pick<SpecRecord, "sequence" | "when">>;
 
 /** The sequence that a task got when it was enqueued. */
-export function sequenceOf(spec: PlacedTask): string {
+export function sequenceOf(spec: PositionFields): string {
   return spec.sequence ?? spec.id.slice(-SEQUENCE_LENGTH);
 }
 
 /** The place of a waiting task: that in its spec, unless its state has another. */
-export function positionOf(spec: PlacedTask, state: StateRecord | undefined): ReadyPosition {
+export function positionOf(spec: PositionFields, state: StateRecord | undefined): ReadyPosition {
   const position = {
     queue: state?.queue ?? spec.queue,
     priority: state?.priority ?? spec.priority,

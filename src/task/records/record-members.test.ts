@@ -114,7 +114,7 @@ const whole: readonly (readonly [what: string, Decoder<object>, object])[] = [
   ],
   ["claim", task.decodeClaim, { id: "a", until: 1 }],
   ["dead letter", task.decodeFailed, { name: "t", reason: "error", attempt: 1, error }],
-  ["hand", task.decodeHand, { queues: { q: ["a"] } }],
+  ["hand", task.decodeInFlight, { queues: { q: ["a"] } }],
   ["meta record", task.decodeMeta, { schema: 1 }],
   [
     "worker",

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { RecordMalformedError } from "../../base/errors.ts";
 import {
   decodeClaim,
-  decodeHand,
+  decodeInFlight,
   decodeMeta,
   decodeProgress,
   decodeReady,
@@ -41,7 +41,7 @@ const decoders = {
   ready: decodeReady,
   state: decodeState,
   progress: decodeProgress,
-  hand: decodeHand,
+  hand: decodeInFlight,
   worker: decodeWorker,
   meta: decodeMeta,
   claim: decodeClaim,

@@ -28,7 +28,7 @@ export type {
   ClaimRecord,
   ExpireRecord,
   FailedRecord,
-  HandRecord,
+  InFlightRecord,
   LogRecord,
   ProgressRecord,
 } from "./entry-records.ts";

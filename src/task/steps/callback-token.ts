@@ -17,10 +17,10 @@ export const CALLBACK_SEED = "callback";
 
 const SIGNAL_PREFIX = "etask.callback:";
 const TOKEN = /^([\w-]{4,2000})[0-9a-f]{32}$/;
-const PLACE = /^([^#]+)#([A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99})$/;
+const ADDRESS = /^([^#]+)#([A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99})$/;
 
 /** Where a token points. Until it is compared with the seed, anybody may have made this up. */
-export interface CallbackPlace {
+export interface CallbackAddress {
   readonly id: string;
   /** The key that follows from the wait's name. */
   readonly own: string;
@@ -32,9 +32,9 @@ export function callbackToken(id: string, key: string, seed: unknown): string {
 }
 
 /** `undefined` if the text is no token. */
-export function placeOfToken(token: string): CallbackPlace | undefined {
+export function addressOfToken(token: string): CallbackAddress | undefined {
   const encoded = TOKEN.exec(token)?.[1] ?? "";
-  const [, id, own] = PLACE.exec(Buffer.from(encoded, "base64url").toString()) ?? [];
+  const [, id, own] = ADDRESS.exec(Buffer.from(encoded, "base64url").toString()) ?? [];
   return isId(id) && own ? { id, own } : undefined;
 }
 

@@ -68,7 +68,7 @@ export interface PartBelow {
 }
 
 /** Where a handler was when it wrote outside of a step. */
-export interface HandlerPlace {
+export interface HandlerPosition {
   /** The path of its branch. */
   readonly scope: string;
   /** The key of the last step that was delivered, and the position in the history after that. */
@@ -80,7 +80,7 @@ export interface HandlerPlace {
 
 /** The chunks that one piece of work has written to one stream. */
 export interface StreamPartRecord extends RecordOf<typeof PART> {
-  readonly place?: HandlerPlace;
+  readonly place?: HandlerPosition;
   /** In the link to a forgotten child: the parts that it has shown. */
   readonly below?: readonly PartBelow[];
 }

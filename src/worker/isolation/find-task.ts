@@ -7,7 +7,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { exportedTask, importModule, isTask } from "../../task/define/task-module.ts";
 import { NotInRunnerError, TaskNotLoadableError } from "./isolation-errors.ts";
 import { shownModule } from "./origin-modules.ts";
-import type { TaskPlace } from "./protocol.ts";
+import type { TaskLocation } from "./protocol.ts";
 
 function refuseEnqueue(): never {
   throw new NotInRunnerError(
@@ -24,8 +24,8 @@ const NO_STORE = { store: "memory:", middleware: [{ enqueue: refuseEnqueue }] };
  *
  * @throws TaskNotLoadableError (`TASK_NOT_LOADABLE`) with the reason for each module.
  */
-export async function findTask(place: TaskPlace): Promise<RegisteredTask> {
-  const { name, store, inTest } = place;
+export async function findTask(location: TaskLocation): Promise<RegisteredTask> {
+  const { name, store, inTest } = location;
   // The app that lists the task is the worker's, which flags may have moved to another store.
   APP_OVERRIDE.change = (options) => {
     if (!inTest && !options.tasks?.some((task) => task.name === name)) return options;
@@ -35,13 +35,13 @@ export async function findTask(place: TaskPlace): Promise<RegisteredTask> {
     return { ...options, schedules: [], ...(!isSame && { store }) };
   };
   try {
-    return await loadTask(place);
+    return await loadTask(location);
   } finally {
     if (!inTest) APP_OVERRIDE.change = undefined;
   }
 }
 
-async function loadTask({ name, modules }: TaskPlace): Promise<RegisteredTask> {
+async function loadTask({ name, modules }: TaskLocation): Promise<RegisteredTask> {
   const reasons: string[] = [];
   let cause: unknown;
   for (const module of modules) {

@@ -28,7 +28,7 @@ import type { KeySource } from "../../task/steps/idempotency-key.ts";
 import { TaskNotLoadableError } from "./isolation-errors.ts";
 import type { ResolvedIsolationOptions } from "./isolation-options.ts";
 import { modulesOf } from "./origin-modules.ts";
-import type { Report, ReturnedValue, RunnerAnswer, TaskPlace } from "./protocol.ts";
+import type { Report, ReturnedValue, RunnerAnswer, TaskLocation } from "./protocol.ts";
 import type { Runner, RunnerMake } from "./runner.ts";
 import { RunnerPool } from "./runner-pool.ts";
 import { ChunkRelay } from "./runner-streams.ts";
@@ -47,7 +47,7 @@ export interface Killable {
 }
 
 /** A runner reserved for one attempt. Dispose of it after the handler's call. */
-export interface IsolatedPlace extends Disposable {
+export interface ReservedRunner extends Disposable {
   /**
    * Runs the handler with the input as stored, which the runner checks. Returns the handler's
    * result.
@@ -72,7 +72,7 @@ interface IsolationDeps {
 
 interface Isolated {
   readonly make: RunnerMake;
-  readonly place: TaskPlace;
+  readonly location: TaskLocation;
   /** A runner has loaded it at the worker's start, so a later failure is not the task's fault. */
   wasLoaded?: true;
   /** The last such failure, which stands for further loads until a monotonic time. */
@@ -124,10 +124,10 @@ export class Isolation {
    *
    * @throws TaskNotLoadableError, RunnerDiedError, MemoryLimitError when no runner can be provided.
    */
-  async enter(task: RegisteredTask, attempt: Killable): Promise<IsolatedPlace> {
+  async enter(task: RegisteredTask, attempt: Killable): Promise<ReservedRunner> {
     const isolated = this.#of(task);
     if (isolated === "inline") throw new Error(`Task ${task.name} runs inline.`);
-    const { make, place, trouble } = isolated;
+    const { make, location, trouble } = isolated;
     const { clock } = this.#deps.runtime;
     const beganAt = clock.monotonic();
     if (trouble && beganAt < trouble.until) throw trouble.error;
@@ -138,7 +138,7 @@ export class Isolation {
       this.#pool.giveBack(runner);
     };
     try {
-      await load(runner, place);
+      await load(runner, location);
     } catch (error) {
       // Node remembers a failed import, so this runner would never load the task.
       runner.kill("stopped");
@@ -150,7 +150,7 @@ export class Isolation {
       throw error;
     }
     return {
-      run: (spec, context, bytesMax) => this.#run(runner, place, spec, context, bytesMax),
+      run: (spec, context, bytesMax) => this.#run(runner, location, spec, context, bytesMax),
       [Symbol.dispose]: leave,
     };
   }
@@ -181,7 +181,7 @@ export class Isolation {
     const isolated: Isolated | "inline" = isolate
       ? {
           make: { kind: isolate.kind, memoryBytes: isolate.memoryBytes ?? memoryBytes },
-          place: { name: task.name, modules: modulesOf(isolate, task.origin ?? ""), ...worker },
+          location: { name: task.name, modules: modulesOf(isolate, task.origin ?? ""), ...worker },
         }
       : "inline";
     this.#known.set(task, isolated);
@@ -189,10 +189,10 @@ export class Isolation {
   }
 
   /** Returns the reason if the task cannot be loaded. */
-  async #try({ make, place }: Isolated): Promise<unknown> {
+  async #try({ make, location }: Isolated): Promise<unknown> {
     const runner = this.#pool.take(make);
     try {
-      await load(runner, place);
+      await load(runner, location);
       this.#pool.giveBack(runner);
       return undefined;
     } catch (error) {
@@ -201,7 +201,7 @@ export class Isolation {
       if (error instanceof TaskNotLoadableError) return error;
       // The runner has ended, and its error says why.
       return new TaskNotLoadableError(
-        `Task ${place.name} cannot be loaded in an isolated runner. ${messageOf(error)}`,
+        `Task ${location.name} cannot be loaded in an isolated runner. ${messageOf(error)}`,
         { cause: error },
       );
     }
@@ -209,7 +209,7 @@ export class Isolation {
 
   async #run(
     runner: Runner,
-    place: TaskPlace,
+    location: TaskLocation,
     { id, createdAt, sequence, seed, parentInputs, round, newInputs, input }: KeySource,
     context: TaskContext & MayBeKeyed,
     resultBytesMax: BytesMax,
@@ -225,7 +225,7 @@ export class Isolation {
       fence,
       isKeyedStep,
       resultBytesMax,
-      ...place,
+      ...location,
     };
     using _listening = this.#forwardAborts(runner, signal);
     const chunks = new ChunkRelay(context, (receipt) => runner.confirm(receipt));
@@ -254,9 +254,9 @@ export class Isolation {
   }
 }
 
-async function load(runner: Runner, place: TaskPlace): Promise<void> {
-  if (runner.loaded.has(place.name)) return;
-  const answer = await runner.load(place);
+async function load(runner: Runner, location: TaskLocation): Promise<void> {
+  if (runner.loaded.has(location.name)) return;
+  const answer = await runner.load(location);
   if (answer.kind !== "threw") return;
   const { message, cause } = rebuildError(answer.failure);
   throw new TaskNotLoadableError(message, cause === undefined ? {} : { cause });

@@ -10,11 +10,11 @@ function stack(...frames: string[]): string {
 
 test("origin: the first file outside the package, by URL or path", () => {
   const origin = stack(`new BaseTask (${own}:60:3)`, `defineTask (${own}:80:3)`);
-  const place = "ModuleJob.run (node:internal/modules/esm/module_job:343:25)";
+  const location = "ModuleJob.run (node:internal/modules/esm/module_job:343:25)";
   for (const frame of ["file:///srv/app/tasks.ts:5:10", "/srv/app/tasks.ts:5:10"]) {
-    expect(modulesOf({ module: undefined }, `${origin}\n    at ${frame}\n    at ${place}`)).toEqual(
-      ["file:///srv/app/tasks.ts"],
-    );
+    expect(
+      modulesOf({ module: undefined }, `${origin}\n    at ${frame}\n    at ${location}`),
+    ).toEqual(["file:///srv/app/tasks.ts"]);
   }
 });
 

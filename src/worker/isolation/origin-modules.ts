@@ -28,9 +28,9 @@ export function modulesOf(
     if (!at.startsWith("at ")) continue;
     // The evaluation of a module starts in Node itself. The frames below belong to its importers.
     if (at.includes("(node:internal") || at.startsWith("at node:internal")) break;
-    const place = EVALUATED.test(at) ? undefined : FRAME.exec(at)?.[1];
-    if (place === undefined) continue;
-    const url = place.startsWith("file:") ? place : pathToFileURL(place).href;
+    const location = EVALUATED.test(at) ? undefined : FRAME.exec(at)?.[1];
+    if (location === undefined) continue;
+    const url = location.startsWith("file:") ? location : pathToFileURL(location).href;
     if (!url.startsWith(own)) modules.add(url);
   }
   return [...modules].slice(0, MODULES_MAX);

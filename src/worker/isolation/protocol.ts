@@ -21,7 +21,7 @@ export interface ThreadGreeting {
 }
 
 /** The name of a task, and the modules that may export it, in the order of the search. */
-export interface TaskPlace {
+export interface TaskLocation {
   readonly name: string;
   /** As URLs. */
   readonly modules: readonly string[];
@@ -31,7 +31,7 @@ export interface TaskPlace {
 }
 
 /** The data of one attempt. */
-export interface RunCall extends TaskPlace, KeySource {
+export interface RunCall extends TaskLocation, KeySource {
   readonly resultBytesMax: BytesMax;
   readonly queue: string;
   readonly priority: number;
@@ -44,7 +44,7 @@ export interface RunCall extends TaskPlace, KeySource {
 
 /** Messages from the worker to a runner. */
 export type ToRunner =
-  | { readonly kind: "load"; readonly place: TaskPlace }
+  | { readonly kind: "load"; readonly place: TaskLocation }
   | { readonly kind: "run"; readonly call: RunCall }
   | { readonly kind: "abort"; readonly reason: AbortReason }
   | ChunkReceipt;

@@ -22,7 +22,7 @@ export class RunnerStreams {
   #refusals: Refusals | undefined;
   readonly #send: (report: ChunkReport) => void;
   #bytes = 0;
-  #room: Deferred<void> | undefined;
+  #writable: Deferred<void> | undefined;
   #refusal: Error | undefined;
 
   constructor(send: (report: ChunkReport) => void) {
@@ -35,10 +35,10 @@ export class RunnerStreams {
       if (this.#isClosed) return refuseLateWrite(name);
       if (this.#refusal) throw this.#refusal;
       this.#bytes += json.length + MESSAGE_BYTES;
-      const waits = this.#bytes >= WINDOW_BYTES && !this.#room;
-      if (waits) this.#room = createDeferred();
+      const waits = this.#bytes >= WINDOW_BYTES && !this.#writable;
+      if (waits) this.#writable = createDeferred();
       this.#send({ kind: "chunk", name, json, waits });
-      return this.#room?.promise;
+      return this.#writable?.promise;
     };
     const refusals = () => {
       if (this.#isClosed) return undefined;
@@ -60,8 +60,8 @@ export class RunnerStreams {
 
   receive({ failure }: ChunkReceipt): void {
     this.#refusal ??= failure && rebuildError(failure);
-    this.#room?.resolve();
-    this.#room = undefined;
+    this.#writable?.resolve();
+    this.#writable = undefined;
     this.#bytes = 0;
   }
 }

@@ -26,7 +26,7 @@ import type {
   Report,
   RunCall,
   RunnerAnswer,
-  TaskPlace,
+  TaskLocation,
   ToRunner,
 } from "./protocol.ts";
 import type { RunnerBody, RunnerEnd } from "./runner-body.ts";
@@ -94,11 +94,11 @@ export class Runner {
    *
    * @throws RunnerDiedError, MemoryLimitError when the runner ends before it has answered.
    */
-  async load(place: TaskPlace): Promise<RunnerAnswer> {
+  async load(location: TaskLocation): Promise<RunnerAnswer> {
     const cancel = this.#clock.after(LOAD_MS_MAX, () => this.kill("late"));
     try {
-      const answer = await this.#ask({ kind: "load", place }, () => {});
-      if (answer.kind === "loaded") this.loaded.add(place.name);
+      const answer = await this.#ask({ kind: "load", place: location }, () => {});
+      if (answer.kind === "loaded") this.loaded.add(location.name);
       return answer;
     } finally {
       cancel();

@@ -29,7 +29,7 @@ import type {
   ReturnedValue,
   RunCall,
   RunOutcome,
-  TaskPlace,
+  TaskLocation,
   ToRunner,
 } from "./protocol.ts";
 import { RunnerContext } from "./runner-context.ts";
@@ -58,9 +58,9 @@ export function serveRunner(port: RunnerPort): void {
   listen("etask:tsconfig:conflict", (warning) => port.send({ kind: "tsconfig-conflict", warning }));
   const tasks = new Map<string, RegisteredTask>();
   let current: { abort: AttemptAbort; context: RunnerContext } | undefined;
-  const load = async (place: TaskPlace): Promise<RegisteredTask> => {
-    const task = tasks.get(place.name) ?? (await findTask(place));
-    tasks.set(place.name, task);
+  const load = async (location: TaskLocation): Promise<RegisteredTask> => {
+    const task = tasks.get(location.name) ?? (await findTask(location));
+    tasks.set(location.name, task);
     return task;
   };
   const answer = async (
@@ -91,7 +91,7 @@ async function outcomeOf(
   call: RunCall,
   abort: AttemptAbort,
   context: RunnerContext,
-  load: (place: TaskPlace) => Promise<RegisteredTask>,
+  load: (location: TaskLocation) => Promise<RegisteredTask>,
 ): Promise<RunOutcome> {
   let task: RegisteredTask | undefined;
   try {

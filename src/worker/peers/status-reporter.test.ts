@@ -1,25 +1,25 @@
 import { expect, test } from "vitest";
-import type { RoomRecord } from "../../task/records/member-records.ts";
+import type { HeadroomRecord } from "../../task/records/member-records.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { StatusReporter } from "./status-reporter.ts";
 
 /** A host whose load changes every 7 s, for 140 s. */
 async function reportsOfFlappingHost(hasSeenIdleTask: boolean) {
   const clock = createVirtualClock();
-  const room = { record: undefined as RoomRecord | undefined, obstacles: [] };
+  const headroom = { record: undefined as HeadroomRecord | undefined, obstacles: [] };
   const counts = { reports: 0, changes: 0 };
   const reporter = new StatusReporter({
     clock,
     worker: "w",
     presence: { change: () => void counts.reports++ },
-    room,
+    headroom,
     slots: { capacity: 3, hanging: 0 },
     hasSeenIdleTask: () => hasSeenIdleTask,
-    roomChanged: () => void counts.changes++,
+    headroomChanged: () => void counts.changes++,
   });
   for (let second = 0; second < 140; second += 1) {
     const idle = Math.floor(second / 7) % 2 === 0;
-    room.record = { idle, why: [], cpu: 0, memoryFree: 1, eventLoopDelayMs: second, at: 0 };
+    headroom.record = { idle, why: [], cpu: 0, memoryFree: 1, eventLoopDelayMs: second, at: 0 };
     reporter.update();
     await clock.advance(1_000);
   }

@@ -6,7 +6,7 @@
  */
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import type { RoomWatch } from "../../host/room/room-watch.ts";
+import type { HeadroomWatch } from "../../host/headroom/headroom-watch.ts";
 import type { Slots } from "../take/slots.ts";
 import type { Presence } from "./presence.ts";
 
@@ -17,24 +17,24 @@ interface StatusDeps {
   readonly clock: Clock;
   readonly worker: string;
   readonly presence: Pick<Presence, "change">;
-  readonly room: Pick<RoomWatch, "record" | "obstacles">;
+  readonly headroom: Pick<HeadroomWatch, "record" | "obstacles">;
   readonly slots: Pick<Slots, "capacity" | "hanging">;
   hasSeenIdleTask(): boolean;
-  roomChanged(): void;
+  headroomChanged(): void;
 }
 
 /** The reports of one life of a worker. */
 export class StatusReporter {
   readonly #deps: StatusDeps;
   /** The state of the host at the last update. */
-  #room: string;
-  #reported: { readonly room: string; readonly capacity: number; readonly hanging: number };
-  #roomReportedAt = Number.NEGATIVE_INFINITY;
+  #headroom: string;
+  #reported: { readonly headroom: string; readonly capacity: number; readonly hanging: number };
+  #headroomReportedAt = Number.NEGATIVE_INFINITY;
 
   constructor(deps: StatusDeps) {
     this.#deps = deps;
-    this.#room = this.#currentRoom();
-    this.#reported = { room: this.#room, capacity: deps.slots.capacity, hanging: 0 };
+    this.#headroom = this.#currentHeadroom();
+    this.#reported = { headroom: this.#headroom, capacity: deps.slots.capacity, hanging: 0 };
   }
 
   /** Whether the number of hanging slots has changed since the last report. */
@@ -44,28 +44,28 @@ export class StatusReporter {
 
   /** Call this after each sample of the host and whenever the number of slots may have changed. */
   update(): void {
-    const { worker, room, slots } = this.#deps;
-    const before = this.#room;
-    this.#room = this.#currentRoom();
+    const { worker, headroom, slots } = this.#deps;
+    const before = this.#headroom;
+    this.#headroom = this.#currentHeadroom();
     const lacksSlots = slots.capacity !== this.#reported.capacity || this.lacksHanging;
-    if (lacksSlots || this.#isRoomDue()) this.#report();
-    if (this.#room === before) return;
-    if (room.record) publish("etask:worker:room", { worker, ...room.record });
-    this.#deps.roomChanged();
+    if (lacksSlots || this.#isHeadroomDue()) this.#report();
+    if (this.#headroom === before) return;
+    if (headroom.record) publish("etask:worker:room", { worker, ...headroom.record });
+    this.#deps.headroomChanged();
   }
 
-  #isRoomDue(): boolean {
+  #isHeadroomDue(): boolean {
     const { clock, hasSeenIdleTask } = this.#deps;
-    if (this.#room === this.#reported.room) return false;
-    return hasSeenIdleTask() || clock.monotonic() >= this.#roomReportedAt + UNNEEDED_PAUSE_MS;
+    if (this.#headroom === this.#reported.headroom) return false;
+    return hasSeenIdleTask() || clock.monotonic() >= this.#headroomReportedAt + UNNEEDED_PAUSE_MS;
   }
 
   #report(): void {
-    const { clock, presence, room, slots } = this.#deps;
+    const { clock, presence, headroom, slots } = this.#deps;
     const { capacity, hanging } = slots;
-    const { record } = room;
-    if (this.#room !== this.#reported.room) this.#roomReportedAt = clock.monotonic();
-    this.#reported = { room: this.#room, capacity, hanging };
+    const { record } = headroom;
+    if (this.#headroom !== this.#reported.headroom) this.#headroomReportedAt = clock.monotonic();
+    this.#reported = { headroom: this.#headroom, capacity, hanging };
     presence.change({
       concurrency: capacity,
       hanging: hanging || undefined,
@@ -74,8 +74,8 @@ export class StatusReporter {
   }
 
   /** Leaves out measured values, so these alone cause no report. */
-  #currentRoom(): string {
-    const { record, obstacles } = this.#deps.room;
+  #currentHeadroom(): string {
+    const { record, obstacles } = this.#deps.headroom;
     return [record?.idle, ...obstacles].join();
   }
 }

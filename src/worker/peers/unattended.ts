@@ -7,14 +7,14 @@
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts";
-import { readHands, rescueOwn } from "../../broker/moves/rescue-worker.ts";
+import { readLists, rescueOwn } from "../../broker/moves/rescue-worker.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { QuietRanges } from "../../coordination/quiet-ranges.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
-import { batchOfHandKey, handRange } from "../../task/keys/keyspace.ts";
+import { batchOfInFlightKey, inFlightRange } from "../../task/keys/keyspace.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { TakenBatches } from "../take/taken-batches.ts";
 
@@ -38,11 +38,11 @@ export class Unattended implements Adopter {
   readonly #deps: UnattendedDeps;
   readonly #adoptions = new Set<Promise<boolean>>();
   /** Quiet while the worker is known to have no batch in the store. */
-  readonly #hand: QuietRanges;
+  readonly #inFlight: QuietRanges;
 
   constructor(deps: UnattendedDeps) {
     this.#deps = deps;
-    this.#hand = new QuietRanges(deps.store, [handRange(deps.worker)]);
+    this.#inFlight = new QuietRanges(deps.store, [inFlightRange(deps.worker)]);
   }
 
   serves({ task: { spec }, state }: AtNode): boolean {
@@ -70,13 +70,13 @@ export class Unattended implements Adopter {
   }
 
   async #audit(signal: AbortSignal): Promise<void> {
-    if (this.#hand.areQuiet) return;
+    if (this.#inFlight.areQuiet) return;
     const { store, runtime, worker, takenBatches } = this.#deps;
-    const { entries, revision } = await listAll(store, handRange(worker));
-    const hasBatch = entries.some(({ key }) => batchOfHandKey(key) !== undefined);
-    if (!hasBatch) this.#hand.readAt(revision, signal);
-    for (const { key, ids } of readHands(entries)) {
-      const batch = batchOfHandKey(key);
+    const { entries, revision } = await listAll(store, inFlightRange(worker));
+    const hasBatch = entries.some(({ key }) => batchOfInFlightKey(key) !== undefined);
+    if (!hasBatch) this.#inFlight.readAt(revision, signal);
+    for (const { key, ids } of readLists(entries)) {
+      const batch = batchOfInFlightKey(key);
       if (batch === undefined) continue;
       const strays = ids.filter((id) => !takenBatches.attends(batch, id));
       if (strays.length === 0) continue;

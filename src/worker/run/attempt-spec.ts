@@ -15,7 +15,7 @@ import { waitForKey } from "./missing-key.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** The spec of an attempt, if it needs no {@link readSpec}. */
-export function specAtHand({ spec, attempt }: AttemptRun): SpecRecord | undefined {
+export function loadedSpec({ spec, attempt }: AttemptRun): SpecRecord | undefined {
   return spec?.id === attempt.id && !isEncodedSpec(spec) ? spec : undefined;
 }
 

@@ -16,7 +16,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { bytesMaxOf, resultOf } from "../../task/read/task-payloads.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { IsolatedPlace, Isolation } from "../isolation/isolation.ts";
+import type { Isolation, ReservedRunner } from "../isolation/isolation.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { unlessInterrupted } from "../steps/interrupted.ts";
 import { readOut } from "../steps/map/map-results.ts";
@@ -27,7 +27,7 @@ import { markBegun } from "./at-most-once.ts";
 import { AttemptContext } from "./attempt-context.ts";
 import { armLimits, isOver } from "./attempt-limits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
-import { readSpec, specAtHand } from "./attempt-spec.ts";
+import { loadedSpec, readSpec } from "./attempt-spec.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
 import { lateReturn } from "./late-return.ts";
 import { noteExit } from "./program-end.ts";
@@ -63,7 +63,7 @@ export interface StagesDeps
 }
 
 /** The thread or process that runs the handler of an isolated task; `undefined` for other tasks. */
-type Runner = IsolatedPlace | undefined;
+type Runner = ReservedRunner | undefined;
 
 /**
  * Runs an attempt from its spec to its outcome. Errors of the handler become outcomes, too.
@@ -77,7 +77,7 @@ export async function runStages(
   const { isolation } = deps;
   try {
     // 1. Find the task.
-    const spec = specAtHand(run) ?? (await readSpec(run, deps));
+    const spec = loadedSpec(run) ?? (await readSpec(run, deps));
     if (spec.byName) deps.tookByName?.(spec);
     const task = requireTask(run, spec);
 

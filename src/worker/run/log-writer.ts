@@ -163,9 +163,9 @@ export class LogWriter {
   #write({ chunk, first, lines }: Piece): Write {
     const before = this.#before ?? { chunk: 0, line: 0 };
     const { told, relayed } = this.#deps.counts();
-    const place = { chunk: before.chunk + chunk, first: before.line + first };
+    const position = { chunk: before.chunk + chunk, first: before.line + first };
     const record: LogRecord = {
-      ...place,
+      ...position,
       lines,
       ...(told && { told }),
       ...(relayed && { relayed }),

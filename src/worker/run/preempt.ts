@@ -27,25 +27,25 @@ export function preempt(
   { count, queue, permits }: Pressure,
   runtime: Runtime,
 ): void {
-  const places = new Map<unknown, AttemptRun[]>();
+  const slots = new Map<unknown, AttemptRun[]>();
   for (const run of runs) {
     if (!canBePreempted(run)) continue;
     if (queue !== undefined && run.attempt.position.queue !== queue) continue;
-    const place = run.batch ?? run;
-    const together = places.get(place);
+    const slot = run.batch ?? run;
+    const together = slots.get(slot);
     if (together) together.push(run);
-    else places.set(place, [run]);
+    else slots.set(slot, [run]);
   }
   const hasWanted = ({ attempt }: AttemptRun) =>
     !permits || attempt.state.permits?.some((permit) => permits.has(permit)) === true;
-  const candidates = [...places.values()].filter((place) => place.some(hasWanted));
-  const isNotified = (place: readonly AttemptRun[]) =>
-    place.every(({ aborted }) => aborted !== undefined);
+  const candidates = [...slots.values()].filter((slot) => slot.some(hasWanted));
+  const isNotified = (slot: readonly AttemptRun[]) =>
+    slot.every(({ aborted }) => aborted !== undefined);
   // Tasks that were told before count, too: their slots may not have been reused yet.
   let wanted = count - candidates.filter(isNotified).length;
-  for (const place of candidates.reverse()) {
+  for (const slot of candidates.reverse()) {
     if (wanted <= 0) return;
-    const going = place.filter((run) => run.aborted === undefined && !run.handlerEnded);
+    const going = slot.filter((run) => run.aborted === undefined && !run.handlerEnded);
     for (const run of going) {
       run.abort("preempted");
       const graceMs = Math.max(GRACE_MS, resultWaitMs(run));

@@ -3,7 +3,7 @@ import type { BytesMax } from "../../base/values/payload.ts";
 import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Ended, EndingCommit } from "../../broker/moves/finish.ts";
 import { endAttempt } from "../../broker/moves/finish.ts";
-import { placeAgain } from "../../broker/moves/wait-again.ts";
+import { requeueSequence } from "../../broker/moves/wait-again.ts";
 import { nextRunAfterHooks } from "../../broker/retry/forgotten-hooks.ts";
 import type { Way } from "../../broker/retry/next-run.ts";
 import { nextRun, nextRunWrites } from "../../broker/retry/next-run.ts";
@@ -67,7 +67,7 @@ export async function endWithNextRun(
   // are found by the search for hooks, because the next run has forgotten every step.
   const hasOpenSteps = hasSteps(state) && !facts.stepsEnded;
   const last = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
-  const sequence = placeAgain(attempt, facts.nextSequence());
+  const sequence = requeueSequence(attempt, facts.nextSequence());
   const known = { at: facts.at, sequence, hasOpenSteps };
   const next = run.journal?.mayLeaveWork
     ? await untilAnswered(() => nextRunAfterHooks(store, last, way, known), runtime, giveUp)

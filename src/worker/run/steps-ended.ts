@@ -94,7 +94,7 @@ export class StepsEnded {
 
 /** Number of steps that the end of one counts for: in a long list, all of its stretch or none. */
 function standsFor(id: string, share: number): number {
-  const place = /\.(\d{5})$/.exec(id)?.[1];
-  const stretch = place === undefined ? 1 : Math.ceil(1 / share);
-  return (Number(place ?? 0) + 1) % stretch === 0 ? stretch : 0;
+  const index = /\.(\d{5})$/.exec(id)?.[1];
+  const stretch = index === undefined ? 1 : Math.ceil(1 / share);
+  return (Number(index ?? 0) + 1) % stretch === 0 ? stretch : 0;
 }

@@ -1,9 +1,10 @@
 /**
  * Chooses how many tasks a worker runs at once, between two bounds.
  *
- * After each sample of the host (`room-watch.ts`), it compares the slots that are wanted with those
- * in use, and resizes them ({@link nextCapacity}). After growth, the next take can be larger at
- * once. Shrinking stops no handler: nothing is taken until fewer handlers run than there are slots.
+ * After each sample of the host (`headroom-watch.ts`), it compares the slots that are wanted with
+ * those in use, and resizes them ({@link nextCapacity}). After growth, the next take can be larger
+ * at once. Shrinking stops no handler: nothing is taken until fewer handlers run than there are
+ * slots.
  *
  * It starts at the lower bound. After a lost lease, the worker continues with the slots that it
  * has. If samples are late because the event loop is blocked, so are changes.

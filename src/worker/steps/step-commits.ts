@@ -26,14 +26,14 @@ import type { PartResult, Revision } from "../../store/store.ts";
 import { type Attempt, attemptHolds, attemptWith, withSteps } from "../../task/attempts/attempt.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
-import { ADMISSION_KEY, handKey, taskKey } from "../../task/keys/keyspace.ts";
+import { ADMISSION_KEY, inFlightKey, taskKey } from "../../task/keys/keyspace.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasSteps, UNDO } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import { toRunning } from "../../task/records/next-state.ts";
-import type { HandRecord, SpecRecord } from "../../task/records/records.ts";
+import type { InFlightRecord, SpecRecord } from "../../task/records/records.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
 import type { HostCommits, NewTask, Started } from "./engine/host.ts";
 import type { StepsRun, StepsWorker } from "./steps-run.ts";
@@ -123,9 +123,9 @@ export class StepCommits implements HostCommits {
     });
     const isRefused = answers.flat().some(({ applied }) => !applied);
     if (isRefused && !(await this.#run.lostBy(attempt))) return this.start(tasks);
-    return answers.flat().map(({ applied, revision, reads: [spec, noRoom] }): Started => {
+    return answers.flat().map(({ applied, revision, reads: [spec, noSpace] }): Started => {
       if (applied) return { is: "created", revision };
-      if (!spec) return noRoom ? { is: "no room", revision } : this.#lose();
+      if (!spec) return noSpace ? { is: "no room", revision } : this.#lose();
       const isOurs = readOr(spec, decodeSpec)?.parent?.id === attempt.id;
       return { is: isOurs ? "existed" : "taken", revision };
     });
@@ -176,11 +176,11 @@ export class StepCommits implements HostCommits {
     const moves = form !== before;
     const hand = moves ? takenBatches.begin() : (attempt.state.hand as number);
     const state = toRunning(marked, marked.at, { hand });
-    const taken: HandRecord = { queues: { [position.queue]: [id] } };
+    const taken: InFlightRecord = { queues: { [position.queue]: [id] } };
     const witness = taskKey(id, "state");
     const writes = [
       put(witness, encodeState(spec, state)),
-      ...(moves ? [put(handKey(worker, hand), form.encode(taken))] : []),
+      ...(moves ? [put(inFlightKey(worker, hand), form.encode(taken))] : []),
       ...(moves ? permitsMoved(attempt, state, form) : []),
       ...(moves ? deadlinesMoved([spec, attempt.state], [spec, marked]) : []),
       ...part.writes,

@@ -44,7 +44,7 @@ import { compare, START } from "../../task/steps/history-position.ts";
 import { racesIn, type StoredStep } from "../../task/steps/step-record.ts";
 import {
   fateOfTries,
-  type HandlerPlace,
+  type HandlerPosition,
   STREAM_BYTES_DEFAULT,
   type StreamPartRecord,
   streamFloor,
@@ -355,15 +355,15 @@ export class AttemptStreams implements HostStreams {
     if (runningTry?.isSource) throw this.#misuse(WRITE_IN_SOURCE);
     if (runningTry) return this.#append({ name, step: runningTry.key }, json);
     if (this.#isUndoing || scope?.isLost) return undefined;
-    const work = { name, place: this.#placeIn(scope), once: call.hasSteps ? 0 : 1 };
+    const work = { name, place: this.#positionIn(scope), once: call.hasSteps ? 0 : 1 };
     if (this.#skipsWrite(work, scope)) return undefined;
-    const room = this.#append(work, json, scope);
+    const writable = this.#append(work, json, scope);
     // A workflow does not wait for room between steps. Steps could end during that wait, but not in
     // a replay, which skips the write, so the two would see events in different orders.
-    return call.hasSteps ? undefined : room;
+    return call.hasSteps ? undefined : writable;
   }
 
-  #placeIn(scope: Scope | undefined): HandlerPlace {
+  #positionIn(scope: Scope | undefined): HandlerPosition {
     const { history, steps, lastDelivered: event = "" } = this.#run.workflow ?? {};
     const isLate = Boolean(steps?.size) && !history?.isReacting;
     return { scope: scope?.path ?? "", event, position: history?.last ?? START, isLate };
@@ -500,9 +500,9 @@ export class AttemptStreams implements HostStreams {
    * Resets a part that was written outside of steps, if its writes are obsolete or will be
    * repeated.
    */
-  #judgeOutsideSteps(part: LoggedPart, place: HandlerPlace, end?: HandlerEnd): void {
+  #judgeOutsideSteps(part: LoggedPart, place: HandlerPosition, end?: HandlerEnd): void {
     const { reached, skips, hasSteps } = this.#call;
-    const now = this.#placeIn(undefined);
+    const now = this.#positionIn(undefined);
     const ahead = compare(now.position, place.position);
     // The handler has received no event since it wrote the part.
     const isLatest = reached.has(part) && ahead === 0 && now.event === place.event;

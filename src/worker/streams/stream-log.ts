@@ -112,7 +112,7 @@ export class StreamLog {
   /** Parts of earlier attempts whose resets are queued, and still lack their `ends`. */
   readonly #unmeasured: LoggedPart[] = [];
   #isWriting = false;
-  #room: Promise<void> | undefined;
+  #writable: Promise<void> | undefined;
   #deleting: Promise<void> = Promise.resolve();
 
   constructor(deps: StreamLogDeps, run: StreamLogRun) {
@@ -168,10 +168,10 @@ export class StreamLog {
     this.#queuedBytes += bytes;
     if (this.#queuedBytes < COMMIT_BYTES) return undefined;
     const free = () => {
-      this.#room = undefined;
+      this.#writable = undefined;
     };
-    this.#room ??= this.#stored().then(free, free);
-    return this.#room;
+    this.#writable ??= this.#stored().then(free, free);
+    return this.#writable;
   }
 
   /** Changes the record of a part. */

@@ -30,8 +30,8 @@ export function createStreamWriter<Value>(name: string, sink: ChunkSink): Stream
   const write = (value: unknown) => {
     try {
       // A wait fails only if the work has ended, or has lost its task.
-      const room = add(value);
-      return room && harmless(room);
+      const writable = add(value);
+      return writable && harmless(writable);
     } catch (error) {
       const refused = Promise.reject(error);
       return sink.refusals?.()?.follow(refused) ?? harmless(refused);

@@ -13,17 +13,17 @@ import { Slots } from "./slots.ts";
 import { type Fit, TaskBatches } from "./task-batches.ts";
 
 interface Case {
-  readonly places?: number;
+  readonly slotsMax?: number;
   readonly queue?: QueueRecord;
-  readonly hasRoom?: boolean;
+  readonly hasHeadroom?: boolean;
   /** Queues of the tasks that run. */
   readonly running?: readonly string[];
 }
 
 /** A worker of queue `q` that knows the task `t`. */
-function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = {}) {
+function workerWith({ slotsMax = 4, queue, hasHeadroom = true, running = [] }: Case = {}) {
   const runtime = { clock: createVirtualClock(), random: createSeededRandom(1) };
-  const slots = new Slots(places, runtime.clock, () => {});
+  const slots = new Slots(slotsMax, runtime.clock, () => {});
   const settings = new QueueSettings(["q"], () => {});
   const entry = { key: "queue/q", createRevision: 1, modRevision: 1, version: 1 };
   settings.reset(queue ? [{ ...entry, value: encodeRecord(queue) }] : [], 1);
@@ -33,8 +33,8 @@ function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = 
     slots,
     settings,
     tasks,
-    hasRoom: () => hasRoom,
-    options: resolveWorkerOptions({ queues: ["q"], concurrency: places }),
+    hasHeadroom: () => hasHeadroom,
+    options: resolveWorkerOptions({ queues: ["q"], concurrency: slotsMax }),
     endedTrees: { has: ({ record }) => record.parent?.id === "over" },
     probation: new Probation(runtime.clock, () => {}),
     oldHandlers: { has: () => false },
@@ -43,7 +43,7 @@ function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = 
   };
   for (const its of running) slots.occupy(its);
   const batches = new TaskBatches(here);
-  return { here, room: () => batches.fit(slots.free) };
+  return { here, fit: () => batches.fit(slots.free) };
 }
 
 function taskOf(
@@ -89,35 +89,40 @@ test.each<readonly [string, ReadyEntry, Case, string | undefined]>([
     { queue: { concurrency: 1 }, running: ["q"] },
     "queue-limit",
   ],
-  ["one more than there are places", taskOf(), { places: 1, running: ["r"] }, "places-taken"],
+  ["one more than there are places", taskOf(), { slotsMax: 1, running: ["r"] }, "places-taken"],
   ["idle work on an idle host", taskOf({}, IDLE), {}, undefined],
-  ["idle work on a busy host", taskOf({}, IDLE), { hasRoom: false }, "no-idle-host"],
+  ["idle work on a busy host", taskOf({}, IDLE), { hasHeadroom: false }, "no-idle-host"],
   [
     "idle work in the last free slot",
     taskOf({}, IDLE),
     { running: ["r", "r", "r"] },
     "spare-place",
   ],
-  ["idle work that cannot give back the only place", taskOf({}, IDLE), { places: 1 }, "elsewhere"],
-  ["idle work that can", taskOf({ preempt: true }, IDLE), { places: 1 }, undefined],
+  [
+    "idle work that cannot give back the only place",
+    taskOf({}, IDLE),
+    { slotsMax: 1 },
+    "elsewhere",
+  ],
+  ["idle work that can", taskOf({ preempt: true }, IDLE), { slotsMax: 1 }, undefined],
 ])("may start: %s", (_what, task, given, code) => {
-  const { here, room } = workerWith(given);
-  expect(obstacleTo(task, here, room())?.code).toBe(code);
+  const { here, fit } = workerWith(given);
+  expect(obstacleTo(task, here, fit())?.code).toBe(code);
 });
 
 test("may start: nothing beside a task that was lost with two workers, until it has ended", () => {
-  const { here, room } = workerWith();
+  const { here, fit } = workerWith();
   here.probation.begin({ id: "killer", name: "t", lost: 2 });
-  const obstacle = obstacleTo(taskOf(), here, room());
+  const obstacle = obstacleTo(taskOf(), here, fit());
   expect(obstacle?.text("q")).toMatch(
     /^starts no other task alongside task killer, which was lost with 2/,
   );
   here.probation.ended("killer");
-  expect(obstacleTo(taskOf(), here, room())).toBeUndefined();
+  expect(obstacleTo(taskOf(), here, fit())).toBeUndefined();
 });
 
 test("may start: of idle tasks so many that one place of their queue stays free", () => {
-  const { here, room } = workerWith({ places: 10, queue: { concurrency: 3 } });
+  const { here, fit } = workerWith({ slotsMax: 10, queue: { concurrency: 3 } });
   const idle = Array.from({ length: 5 }, (_, n) => taskOf({ id: `t${n}` }, IDLE));
-  expect(startable(idle, here, room())).toMatchObject({ count: 2, next: { code: "queue-limit" } });
+  expect(startable(idle, here, fit())).toMatchObject({ count: 2, next: { code: "queue-limit" } });
 });

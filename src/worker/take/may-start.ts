@@ -52,7 +52,7 @@ export interface Here extends WorkerFacts {
   readonly strictTakes: ReadonlySet<string>;
   readonly runtime: Runtime;
   /** Whether the host has room for idle tasks. */
-  hasRoom(): boolean;
+  hasHeadroom(): boolean;
 }
 
 type WorkerRule = (task: ReadyEntry, facts: WorkerFacts) => StartObstacle | undefined;
@@ -69,13 +69,13 @@ const PAUSED = obstacle(
   "paused",
   (queue) => `starts no tasks from queue ${queue}, which is paused`,
 );
-const PLACES_TAKEN = obstacle("places-taken", () => "has no free slot");
+const SLOTS_TAKEN = obstacle("places-taken", () => "has no free slot");
 const QUEUE_LIMIT = obstacle(
   "queue-limit",
   (queue) => `is at its concurrency limit for queue ${queue}`,
 );
 const NO_IDLE_HOST = obstacle("no-idle-host", () => "has no capacity for idle tasks");
-const SPARE_PLACE = obstacle("spare-place", () => "reserves its last free slot for non-idle tasks");
+const SPARE_SLOT = obstacle("spare-place", () => "reserves its last free slot for non-idle tasks");
 
 const TAKING = obstacle("taking", (queue) => `is taking the first task in queue ${queue}`);
 
@@ -108,8 +108,8 @@ const OF_QUEUE: readonly QueueRule[] = [
 /** Obstacles for one task beside those that {@link Fit} contains already. */
 const OF_TASK: readonly TaskRule[] = [
   (task, { runtime }) => (isTooLate(task, runtime.clock.now()) ? OVER : undefined),
-  ({ position }, here) => (position.idle && !here.hasRoom() ? NO_IDLE_HOST : undefined),
-  placeFor,
+  ({ position }, here) => (position.idle && !here.hasHeadroom() ? NO_IDLE_HOST : undefined),
+  slotFor,
   (task, here) =>
     isStrict(task.position.queue, here) && here.retries.waitMs(task, "head") > 0
       ? ELSEWHERE
@@ -149,7 +149,7 @@ export function obstacleIn(queue: string, here: Here): StartObstacle | undefined
  * Number of slots that more tasks of the queue, or more `idle` ones, may take now; below 0 it is
  * {@link SHUT}.
  */
-export function roomIn(queue: string, here: Here, idle = false): number {
+export function freeSlotsIn(queue: string, here: Here, idle = false): number {
   if (obstacleIn(queue, here)) return SHUT;
   const { concurrency = Number.POSITIVE_INFINITY } = here.settings.of(queue).record;
   const spare = idle && concurrency !== 1 ? 1 : 0;
@@ -173,7 +173,7 @@ export function fullQueues({ slots, probation, settings }: Here): readonly strin
 export function hasSlotForIdle(here: Here): boolean {
   const { slots } = here;
   const hasOnlySpare = (queue: string) =>
-    roomIn(queue, here) > 0 && roomIn(queue, here, true) === 0;
+    freeSlotsIn(queue, here) > 0 && freeSlotsIn(queue, here, true) === 0;
   return slots.free >= Math.min(2, slots.capacity) && !slots.queues.some(hasOnlySpare);
 }
 
@@ -184,20 +184,20 @@ export function hasSlotForIdle(here: Here): boolean {
  * that is not idle need not wait. If the worker has a single slot, only idle tasks that give it
  * back start; if the limit of the queue is one, any idle task does.
  */
-function placeFor(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undefined {
+function slotFor(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undefined {
   const { queue, idle } = task.position;
   const kind = fit.kindOf(task);
   if (fit.joins(kind)) return undefined;
   const { slots } = here;
-  if (roomIn(queue, here, idle) <= fit.placesIn(queue)) return QUEUE_LIMIT;
+  if (freeSlotsIn(queue, here, idle) <= fit.slotsIn(queue)) return QUEUE_LIMIT;
   // These need a slot that is free already. While a task of a strict queue waited for one, another
   // worker would start the task behind it; a batch might keep other tasks waiting for long; and
   // a start under a rate limit would come too late.
   const needsFree =
     kind !== undefined || isStrict(queue, here) || !slots.quickTypes.mayTakeAhead(task.record);
-  if (fit.places >= (needsFree ? Math.min(fit.most, slots.free) : fit.most)) return PLACES_TAKEN;
+  if (fit.slots >= (needsFree ? Math.min(fit.most, slots.free) : fit.most)) return SLOTS_TAKEN;
   const spare = slots.capacity === 1 && isPreemptible(task.record) ? 0 : 1;
-  return idle && slots.free - fit.places <= spare ? SPARE_PLACE : undefined;
+  return idle && slots.free - fit.slots <= spare ? SPARE_SLOT : undefined;
 }
 
 function besideSuspect(suspect: NonNullable<Probation["suspect"]>): StartObstacle {

@@ -104,7 +104,8 @@ export class NextTaker {
    * in a later turn of the event loop, so listeners and middleware learn of the success first.
    */
   passPermit(attempt: Attempt, part: Part, commit: Commit): Promise<PartResult> {
-    const next = this.#hasRoom() && this.#nothingWaits() && successorOf(attempt, part, this.#deps);
+    const next =
+      this.#hasCapacity() && this.#nothingWaits() && successorOf(attempt, part, this.#deps);
     const take = next && this.#mayStart(next.entry, true) && this.#takeOf(next.entry, part);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (taken) => {
@@ -142,7 +143,7 @@ export class NextTaker {
 
   /** Extends a part by the take of the task that it makes ready, if that is the next one here. */
   #takeIn(part: Part, replaces: boolean): Take | undefined {
-    const entry = this.#hasRoom() && readiedBy(part);
+    const entry = this.#hasCapacity() && readiedBy(part);
     const next = entry && this.#nothingWaits() && readReady(entry);
     if (!next || next.record.limits) return undefined;
     // The part retries its own task, which must go through the queue.
@@ -164,7 +165,7 @@ export class NextTaker {
     return undefined;
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     const { slots, isOpen } = this.#deps;
     return isOpen() && slots.free > 0 && slots.recording <= RECORDING_MAX;
   }

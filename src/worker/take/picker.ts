@@ -17,7 +17,7 @@ import type { Revision, Store } from "../../store/store.ts";
 import { idlePrefix, isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
-import { type Here, isStrict, obstacleTo, roomIn } from "./may-start.ts";
+import { freeSlotsIn, type Here, isStrict, obstacleTo } from "./may-start.ts";
 import type { KindAlternation, NextTask, TakingSource, TakingWindow } from "./taking-source.ts";
 import type { Fit, TaskBatches } from "./task-batches.ts";
 
@@ -76,27 +76,27 @@ export class Picker {
       window.claimAbove?.(IDLE_LEVEL);
       const { ordinary, knownBefore } = window;
       const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
-      return (isRead && ordinary === 0) || roomIn(queue, this.#deps) <= 0;
+      return (isRead && ordinary === 0) || freeSlotsIn(queue, this.#deps) <= 0;
     });
   }
 
   /** Removes and returns the next tasks for this many slots, in taking order of all windows. */
-  pick(places: number, withIdle: boolean): Picked[] {
+  pick(slotsMax: number, withIdle: boolean): Picked[] {
     const followers = this.#deps.followers();
     if (followers.every(({ window }) => window.size === 0 && !window.claimAbove)) return [];
     const shared = followers.filter(({ window }) => window.claimAbove);
-    const fit = this.#deps.batches.fit(places);
+    const fit = this.#deps.batches.fit(slotsMax);
     const passed = new Set<string>();
     const isOpen = (queue: string) => {
-      const room = passed.has(queue) ? -1 : roomIn(queue, this.#deps) - fit.placesIn(queue);
-      return room > 0 || (room === 0 && fit.gathers(queue));
+      const free = passed.has(queue) ? -1 : freeSlotsIn(queue, this.#deps) - fit.slotsIn(queue);
+      return free > 0 || (free === 0 && fit.gathers(queue));
     };
     const open = () => byQueue(followers.filter(({ queue }) => isOpen(queue)));
     let queues = open();
     const picked = new Map<string, Picked>();
     const most = pickedMax(this.#deps.store);
     let hasSkipped = false;
-    while (picked.size < most && (fit.places < fit.most || fit.gathers())) {
+    while (picked.size < most && (fit.slots < fit.most || fit.gathers())) {
       const next = this.#nextOrClaimed(queues, shared, fit);
       const head = next?.window.head;
       if (!next || !head) break;
@@ -153,8 +153,8 @@ export class Picker {
       return arbiter.isEligibleAsOwner(head) || isStrict(head.position.queue, this.#deps);
     }
     // A task that is taken ahead would wait here, beside the free slot of another worker.
-    const hasSlot = fit.places < slots.free || joinsBatch(head, fit);
-    return hasSlot || !window.isHeadOfOthers || !arbiter.hasPeerWithRoom(head);
+    const hasSlot = fit.slots < slots.free || joinsBatch(head, fit);
+    return hasSlot || !window.isHeadOfOthers || !arbiter.hasPeerWithCapacity(head);
   }
 
   /** The window to take from, after the `shared` ones have claimed what must go before it. */
@@ -201,10 +201,10 @@ export class Picker {
     const found: Pressure[] = [];
     let unlimited = 0;
     for (const [queue, count] of waiting) {
-      const room = roomIn(queue, this.#deps);
-      if (room < 0 || count === 0) continue;
-      if (room === 0) found.push({ queue, count });
-      else unlimited += Math.min(count, room);
+      const free = freeSlotsIn(queue, this.#deps);
+      if (free < 0 || count === 0) continue;
+      if (free === 0) found.push({ queue, count });
+      else unlimited += Math.min(count, free);
     }
     if (unlimited > 0 && this.#deps.slots.free === 0) found.push({ count: unlimited });
     return found;
@@ -213,10 +213,10 @@ export class Picker {
   /** Whether more slots would let more tasks run. */
   get wantsSlots(): boolean {
     if (this.pressures().some(({ queue }) => queue === undefined)) return true;
-    if (!this.#deps.hasRoom() || this.#deps.slots.free > 1) return false;
+    if (!this.#deps.hasHeadroom() || this.#deps.slots.free > 1) return false;
     const hasIdle = ({ window }: TakingSource) => window.size > window.ordinary;
     const sources = this.#deps.followers().filter(hasIdle);
-    return sources.some(({ queue }) => roomIn(queue, this.#deps, true) > 0);
+    return sources.some(({ queue }) => freeSlotsIn(queue, this.#deps, true) > 0);
   }
 }
 

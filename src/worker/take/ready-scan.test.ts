@@ -16,14 +16,14 @@ const PREFIX = shardPrefix("q", 3);
 const SHARD = prefixRange(PREFIX);
 const NOW = Date.UTC(2030, 0, 1);
 
-interface Place {
+interface Position {
   readonly priority: number;
   readonly ms: number;
   readonly idle?: boolean;
 }
 
-function keysAt(places: readonly Place[]): string[] {
-  return places.map(({ priority, ms, idle = false }, index) => {
+function keysAt(positions: readonly Position[]): string[] {
+  return positions.map(({ priority, ms, idle = false }, index) => {
     const tail = String(index).padStart(SEQUENCE_LENGTH - 10, "0");
     return `${idle ? idlePrefix(PREFIX) : PREFIX}${9 - priority}${sequenceFloor(ms)}${tail}`;
   });
@@ -69,13 +69,13 @@ const gap = fc.oneof(
   fc.integer({ min: 0, max: 1_000 }),
   fc.integer({ min: 0, max: 10 * 86_400_000 }),
 );
-const places = fc
+const positions = fc
   .array(fc.record({ priority: fc.integer({ min: 0, max: 9 }), gap, idle: fc.boolean() }), {
     maxLength: 60,
   })
   .map((list) => {
     let ms = NOW;
-    return list.map(({ priority, gap, idle }): Place => {
+    return list.map(({ priority, gap, idle }): Position => {
       ms += gap;
       return { priority, ms, idle };
     });
@@ -83,8 +83,8 @@ const places = fc
 
 test("scan: its pages hold every key exactly once and in order, in a bounded number of reads", () =>
   fc.assert(
-    fc.asyncProperty(places, fc.integer({ min: 1, max: 70 }), async (places, limit) => {
-      const keys = keysAt(places);
+    fc.asyncProperty(positions, fc.integer({ min: 1, max: 70 }), async (positions, limit) => {
+      const keys = keysAt(positions);
       const { readAll, ranges } = await setup(keys);
       const { found, pages } = await readAll(limit);
       expect(found).toEqual([...keys].sort());

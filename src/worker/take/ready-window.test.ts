@@ -8,7 +8,7 @@ const RANGE: KeyRange = { start: "ready/q/0/", end: "ready/q/00" };
 const CAPACITY = 4;
 const POSITION = { queue: "q", priority: 5, sequence: "01ARZ3NDEKTSV4RRFFQ69G5FAV" };
 
-const keyOf = (place: number) => `${RANGE.start}${String.fromCharCode(97 + place)}`;
+const keyOf = (position: number) => `${RANGE.start}${String.fromCharCode(97 + position)}`;
 
 function entryOf(key: string, modRevision: number): ReadyEntry {
   return { key, modRevision, record: { id: key, name: "t" }, position: POSITION, bytes: 0 };
@@ -44,7 +44,7 @@ test("window: what is beyond its range is not its own", () => {
 });
 
 test("window: entries come out in key order, and a full one forgets its end", () => {
-  const window = windowOf(...[3, 0, 4, 1, 2].map((place) => entryOf(keyOf(place), 7)));
+  const window = windowOf(...[3, 0, 4, 1, 2].map((position) => entryOf(keyOf(position), 7)));
   expect(keysOf(window)).toEqual([0, 1, 2, 3].map(keyOf));
   expect(window.horizon).toBe(keyOf(4));
   expect(window.knownBefore).toBe("e");
@@ -123,8 +123,8 @@ class NaiveShard {
   readonly taken = new Map<string, number>();
   revision = 0;
 
-  put(place: number): ReadyEntry {
-    const entry = entryOf(keyOf(place), ++this.revision);
+  put(position: number): ReadyEntry {
+    const entry = entryOf(keyOf(position), ++this.revision);
     this.entries.set(entry.key, entry);
     return entry;
   }
@@ -138,14 +138,14 @@ class NaiveShard {
   }
 }
 
-const place = fc.integer({ min: 0, max: 11 });
+const position = fc.integer({ min: 0, max: 11 });
 const step = fc.oneof(
-  fc.record({ kind: fc.constant("put" as const), place }),
-  fc.record({ kind: fc.constant("delete" as const), place }),
-  fc.record({ kind: fc.constant("scan" as const), place }),
-  fc.constant({ kind: "take" as const, place: 0 }),
-  fc.constant({ kind: "fail" as const, place: 0 }),
-  fc.constant({ kind: "restart" as const, place: 0 }),
+  fc.record({ kind: fc.constant("put" as const), position }),
+  fc.record({ kind: fc.constant("delete" as const), position }),
+  fc.record({ kind: fc.constant("scan" as const), position }),
+  fc.constant({ kind: "take" as const, position: 0 }),
+  fc.constant({ kind: "fail" as const, position: 0 }),
+  fc.constant({ kind: "restart" as const, position: 0 }),
 );
 
 test("window: it is the head of the shard below its horizon, whatever happens", () => {
@@ -156,13 +156,13 @@ test("window: it is the head of the shard below its horizon, whatever happens", 
       const insert = (entry: ReadyEntry) => {
         if (window.wants(entry)) window.insert(entry);
       };
-      for (const { kind, place } of steps) {
-        if (kind === "put") insert(shard.put(place));
-        else if (kind === "delete" && shard.entries.delete(keyOf(place))) {
-          window.remove(keyOf(place), ++shard.revision);
+      for (const { kind, position } of steps) {
+        if (kind === "put") insert(shard.put(position));
+        else if (kind === "delete" && shard.entries.delete(keyOf(position))) {
+          window.remove(keyOf(position), ++shard.revision);
         } else if (kind === "scan") {
           const { horizon } = window;
-          const to = place === 11 ? RANGE.end : keyOf(place);
+          const to = position === 11 ? RANGE.end : keyOf(position);
           window.extend(to);
           const found = [...shard.entries.values()].filter(({ key }) => key >= horizon && key < to);
           for (const entry of found) insert(entry);

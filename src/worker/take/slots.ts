@@ -81,12 +81,12 @@ export class Slots {
 
   /** Slots that are neither in use nor reserved. */
   get free(): number {
-    return this.#room(this.#capacity);
+    return this.#freeOf(this.#capacity);
   }
 
   /** How many tasks may be taken now: more than are {@link free} if handlers are quick. */
   get takeable(): number {
-    return this.#room(this.takenMax);
+    return this.#freeOf(this.takenMax);
   }
 
   /** Whether a slot that becomes free is known to stay empty until the next take. */
@@ -236,8 +236,8 @@ export class Slots {
     return peak;
   }
 
-  #room(places: number): number {
-    return Math.max(0, Math.min(places, 2 * places - this.#recording) - this.#taken);
+  #freeOf(slots: number): number {
+    return Math.max(0, Math.min(slots, 2 * slots - this.#recording) - this.#taken);
   }
 
   #occupy(queue: string): void {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { handKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey } from "../../task/keys/keyspace.ts";
 import { TakenBatches } from "./taken-batches.ts";
 
 const keysOf = (parts: readonly { writes: readonly { key: string }[] }[]) =>
@@ -12,7 +12,7 @@ test("hands: batches are numbered, each once", () => {
 
 test("hands: the entry of a batch of which nothing was taken goes at once", () => {
   const takenBatches = new TakenBatches("w");
-  expect(keysOf(takenBatches.taken(7, []))).toEqual([handKey("w", 7)]);
+  expect(keysOf(takenBatches.taken(7, []))).toEqual([inFlightKey("w", 7)]);
 });
 
 test("hands: the last outcome takes the entry with it", () => {
@@ -20,7 +20,7 @@ test("hands: the last outcome takes the entry with it", () => {
   takenBatches.taken(1, ["a", "b"]);
   expect(takenBatches.ending(1)).toEqual([]);
   expect(takenBatches.ended(1, "a", true)).toEqual([]);
-  expect(takenBatches.ending(1).map(({ key }) => key)).toEqual([handKey("w", 1)]);
+  expect(takenBatches.ending(1).map(({ key }) => key)).toEqual([inFlightKey("w", 1)]);
   expect(takenBatches.ended(1, "b", true)).toEqual([]);
 });
 
@@ -29,14 +29,14 @@ test("hands: when the last outcomes are under way together, the entry goes after
   takenBatches.taken(1, ["a", "b"]);
   expect([takenBatches.ending(1), takenBatches.ending(1)]).toEqual([[], []]);
   expect(takenBatches.ended(1, "a", true)).toEqual([]);
-  expect(keysOf(takenBatches.ended(1, "b", true))).toEqual([handKey("w", 1)]);
+  expect(keysOf(takenBatches.ended(1, "b", true))).toEqual([inFlightKey("w", 1)]);
 });
 
 test("hands: the entry does not stay behind when the last outcome was refused", () => {
   const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a"]);
   takenBatches.ending(1);
-  expect(keysOf(takenBatches.ended(1, "a", false))).toEqual([handKey("w", 1)]);
+  expect(keysOf(takenBatches.ended(1, "a", false))).toEqual([inFlightKey("w", 1)]);
 });
 
 test("hands: a task is attended to from its take until its outcome", () => {

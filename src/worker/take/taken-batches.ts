@@ -1,5 +1,5 @@
 import { del, type Part, type Write } from "../../store/part.ts";
-import { handKey } from "../../task/keys/keyspace.ts";
+import { inFlightKey } from "../../task/keys/keyspace.ts";
 
 const NOTHING: readonly never[] = [];
 
@@ -56,7 +56,7 @@ export class TakenBatches {
     const open = this.#open.get(batch);
     if (open?.left.size !== 1) return NOTHING;
     open.going = true;
-    return [del(handKey(this.#worker, batch))];
+    return [del(inFlightKey(this.#worker, batch))];
   }
 
   /** Notes that an outcome was `recorded`, or else refused; returns what is left to commit. */
@@ -71,6 +71,6 @@ export class TakenBatches {
   /** The part that deletes the entry of a batch, unless the batch has tasks left. */
   leftOver(batch: number): readonly Part[] {
     if (this.#open.has(batch)) return NOTHING;
-    return [{ guards: [], writes: [del(handKey(this.#worker, batch))] }];
+    return [{ guards: [], writes: [del(inFlightKey(this.#worker, batch))] }];
   }
 }

@@ -23,7 +23,7 @@ import type { Revision } from "../../store/store.ts";
 import { Helping, type HelpingDeps } from "./arbiter/helping.ts";
 import type { OwnMark } from "./arbiter/own-mark.ts";
 import { PermitAsks } from "./limits/permit-asks.ts";
-import { fullQueues, hasSlotForIdle, isStrict, roomIn } from "./may-start.ts";
+import { freeSlotsIn, fullQueues, hasSlotForIdle, isStrict } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
 import { type Picked, Picker, type Pressure, pickedMax } from "./picker.ts";
 import { Probation } from "./probation.ts";
@@ -139,8 +139,8 @@ export class Taker {
   #act(signal: AbortSignal): void {
     const { settings, canPreempt } = this.#deps;
     const takesBefore = this.#takes.size;
-    const hasRoom = this.#isWorthTaking() || canPreempt();
-    const mayTake = settings.known && hasRoom && takesBefore < this.#takesMax;
+    const hasCapacity = this.#isWorthTaking() || canPreempt();
+    const mayTake = settings.known && hasCapacity && takesBefore < this.#takesMax;
     if (mayTake) this.#fill(signal);
 
     this.#helping.update(mayTake);
@@ -160,7 +160,7 @@ export class Taker {
   /** With quick handlers, a few slots can wait: a small take costs like a large one. */
   #isWorthTaking(): boolean {
     const wanted = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
-    const takeable = this.#takeable + this.#deps.batches.room;
+    const takeable = this.#takeable + this.#deps.batches.remaining;
     const mayWait = this.#takes.size > 0 && !this.#deps.slots.hasSlowHandlers;
     return takeable > 0 && (!mayWait || takeable >= wanted);
   }
@@ -177,7 +177,7 @@ export class Taker {
       follower.refillSoon();
     }
     this.#takeFromWindows(false, signal);
-    if (this.#deps.hasRoom()) this.#takeFromWindows(true, signal);
+    if (this.#deps.hasHeadroom()) this.#takeFromWindows(true, signal);
     this.#deps.batches.hurryHolders((semaphore) =>
       this.#deps.followers().some(({ window }) => window.waitsFor?.(semaphore)),
     );
@@ -222,10 +222,10 @@ export class Taker {
 
   /** Tells the other workers whether this one has room. `isTaking`: a take has just begun. */
   #updateMark(isTaking: boolean): void {
-    const { mark, slots, hasRoom } = this.#deps;
+    const { mark, slots, hasHeadroom } = this.#deps;
     if (!mark.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
-    const takesIdle = hasRoom() && hasSlotForIdle(this.#deps);
+    const takesIdle = hasHeadroom() && hasSlotForIdle(this.#deps);
     // With quick handlers, slots are filled and freed faster than a mark reaches the others.
     const isQuick = slots.takenMax > slots.capacity;
     const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
@@ -245,8 +245,8 @@ export class Taker {
     // An idle task that is given back frees one slot, also of its own queue's limit.
     const freeable = canPreempt() ? 1 : 0;
     const isOpen = (queue: string) => {
-      const room = roomIn(queue, this.#deps);
-      return room > 0 || (room === 0 && canPreempt(queue));
+      const free = freeSlotsIn(queue, this.#deps);
+      return free > 0 || (free === 0 && canPreempt(queue));
     };
     this.#asks.update(Math.max(slots.free, freeable), () =>
       followers().flatMap(({ queue, window }) => (window.neededOf && isOpen(queue) ? window : [])),

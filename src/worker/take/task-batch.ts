@@ -103,7 +103,7 @@ export class TaskBatch implements BatchMeeting {
   }
 
   /** How many more tasks may be taken for it. */
-  get room(): number {
+  get remaining(): number {
     if (this.#stage !== "gathers" || this.#timeUp) return 0;
     return this.#limits.size - this.#coming - this.#members.size;
   }

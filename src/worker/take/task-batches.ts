@@ -33,7 +33,7 @@ export interface BatchKind {
 interface Gathering {
   readonly queue: string;
   /** How many more tasks fit in. */
-  room: number;
+  remaining: number;
 }
 
 /** The batches of one worker that still gather. */
@@ -49,17 +49,17 @@ export class TaskBatches {
   }
 
   /** How many tasks may be taken that need no slot. */
-  get room(): number {
-    let room = 0;
-    for (const { batch } of this.#open.values()) room += batch.room;
-    return room;
+  get remaining(): number {
+    let remaining = 0;
+    for (const { batch } of this.#open.values()) remaining += batch.remaining;
+    return remaining;
   }
 
   /** Starts a selection of tasks that fit together into this many slots, and into batches. */
   fit(most: number): Fit {
     const gathering = new Map<string, Gathering>();
     for (const [kind, { queue, batch }] of this.#open) {
-      if (batch.room > 0) gathering.set(kind, { queue, room: batch.room });
+      if (batch.remaining > 0) gathering.set(kind, { queue, remaining: batch.remaining });
     }
     return new Fit(most, gathering, (entry) => this.#kindOf(entry));
   }
@@ -69,7 +69,7 @@ export class TaskBatches {
     const kind = this.#kindOf(entry);
     if (!kind) return undefined;
     const open = this.#open.get(kind.name)?.batch;
-    const batch = open && open.room > 0 ? open : this.#create(kind, entry.position.queue);
+    const batch = open && open.remaining > 0 ? open : this.#create(kind, entry.position.queue);
     batch.expect();
     if (hasDatedStart(entry)) batch.waitAtMost(DATED_WAIT_MS_MAX);
     for (const permit of entry.permits?.wanted ?? []) {
@@ -133,7 +133,7 @@ export class Fit {
   /** The kind of batch that a task joins; `undefined` if it runs by itself. */
   readonly kindOf: (entry: ReadyEntry) => BatchKind | undefined;
   readonly #byQueue = new Map<string, number>();
-  #places = 0;
+  #slots = 0;
   #most: number;
 
   constructor(most: number, gathering: Map<string, Gathering>, kindOf: Fit["kindOf"]) {
@@ -143,8 +143,8 @@ export class Fit {
   }
 
   /** Slots that the selected tasks need. */
-  get places(): number {
-    return this.#places;
+  get slots(): number {
+    return this.#slots;
   }
 
   /** Slots available to them. */
@@ -153,26 +153,26 @@ export class Fit {
   }
 
   /** Slots that the selected tasks of one queue need. */
-  placesIn(queue: string): number {
+  slotsIn(queue: string): number {
     return this.#byQueue.get(queue) ?? 0;
   }
 
   /** Allows no more slots, because a task waits for one and nothing may go before it. */
   close(): void {
-    this.#most = this.#places;
+    this.#most = this.#slots;
   }
 
   /** Whether a batch has room, in one queue or in any. */
   gathers(queue?: string): boolean {
     for (const each of this.#gathering.values()) {
-      if (each.room > 0 && (queue === undefined || each.queue === queue)) return true;
+      if (each.remaining > 0 && (queue === undefined || each.queue === queue)) return true;
     }
     return false;
   }
 
   /** Whether a task needs no slot, because a batch of its kind has room. */
   joins(kind: BatchKind | undefined): boolean {
-    return kind !== undefined && (this.#gathering.get(kind.name)?.room ?? 0) > 0;
+    return kind !== undefined && (this.#gathering.get(kind.name)?.remaining ?? 0) > 0;
   }
 
   /** Adds a task to the selection. */
@@ -180,12 +180,12 @@ export class Fit {
     const { queue } = entry.position;
     const kind = this.kindOf(entry);
     const gathering = kind && this.#gathering.get(kind.name);
-    if (gathering && gathering.room > 0) {
-      gathering.room -= 1;
+    if (gathering && gathering.remaining > 0) {
+      gathering.remaining -= 1;
       return;
     }
-    this.#places += 1;
-    this.#byQueue.set(queue, this.placesIn(queue) + 1);
-    if (kind) this.#gathering.set(kind.name, { queue, room: kind.limits.size - 1 });
+    this.#slots += 1;
+    this.#byQueue.set(queue, this.slotsIn(queue) + 1);
+    if (kind) this.#gathering.set(kind.name, { queue, remaining: kind.limits.size - 1 });
   }
 }

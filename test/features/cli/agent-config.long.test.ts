@@ -3,19 +3,19 @@ import { writeFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 import { withinAt } from "./within.ts";
 
 const FLAGS = ["--name=n", "--method=m=cat"];
 
 /** What `etask agent` says when it refuses a file. A `|` in `text` is a line break. */
 async function refusalOf(text: string | Buffer, flags = FLAGS): Promise<string> {
-  await using place = await makePlace();
-  const file = join(place.directory, "agent.json");
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "agent.json");
   await writeFile(file, typeof text === "string" ? text.replaceAll("|", "\n") : text);
-  const { code, stderr } = await withinAt(place.store, "agent", ...flags, "--config", file);
+  const { code, stderr } = await withinAt(sandbox.store, "agent", ...flags, "--config", file);
   expect(code).toBe(2);
-  return stderr.replaceAll(`${place.directory}/`, "");
+  return stderr.replaceAll(`${sandbox.directory}/`, "");
 }
 
 const method = (fields: string) => `{"methods":{|"a":{"command":"cat",|${fields}}}}`;
@@ -71,9 +71,9 @@ test("agent: a bad name in the file is refused by its line, also in UTF-16", asy
 });
 
 test("agent: a bad store in the file is refused by its line, and keeps its code", async () => {
-  await using place = await makePlace();
-  await writeFile(join(place.directory, "agent.json"), '{\n"store":"redis://a"}');
-  const { code, stderr } = await place.start("agent", ...FLAGS, "--config=agent.json", "--json")
+  await using sandbox = await makeSandbox();
+  await writeFile(join(sandbox.directory, "agent.json"), '{\n"store":"redis://a"}');
+  const { code, stderr } = await sandbox.start("agent", ...FLAGS, "--config=agent.json", "--json")
     .ended;
   expect(code).toBe(2);
   expect(stderr).toContain("Line 2 of agent.json: ");
@@ -103,7 +103,7 @@ test.each([
 });
 
 test("agent: every duration of the file gets the note about units, unless a flag overrides it", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const config = {
     drain: 20,
     leaseTtl: 5_000,
@@ -112,9 +112,9 @@ test("agent: every duration of the file gets the note about units, unless a flag
     methods: { "a.b": { command: "cat", killGrace: 9 }, c: { command: "cat", killGrace: 0 } },
     callsMax: 4,
   };
-  await writeFile(join(place.directory, "agent.json"), JSON.stringify(config, null, 1));
+  await writeFile(join(sandbox.directory, "agent.json"), JSON.stringify(config, null, 1));
   const notesWith = async (...flags: string[]) => {
-    const agent = place.start("agent", "--name=n", "--config=agent.json", ...flags);
+    const agent = sandbox.start("agent", "--name=n", "--config=agent.json", ...flags);
     await agent.line("stdout", (line) => line.includes("agent registered"));
     agent.signal("SIGTERM");
     return (await agent.ended).stderr.split("\n");

@@ -8,14 +8,14 @@ import { type RpcTlsOptions, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { CERTIFICATES } from "../../support/certificates.ts";
 import { Witness } from "../commands/support/witness.ts";
 import { KEY_A, KEY_B, withKeys } from "../encryption/keys.ts";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 
 const FLAGS = ["--name", "node-7", "--method", "disk.format=./method"];
 
 /** A folder with `script` as its file `method`, and a worker whose task calls node-7. */
 async function openNode(script: string, tls?: RpcTlsOptions, options = {}) {
-  const place = await makePlace();
-  const path = (name: string) => join(place.directory, name);
+  const sandbox = await makeSandbox();
+  const path = (name: string) => join(sandbox.directory, name);
   await writeFile(path("method"), script, { mode: 0o755 });
   const task = rpcTask<object, unknown>({
     name: "format",
@@ -23,24 +23,24 @@ async function openNode(script: string, tls?: RpcTlsOptions, options = {}) {
     method: "disk.format",
     ...(tls && { tls }),
   });
-  const app = await createApp({ store: place.store, tasks: [task], ...options });
+  const app = await createApp({ store: sandbox.store, tasks: [task], ...options });
   const worker = app.createWorker({ drain: 0 });
   await worker.start();
   return {
-    place,
+    sandbox,
     path,
     task,
     app,
     worker,
     start: async (args = FLAGS) => {
-      const agent = place.start("agent", ...args);
+      const agent = sandbox.start("agent", ...args);
       await agent.line("stdout", (line) => line.includes("agent registered"));
       return agent;
     },
     untilFile: (name: string) => expect.poll(() => existsSync(path(name))).toBe(true),
     [Symbol.asyncDispose]: async () => {
       await app.close();
-      await place[Symbol.asyncDispose]();
+      await sandbox[Symbol.asyncDispose]();
     },
   };
 }
@@ -118,7 +118,7 @@ test("agent: after a cancel, a node is drained only when a command under timeout
   const handle = await node.task.delay({});
   await node.untilFile("began");
   await node.app.tasks.cancel(handle.id);
-  const drained = await node.place.start("agents", "drain", "node-7", "--wait=1m").ended;
+  const drained = await node.sandbox.start("agents", "drain", "node-7", "--wait=1m").ended;
   expect({ code: drained.code, cleaned: existsSync(node.path("cleaned")) }).toEqual({
     code: 0,
     cleaned: true,
@@ -152,7 +152,7 @@ test("agent: paths are relative to the file, flags win, and the store stays secr
     methods: { "disk.format": "./method" },
   };
   await writeFile(node.path("agent.json"), `\ufeff${JSON.stringify(config)}`);
-  await using elsewhere = await makePlace();
+  await using elsewhere = await makeSandbox();
   const agent = elsewhere.start(
     "agent",
     "--config",
@@ -164,14 +164,14 @@ test("agent: paths are relative to the file, flags win, and the store stays secr
   expect((await node.app.agents.nodes()).items).toMatchObject([
     { labels: { zone: "b", rack: "1" } },
   ]);
-  expect(await (await node.task.delay({})).result()).toBe(`node-7 ${node.place.directory} <>`);
+  expect(await (await node.task.delay({})).result()).toBe(`node-7 ${node.sandbox.directory} <>`);
 });
 
 test("agent: --keys-file reads one key per line, and never prints a bad one", async () => {
   await using node = await openNode("cat", undefined, withKeys(KEY_A, KEY_B));
   const flags = [...FLAGS, "--keys-file", "keys"];
   await writeFile(node.path("keys"), `# current\n${KEY_A}\n\ntoo-short-a-secret\n`);
-  const { code, stderr } = await node.place.start("agent", ...flags).ended;
+  const { code, stderr } = await node.sandbox.start("agent", ...flags).ended;
   expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("line 4") });
   expect(stderr).not.toContain("too-short-a-secret");
   await writeFile(node.path("keys"), `\ufeff${KEY_B} # new\r\n\r\n# old\r\n${KEY_A}\r\n`);
@@ -194,9 +194,9 @@ test.each([
   ["#!/bin/sh\r\n", "Windows line endings"],
   ["#!/usr/bin/env python0\n", "Program not found: python0"],
 ])("agent: the script %j is refused at the start", async (text, message) => {
-  await using place = await makePlace();
-  const file = join(place.directory, "format.py");
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "format.py");
   await writeFile(file, text, { mode: 0o755 });
-  const ended = await place.etask("agent", "--name=n", `--method=m=${file}`);
+  const ended = await sandbox.etask("agent", "--name=n", `--method=m=${file}`);
   expect(ended).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
 });

@@ -3,13 +3,13 @@ import { createApp } from "../../../src/app/app.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
-import { jsonLines, makePlace } from "./command.ts";
+import { jsonLines, makeSandbox } from "./command.ts";
 
 const wipe = rpcTask({ name: "wipe", agent: "node-1", method: "wipe" });
 
 test("agents: without any, a remark says so", async () => {
-  await using place = await makePlace();
-  const ended = await place.etask("agents", "list");
+  await using sandbox = await makeSandbox();
+  const ended = await sandbox.etask("agents", "list");
   expect(ended).toMatchObject({
     code: 0,
     stdout: "",
@@ -18,8 +18,8 @@ test("agents: without any, a remark says so", async () => {
 });
 
 test("agents: list shows who serves what where, and what it runs", async () => {
-  await using place = await makePlace();
-  await using store = await openStore(place.store);
+  await using sandbox = await makeSandbox();
+  await using store = await openStore(sandbox.store);
   const methods = { "disk.wipe": () => 1, "disk.format": () => 1 };
   await using agent = await serveAgent({
     store,
@@ -28,7 +28,7 @@ test("agents: list shows who serves what where, and what it runs", async () => {
     labels: { zone: "a" },
     methods,
   });
-  const text = await place.etask("agents", "list");
+  const text = await sandbox.etask("agents", "list");
   expect(text).toMatchObject({ code: 0, stderr: "" });
   const [titles = "", row = ""] = text.stdout.split("\n");
   expect(titles.split(/ +/)).toEqual([
@@ -42,7 +42,7 @@ test("agents: list shows who serves what where, and what it runs", async () => {
     "STATE",
   ]);
   expect(row).toMatch(/^node-1 +127\.0\.0\.1:\d+ +zone=a +\d\S+ +disk\.wipe,disk\.format +0 +\d/);
-  const json = await place.etask("agents", "list", "--json");
+  const json = await sandbox.etask("agents", "list", "--json");
   expect(jsonLines(json.stdout)).toMatchObject([
     {
       name: "node-1",
@@ -55,11 +55,11 @@ test("agents: list shows who serves what where, and what it runs", async () => {
 });
 
 test("agents: a node that is off is listed by its label, drained, resumed and forgotten", async () => {
-  await using place = await makePlace();
-  await using store = await openStore(place.store);
+  await using sandbox = await makeSandbox();
+  await using store = await openStore(sandbox.store);
   const options = { store, name: "node-1", labels: { zone: "a" }, methods: { check: () => 1 } };
   await (await serveAgent(options)).stop();
-  const agents = (...args: string[]) => place.etask("agents", ...args);
+  const agents = (...args: string[]) => sandbox.etask("agents", ...args);
   expect((await agents("list")).stderr).toContain("Offline: node-1");
   expect((await agents("drain", "node-1", "--wait", "1s")).stdout).toContain("is drained");
   expect((await agents("list", "--label", "zone=a")).stdout).toMatch(/node-1 .* off, drained/);
@@ -71,7 +71,7 @@ test("agents: a node that is off is listed by its label, drained, resumed and fo
   await using app = await createApp({ store, tasks: [wipe], beat: false, logger: false });
   await app.tasks.enqueue("wipe", undefined, { id: "w" });
   expect((await agents("get", "node-1")).stdout).toMatch(/waiting +w \(wipe\): in queue default/);
-  expect((await place.etask("tasks", "list", "--agent", "node-1")).stdout).toContain("wipe");
+  expect((await sandbox.etask("tasks", "list", "--agent", "node-1")).stdout).toContain("wipe");
   expect((await agents("forget", "node-1")).stdout).toContain("Cancelled 1 task: w");
   expect((await agents("list", "--all")).stderr).toBe("No matching nodes.");
 });

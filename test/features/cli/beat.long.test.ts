@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
-import { jsonLines, makePlace } from "./command.ts";
+import { jsonLines, makeSandbox } from "./command.ts";
 
 const leads = (line: string) => line.includes("etask:beat:elected");
 
 test("beat: one leads; at SIGTERM it ends with 0 and another one leads", async () => {
-  await using place = await makePlace();
-  const first = place.start("beat", "--lease-ttl", "1h");
+  await using sandbox = await makeSandbox();
+  const first = sandbox.start("beat", "--lease-ttl", "1h");
   await first.line("stdout", leads);
-  const second = place.start("beat", "--compaction", "off");
+  const second = sandbox.start("beat", "--compaction", "off");
   await second.line("stdout", (line) => line.includes("joining the leader election"));
   first.signal("SIGTERM");
   const { code, stdout, stderr } = await first.ended;
@@ -30,8 +30,8 @@ test.each([
   [["--app", "tasks.ts"], "tasks.ts does not exist"],
   [["--http", "here"], "--http must be a port, such as 9464, or HOST:PORT"],
 ])("beat: %j is wrong usage", async (args, message) => {
-  await using place = await makePlace();
-  const { code, stdout, stderr } = await place.etask("beat", ...args);
+  await using sandbox = await makeSandbox();
+  const { code, stdout, stderr } = await sandbox.etask("beat", ...args);
   expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   expect(stderr).toContain(message);
 });

@@ -32,7 +32,7 @@ export interface CommandOptions {
 }
 
 /** A directory of its own for one test, with a store in it. */
-export interface Place extends AsyncDisposable {
+export interface Sandbox extends AsyncDisposable {
   readonly directory: string;
   readonly store: string;
   /** Runs a command to its end, within this process: that takes a tenth of the time. */
@@ -60,7 +60,7 @@ export interface Running {
 }
 
 /** Makes a place; dispose of it at the end. */
-export async function makePlace(store?: string): Promise<Place> {
+export async function makeSandbox(store?: string): Promise<Sandbox> {
   // On a Mac the way there is a link, and the command names the place itself.
   const directory = await realpath(await mkdtemp(join(tmpdir(), "etask-cli-")));
   const url = store ?? `embedded:${join(directory, "store")}`;

@@ -3,7 +3,7 @@ import { chmod, writeFile } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 import { within } from "./within.ts";
 
 const run = promisify(execFile);
@@ -59,8 +59,8 @@ const installed = await Promise.all(
 );
 
 test.each(installed.flat())("completion: works in %s", async (shell) => {
-  await using place = await makePlace();
-  const { directory } = place;
+  await using sandbox = await makeSandbox();
+  const { directory } = sandbox;
   // Answers out of this process, each under the arguments that ask for it: no Node has to start.
   for (const typed of [[], ["--", "tasks", "li"], ["--", "tasks", "list", "--state=f"]]) {
     const args = ["completion", shell, ...typed];

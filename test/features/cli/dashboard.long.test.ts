@@ -1,14 +1,14 @@
 import { request } from "node:http";
 import { expect, test } from "vitest";
-import { jsonLines, makePlace, type Place, type Running } from "./command.ts";
+import { jsonLines, makeSandbox, type Running, type Sandbox } from "./command.ts";
 
 async function addressOf(dashboard: Running): Promise<URL> {
   const line = await dashboard.line("stdout", (text) => text.includes("http://"));
   return new URL(String(jsonLines(line)[0]?.url));
 }
 
-function start(place: Place, ...args: string[]): Running {
-  return place.start("dashboard", "--port", "0", "--json", ...args);
+function start(sandbox: Sandbox, ...args: string[]): Running {
+  return sandbox.start("dashboard", "--port", "0", "--json", ...args);
 }
 
 /** The status of an answer, and which rights it tells of. */
@@ -25,8 +25,8 @@ function ask(url: URL, headers: Readonly<Record<string, string>> = {}): Promise<
 }
 
 test("dashboard: the printed address lets one in, and SIGTERM ends it with 0", async () => {
-  await using place = await makePlace();
-  const dashboard = start(place, "--read-only");
+  await using sandbox = await makeSandbox();
+  const dashboard = start(sandbox, "--read-only");
   const url = await addressOf(dashboard);
   const [, token] = url.hash.split("=");
   expect(await ask(url)).toEqual([401, expect.stringContaining("token is missing or wrong")]);
@@ -37,8 +37,8 @@ test("dashboard: the printed address lets one in, and SIGTERM ends it with 0", a
 });
 
 test("dashboard: without a token no other site can pass for it", async () => {
-  await using place = await makePlace();
-  const url = await addressOf(start(place, "--no-auth", "--allow-host", "Tools.example"));
+  await using sandbox = await makeSandbox();
+  const url = await addressOf(start(sandbox, "--no-auth", "--allow-host", "Tools.example"));
   expect(await ask(url)).toEqual([200, expect.arrayContaining(["purge"])]);
   expect(await ask(url, { host: "tools.example" })).toEqual([200, expect.anything()]);
   expect(await ask(url, { host: "evil.example" })).toEqual([
@@ -51,8 +51,8 @@ test.each([
   [["--port", "x"], "--port must be a whole number"],
   [["--app", "tasks.ts"], "tasks.ts does not exist"],
 ])("dashboard: %j is wrong usage", async (args, message) => {
-  await using place = await makePlace();
-  const { code, stdout, stderr } = await place.etask("dashboard", ...args);
+  await using sandbox = await makeSandbox();
+  const { code, stdout, stderr } = await sandbox.etask("dashboard", ...args);
   expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   expect(stderr).toContain(message);
 });

@@ -2,15 +2,15 @@ import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { useSecondLayout } from "../../support/first-layout.ts";
-import { jsonLines, makePlace } from "./command.ts";
+import { jsonLines, makeSandbox } from "./command.ts";
 
 test("doctor: a new store is sound, and the code is 0", async () => {
-  await using place = await makePlace();
-  await place.within(async () => {});
-  const { code, stdout, stderr } = await place.etask("doctor");
+  await using sandbox = await makeSandbox();
+  await sandbox.within(async () => {});
+  const { code, stdout, stderr } = await sandbox.etask("doctor");
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   const [first, ...lines] = stdout.split("\n");
-  expect(first).toBe(`store ${place.store}`);
+  expect(first).toBe(`store ${sandbox.store}`);
   expect(lines.filter((line) => /^\w/.test(line)).map((line) => line.slice(0, 16))).toEqual([
     "ok       disk   ",
     "ok       store  ",
@@ -28,22 +28,22 @@ test("doctor: a new store is sound, and the code is 0", async () => {
 });
 
 test("doctor: advises the newest layout until the store has it", async () => {
-  await using place = await makePlace();
-  await place.within(({ store }) => useSecondLayout(store));
-  expect((await place.etask("doctor")).stdout).toMatch(/idempotency keys.* etask store upgrade/);
-  await place.etask("store", "upgrade");
-  expect((await place.etask("doctor")).stdout).not.toContain("store upgrade");
+  await using sandbox = await makeSandbox();
+  await sandbox.within(({ store }) => useSecondLayout(store));
+  expect((await sandbox.etask("doctor")).stdout).toMatch(/idempotency keys.* etask store upgrade/);
+  await sandbox.etask("store", "upgrade");
+  expect((await sandbox.etask("doctor")).stdout).not.toContain("store upgrade");
 });
 
 test("doctor: an error that needs somebody is code 1, each finding says what to do", async () => {
-  await using place = await makePlace();
-  await place.within(async (app) => {
+  await using sandbox = await makeSandbox();
+  await sandbox.within(async (app) => {
     await app.enqueue("x", undefined, { queue: "mail" });
     await app.store.commit([
       { guards: [], writes: [put("task/broken#spec", Buffer.from("not JSON"))] },
     ]);
   });
-  const { code, stdout } = await place.etask("doctor", "--json");
+  const { code, stdout } = await sandbox.etask("doctor", "--json");
   expect(code).toBe(1);
   const findings = jsonLines(stdout);
   expect(findings.filter(({ level }) => level !== "ok")).toMatchObject([
@@ -70,16 +70,16 @@ test("doctor: an error that needs somebody is code 1, each finding says what to 
     },
   ]);
   // What it wrote to see whether it can is gone.
-  const left = await place.within((app) => app.store.range({ start: "probe/", end: "probe0" }));
+  const left = await sandbox.within((app) => app.store.range({ start: "probe/", end: "probe0" }));
   expect(left.entries).toEqual([]);
 });
 
 test("doctor: a layout that is newer is code 3 and a finding", async () => {
-  await using place = await makePlace();
-  await place.within((app) =>
+  await using sandbox = await makeSandbox();
+  await sandbox.within((app) =>
     app.store.commit([{ guards: [], writes: [put("meta", Buffer.from('{"v":1,"schema":99}'))] }]),
   );
-  const { code, stdout, stderr } = await place.etask("doctor", "--json");
+  const { code, stdout, stderr } = await sandbox.etask("doctor", "--json");
   expect({ code, stderr }).toEqual({ code: 3, stderr: "" });
   expect(jsonLines(stdout).at(-1)).toMatchObject({
     level: "error",
@@ -89,8 +89,8 @@ test("doctor: a layout that is newer is code 3 and a finding", async () => {
 
 test("doctor: of an etcd it tells version, role, size and known hazards", async () => {
   await using server = await startEtcd({ line: "3.4" });
-  await using place = await makePlace(server.url);
-  const { code, stdout } = await place.etask("doctor", "--json");
+  await using sandbox = await makeSandbox(server.url);
+  const { code, stdout } = await sandbox.etask("doctor", "--json");
   expect(code).toBe(0);
   const findings = jsonLines(stdout);
   expect(findings[0]).toMatchObject({
@@ -104,7 +104,7 @@ test("doctor: of an etcd it tells version, role, size and known hazards", async 
   expect(findings.find(({ check }) => check === "clocks")?.message).toMatch(/no clock skew/);
 
   await server.kill();
-  const away = await place.etask("doctor", "--json");
+  const away = await sandbox.etask("doctor", "--json");
   expect({ code: away.code, stderr: away.stderr }).toEqual({ code: 3, stderr: "" });
   expect(jsonLines(away.stdout)).toMatchObject([{ level: "error", check: "store" }]);
 });

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
-import { APP, makePlace, type Place } from "./command.ts";
+import { APP, makeSandbox, type Sandbox } from "./command.ts";
 
 /** A project `shop`, and a folder `home` in which a supervisor starts its worker. */
-async function makeShop({ directory }: Place) {
+async function makeShop({ directory }: Sandbox) {
   const [shop, home] = [join(directory, "shop"), join(directory, "home")];
   for (const folder of [shop, home]) await mkdir(folder);
   await writeFile(join(shop, "package.json"), "{}");
@@ -21,9 +21,13 @@ const isStart = (line: string) => line.includes("worker started");
 const isWarning = (line: string) => line.includes('"level":"warn"');
 
 test("worker: started outside any project, it serves the project of --app", async () => {
-  await using place = await makePlace();
-  const { shop, home, app } = await makeShop(place);
-  const worker = place.startWith({ cwd: home, env: { ETASK_STORE: "" } }, ["worker", "--app", app]);
+  await using sandbox = await makeSandbox();
+  const { shop, home, app } = await makeShop(sandbox);
+  const worker = sandbox.startWith({ cwd: home, env: { ETASK_STORE: "" } }, [
+    "worker",
+    "--app",
+    app,
+  ]);
   expect(await worker.line("stdout", isStart)).toContain(`embedded:${shop}/.etask`);
   expect(existsSync(join(home, ".etask"))).toBe(false);
 });
@@ -33,11 +37,11 @@ test.each([
   ["is another project", "home/package.json", "", ".etask"],
   ["changes the meaning of ETASK_STORE", "shop/data", "embedded:./data", "data"],
 ])("worker: warns if the working directory %s", async (_, made, ETASK_STORE, store) => {
-  await using place = await makePlace();
-  const { shop, home, app } = await makeShop(place);
-  const path = join(place.directory, made);
+  await using sandbox = await makeSandbox();
+  const { shop, home, app } = await makeShop(sandbox);
+  const path = join(sandbox.directory, made);
   await (made.endsWith(".json") ? writeFile(path, "{}") : mkdir(path));
-  const worker = place.startWith({ cwd: home, env: { ETASK_STORE } }, ["worker", "--app", app]);
+  const worker = sandbox.startWith({ cwd: home, env: { ETASK_STORE } }, ["worker", "--app", app]);
   await worker.line("stdout", isStart);
   worker.signal("SIGTERM");
   expect((await worker.ended).stdout.split("\n").filter(isWarning)).toEqual([
@@ -46,36 +50,36 @@ test.each([
 });
 
 test("worker: takes its store from an env file of PowerShell, in the home folder", async () => {
-  await using place = await makePlace();
-  const { shop, home, app } = await makeShop(place);
+  await using sandbox = await makeSandbox();
+  const { shop, home, app } = await makeShop(sandbox);
   const text = "\ufeffETASK_STORE=embedded:~/queue\r\nHOME=/nowhere\r\n";
   await writeFile(join(shop, ".env"), Buffer.from(text, "utf16le"));
   const env = { HOME: home, ETASK_STORE: undefined as never };
   const args = ["worker", "--app", app, "--env-file", ".env"];
-  await place.startWith({ cwd: shop, env }, args).line("stdout", isStart);
+  await sandbox.startWith({ cwd: shop, env }, args).line("stdout", isStart);
   expect([join(home, "queue"), join(shop, "~")].map(existsSync)).toEqual([true, false]);
 });
 
 test("store: a folder named ~ that holds the store of an earlier version is not passed by", async () => {
-  await using place = await makePlace();
-  await mkdir(join(place.directory, "~/queue"), { recursive: true });
-  const options = { env: { HOME: join(place.directory, "home") } };
-  const refused = await place.etaskWith(options, "enqueue", "a", "--store", "embedded:~/queue");
+  await using sandbox = await makeSandbox();
+  await mkdir(join(sandbox.directory, "~/queue"), { recursive: true });
+  const options = { env: { HOME: join(sandbox.directory, "home") } };
+  const refused = await sandbox.etaskWith(options, "enqueue", "a", "--store", "embedded:~/queue");
   expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("embedded:./~/queue") });
-  const named = await place.etaskWith(options, "enqueue", "a", "--store", "embedded:./~/queue");
+  const named = await sandbox.etaskWith(options, "enqueue", "a", "--store", "embedded:./~/queue");
   expect(named.code).toBe(0);
 });
 
 test("worker: its JSON log escapes what a terminal would obey", async () => {
-  await using place = await makePlace();
-  const store = `embedded:${place.directory}/a\u009b2J\u2028b`;
-  const worker = place.start("worker", "--app", APP, "--store", store);
+  await using sandbox = await makeSandbox();
+  const store = `embedded:${sandbox.directory}/a\u009b2J\u2028b`;
+  const worker = sandbox.start("worker", "--app", APP, "--store", store);
   expect(await worker.line("stdout", isStart)).toContain("a\\u009b2J\\u2028b");
 });
 
 test("program: warns if it is started outside its project, and only then", async () => {
-  await using place = await makePlace();
-  const { shop, home } = await makeShop(place);
+  await using sandbox = await makeSandbox();
+  const { shop, home } = await makeShop(sandbox);
   const script = join(shop, "program.mjs");
   const etask = JSON.stringify(pathToFileURL(join(ROOT, "dist/index.js")));
   await writeFile(script, `import { createApp } from ${etask}; await (await createApp()).close();`);

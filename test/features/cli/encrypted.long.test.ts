@@ -2,7 +2,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 
 const DIST = new URL("../../../dist/", import.meta.url).href;
 const MODULE = `
@@ -20,13 +20,13 @@ export const app = createApp({ tasks: [pay], codec: encrypt({ keys: [btoa("k".re
 `;
 
 test("commands show data only with the key, and can retry and cancel without it", async () => {
-  await using place = await makePlace();
-  const file = join(place.directory, "app.mjs");
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "app.mjs");
   await writeFile(file, MODULE);
-  const keyed = (words: string) => place.etaskWith({}, ...words.split(" "), "--app", file);
-  const keyless = (words: string) => place.etask(...words.split(" "));
+  const keyed = (words: string) => sandbox.etaskWith({}, ...words.split(" "), "--app", file);
+  const keyless = (words: string) => sandbox.etask(...words.split(" "));
   await keyed('enqueue pay --id bad --input {"card":"SECRET","fails":true}');
-  const worker = place.start("worker", "--app", file);
+  const worker = sandbox.start("worker", "--app", file);
   const paid = await keyed('enqueue pay --id good --input {"card":"SECRET"} --wait');
   expect(paid.stdout).toContain('"SECRET"');
   await keyless("tasks wait bad");
@@ -46,7 +46,7 @@ test("commands show data only with the key, and can retry and cancel without it"
       stderr: note,
     });
   }
-  const watch = place.start("tasks", "watch", "--json", "--app", file);
+  const watch = sandbox.start("tasks", "watch", "--json", "--app", file);
   await watch.line("stderr", (line) => line.includes("Watching"));
   expect((await keyless("tasks retry bad --input 1")).stderr).toContain("is encrypted");
   expect((await keyless("tasks retry bad")).code).toBe(0);

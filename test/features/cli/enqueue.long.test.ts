@@ -1,17 +1,17 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { APP, jsonLines, makePlace } from "./command.ts";
+import { APP, jsonLines, makeSandbox } from "./command.ts";
 
 test("enqueue: prints the id alone, and the task is there with all that was said", async () => {
-  await using place = await makePlace();
-  const { code, stdout, stderr } = await place.etask(
+  await using sandbox = await makeSandbox();
+  const { code, stdout, stderr } = await sandbox.etask(
     ...["enqueue", "math.sum", "--input", "[1,2]", "--id-prefix", "node-7/", "--queue", "math"],
     ...["--priority", "9", "--header", "trace=a=b", "--header", "empty="],
   );
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   expect(stdout).toMatch(/^node-7\/[0-9A-Z]{26}$/);
-  expect(await place.within((app) => app.backend.get(stdout))).toMatchObject({
+  expect(await sandbox.within((app) => app.backend.get(stdout))).toMatchObject({
     id: stdout,
     name: "math.sum",
     input: [1, 2],
@@ -23,14 +23,22 @@ test("enqueue: prints the id alone, and the task is there with all that was said
 });
 
 test("enqueue: the input may come from a file or from stdin", async () => {
-  await using place = await makePlace();
-  await writeFile(join(place.directory, "input.json"), '\ufeff{"from":"file"}\n');
-  const file = await place.etaskWith({}, "enqueue", "x", "--input", "@input.json", "--id", "file");
+  await using sandbox = await makeSandbox();
+  await writeFile(join(sandbox.directory, "input.json"), '\ufeff{"from":"file"}\n');
+  const file = await sandbox.etaskWith(
+    {},
+    "enqueue",
+    "x",
+    "--input",
+    "@input.json",
+    "--id",
+    "file",
+  );
   const input = '{"from":"stdin"}';
-  const stdin = await place.etaskWith({ input }, "enqueue", "x", "--input", "-", "--id", "stdin");
-  const none = await place.etask("enqueue", "x", "--id", "none");
+  const stdin = await sandbox.etaskWith({ input }, "enqueue", "x", "--input", "-", "--id", "stdin");
+  const none = await sandbox.etask("enqueue", "x", "--id", "none");
   expect([file.code, stdin.code, none.code]).toEqual([0, 0, 0]);
-  const { tasks } = await place.within((app) => app.backend.list());
+  const { tasks } = await sandbox.within((app) => app.backend.list());
   expect(tasks.map(({ id, input: stored }) => [id, stored])).toEqual([
     ["file", { from: "file" }],
     ["none", undefined],
@@ -39,16 +47,16 @@ test("enqueue: the input may come from a file or from stdin", async () => {
 });
 
 test("enqueue: an id that exists is said to, and no second task is made", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const args = ["enqueue", "x", "--id", "once"];
-  await place.within((app) => app.enqueue("x", undefined, { id: "once" }));
-  const again = await place.etask(...args);
+  await sandbox.within((app) => app.enqueue("x", undefined, { id: "once" }));
+  const again = await sandbox.etask(...args);
   expect(again).toMatchObject({
     code: 0,
     stdout: "once",
     stderr: "task once already exists; no new task was created",
   });
-  const json = await place.etask(...args, "--json");
+  const json = await sandbox.etask(...args, "--json");
   expect(json.code).toBe(0);
   expect(jsonLines(json.stdout)).toEqual([
     { id: "once", created: false, revision: expect.any(Number) },
@@ -59,27 +67,27 @@ test("enqueue: an id that exists is said to, and no second task is made", async 
 });
 
 test("enqueue: with an app, an unfit input and an unknown name are refused", async () => {
-  await using place = await makePlace();
-  const unfit = await place.etask("enqueue", "math.sum", "--app", APP, "--input", '["one"]');
+  await using sandbox = await makeSandbox();
+  const unfit = await sandbox.etask("enqueue", "math.sum", "--app", APP, "--input", '["one"]');
   expect({ code: unfit.code, stdout: unfit.stdout }).toEqual({ code: 2, stdout: "" });
   expect(unfit.stderr).toMatch(/does not match its schema: 0: .*\(INVALID_INPUT\)/s);
 
-  const unknown = await place.etask("enqueue", "math.summ", "--app", APP, "--json");
+  const unknown = await sandbox.etask("enqueue", "math.summ", "--app", APP, "--json");
   expect({ code: unknown.code, stdout: unknown.stdout }).toEqual({ code: 2, stdout: "" });
   expect(jsonLines(unknown.stderr)).toMatchObject([
     { level: "error", code: "UNKNOWN_TASK", message: expect.stringContaining("math.sum, test.") },
   ]);
-  expect((await place.within((app) => app.backend.list())).tasks).toEqual([]);
+  expect((await sandbox.within((app) => app.backend.list())).tasks).toEqual([]);
 });
 
 test("enqueue --wait: a result is printed after the id", async () => {
-  await using place = await makePlace();
-  const worker = place.start("worker", "--app", APP);
+  await using sandbox = await makeSandbox();
+  const worker = sandbox.start("worker", "--app", APP);
   await worker.line("stdout", (line) => line.includes("worker started"));
   const args = ["enqueue", "math.sum", "--input", "[1,2,3]", "--wait"];
   const [words, json] = await Promise.all([
-    place.etask(...args, "--id", "words"),
-    place.etask(...args, "--id", "json", "--json"),
+    sandbox.etask(...args, "--id", "words"),
+    sandbox.etask(...args, "--id", "json", "--json"),
   ]);
   expect(words).toMatchObject({ code: 0, stdout: "words\n6", stderr: "" });
   expect(json.code).toBe(0);
@@ -92,13 +100,13 @@ test("enqueue --wait: a result is printed after the id", async () => {
 });
 
 test("enqueue --wait: a failure is code 1, and its message cannot steer the terminal", async () => {
-  await using place = await makePlace();
-  const worker = place.start("worker", "--app", APP);
+  await using sandbox = await makeSandbox();
+  const worker = sandbox.start("worker", "--app", APP);
   await worker.line("stdout", (line) => line.includes("worker started"));
   const args = ["enqueue", "test.fail", "--wait"];
   const [words, json] = await Promise.all([
-    place.etask(...args, "--id", "words"),
-    place.etask(...args, "--id", "json", "--json"),
+    sandbox.etask(...args, "--id", "words"),
+    sandbox.etask(...args, "--id", "json", "--json"),
   ]);
   expect({ code: words.code, stdout: words.stdout }).toEqual({ code: 1, stdout: "words" });
   expect(words.stderr).toContain(
@@ -118,47 +126,47 @@ test("enqueue --wait: a failure is code 1, and its message cannot steer the term
 });
 
 test("enqueue --wait: when the time is over the code is 1, and the task goes on", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const args = ["enqueue", "x", "--id", "slow", "--wait", "--wait-timeout", "50ms"];
-  const { code, stdout, stderr } = await place.etask(...args);
+  const { code, stdout, stderr } = await sandbox.etask(...args);
   expect({ code, stdout }).toEqual({ code: 1, stdout: "slow" });
   expect(stderr).toContain("(WAIT_TIMEOUT)");
-  const task = await place.within((app) => app.backend.get("slow"));
+  const task = await sandbox.within((app) => app.backend.get("slow"));
   expect(task?.state).toBe("pending");
 });
 
 test("enqueue: with --unique, the id of the task that has the key is printed, and tasks get shows it", async () => {
-  await using place = await makePlace();
-  const first = await place.etask("enqueue", "disk.scan", "--unique", "sdb");
-  const second = await place.etask("enqueue", "disk.scan", "--unique", "sdb");
+  await using sandbox = await makeSandbox();
+  const first = await sandbox.etask("enqueue", "disk.scan", "--unique", "sdb");
+  const second = await sandbox.etask("enqueue", "disk.scan", "--unique", "sdb");
   expect([first.code, second.code]).toEqual([0, 0]);
   expect(second.stdout).toBe(first.stdout);
   expect(second.stderr).toBe(`task ${first.stdout} already exists; no new task was created`);
-  const shown = await place.etask("tasks", "get", first.stdout);
+  const shown = await sandbox.etask("tasks", "get", first.stdout);
   expect(shown.stdout).toMatch(/^unique +sdb$/m);
-  const other = await place.etask("enqueue", "disk.wipe", "--unique", "sdb");
+  const other = await sandbox.etask("enqueue", "disk.wipe", "--unique", "sdb");
   expect(other.stdout).not.toBe(first.stdout);
-  const bad = await place.etask("enqueue", "disk.scan", "--unique", "");
+  const bad = await sandbox.etask("enqueue", "disk.scan", "--unique", "");
   expect(bad.code).toBe(2);
   expect(bad.stderr).toContain("unique must be a string of 1 to 2000 characters");
 });
 
 test("enqueue: --replace-always cancels the task that has the key", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const call = ["enqueue", "--replace-always", "alarm", "--unique", "s1"];
-  const first = await place.etask(...call);
-  const second = await place.etask(...call);
-  const stored = await place.within((app) => app.store.get(`task/${second.stdout}#spec`));
+  const first = await sandbox.etask(...call);
+  const second = await sandbox.etask(...call);
+  const stored = await sandbox.within((app) => app.store.get(`task/${second.stdout}#spec`));
   const { replace } = JSON.parse(Buffer.from(stored?.value ?? []).toString());
   expect(replace).toEqual({ key: "s1", always: 1, of: first.stdout });
 });
 
 test("enqueue: --each takes one input per line, and all of them or none", async () => {
-  await using place = await makePlace();
-  const file = join(place.directory, "inputs.jsonl");
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "inputs.jsonl");
   const each = async (text: string, ...more: string[]) => {
     await writeFile(file, text);
-    return place.etask("enqueue", "x", "--each", file, ...more);
+    return sandbox.etask("enqueue", "x", "--each", file, ...more);
   };
   const refused = [
     ['{"n":1}\n\n{"n":2,}\n', "line 3, column 7: trailing comma"],
@@ -174,22 +182,22 @@ test("enqueue: --each takes one input per line, and all of them or none", async 
     });
   }
   expect((await each("{")).stderr).toContain("For example: etask enqueue mail.send --each");
-  expect((await place.etask("enqueue", "x", "--each", "-")).stderr).toContain("input is empty");
+  expect((await sandbox.etask("enqueue", "x", "--each", "-")).stderr).toContain("input is empty");
   expect((await each("1", "--id", "a")).stderr).toContain("cannot be used with option '--id");
   const { stdout } = await each('\ufeff{"n":1}\r\n\r\n[2]\r\nnull', "--queue", "mail");
-  const { items } = await place.within((app) => app.tasks.list({ queue: "mail" }));
+  const { items } = await sandbox.within((app) => app.tasks.list({ queue: "mail" }));
   expect(items.map(({ id }) => id)).toEqual(stdout.split("\n"));
   expect(items.map(({ input }) => input)).toEqual([{ n: 1 }, [2], null]);
-  expect((await place.within((app) => app.tasks.list())).items).toHaveLength(3);
+  expect((await sandbox.within((app) => app.tasks.list())).items).toHaveLength(3);
 });
 
 test("enqueue: --each creates a task for each item of an array, and names a bad item", async () => {
-  await using place = await makePlace();
-  const file = join(place.directory, "inputs.json");
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "inputs.json");
   await writeFile(file, JSON.stringify([1, "a".repeat(300_000)]));
-  expect((await place.etask("enqueue", "x", "--each", file)).stderr).toContain("input (item 2)");
+  expect((await sandbox.etask("enqueue", "x", "--each", file)).stderr).toContain("input (item 2)");
   await writeFile(file, '[{"n":1},[2]]\n');
-  await place.etask("enqueue", "x", "--each", file);
-  const { items } = await place.within((app) => app.tasks.list());
+  await sandbox.etask("enqueue", "x", "--each", file);
+  const { items } = await sandbox.within((app) => app.tasks.list());
   expect(items.map(({ input }) => input)).toEqual([{ n: 1 }, [2]]);
 });

@@ -5,18 +5,18 @@ import { missingHookWrite } from "../../../src/task/indexes/lasting-findings.ts"
 import { readTask, type StoredTask } from "../../../src/task/read/task-reader.ts";
 import { defineFailingRefund } from "../../support/failed-refund.ts";
 import { HANG_MS } from "../../support/hang.ts";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 
 const MAIN = new URL("../../../dist/cli/main.js", import.meta.url).pathname;
 const SLOW = { timeout: HANG_MS };
 
 test("findings: the commands list and dismiss a failed undo", SLOW, async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const order = defineFailingRefund();
-  await using app = await createApp({ store: place.store, tasks: [order], logger: false });
+  await using app = await createApp({ store: sandbox.store, tasks: [order], logger: false });
   await app.createWorker().start();
   await (await order.delay(undefined, { id: "o" })).settle();
-  const said = async (...args: string[]) => (await place.etask(...args)).stdout;
+  const said = async (...args: string[]) => (await sandbox.etask(...args)).stdout;
   expect(await said("doctor")).toContain("task o (order) could not be undone");
   expect(await said("findings", "list")).toMatch(/\no +order +undo-failed /);
   expect(await said("findings", "dismiss", "o")).toBe("o dismissed");
@@ -24,19 +24,19 @@ test("findings: the commands list and dismiss a failed undo", SLOW, async () => 
 });
 
 test("findings: a hook that no worker has is not listed as failed", SLOW, async () => {
-  await using place = await makePlace();
-  await using app = await createApp({ store: place.store, logger: false });
+  await using sandbox = await makeSandbox();
+  await using app = await createApp({ store: sandbox.store, logger: false });
   await app.tasks.enqueue("refund", null, { id: "h" });
   const hook = (await readTask(app.store, "h")) as StoredTask;
   await app.store.commit([{ guards: [], writes: [missingHookWrite(hook, Date.now())] }]);
-  const { stdout } = await place.etask("findings", "list");
+  const { stdout } = await sandbox.etask("findings", "list");
   expect(stdout).toMatch(/\nh +refund +hook-missing +\S+ +unfinished /);
 });
 
 test("findings: a worker is reported while its event loop is blocked", SLOW, async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   await using app = await createApp({
-    store: place.store,
+    store: sandbox.store,
     tasks: [defineFailingRefund()],
     logger: false,
     beat: false,
@@ -47,9 +47,9 @@ test("findings: a worker is reported while its event loop is blocked", SLOW, asy
   // Waiting for the command blocks this process, and so the worker.
   for (const end = Date.now() + HANG_MS; !said.includes(blocked) && Date.now() < end; ) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_000);
-    said = String(spawnSync(process.execPath, [MAIN, "doctor", "--store", place.store]).stdout);
+    said = String(spawnSync(process.execPath, [MAIN, "doctor", "--store", sandbox.store]).stdout);
   }
   expect(said).toContain(blocked);
-  const doctor = async () => (await place.etask("doctor")).stdout;
+  const doctor = async () => (await sandbox.etask("doctor")).stdout;
   await expect.poll(doctor, { interval: 500 }).not.toContain(blocked);
 });

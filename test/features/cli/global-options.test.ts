@@ -2,7 +2,7 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 import { within } from "./within.ts";
 
 /** The copy of etask that this process has loaded already. */
@@ -11,8 +11,8 @@ const LIBRARY = new URL("../../../.cache/modules/index.js", import.meta.url).hre
 test.each(["utf8", "latin1", "utf16le"] as const)(
   "recorded app: a command in a subfolder uses its store, with package.json in %s",
   async (encoding) => {
-    await using place = await makePlace();
-    const path = (name: string) => join(place.directory, name);
+    await using sandbox = await makeSandbox();
+    const path = (name: string) => join(sandbox.directory, name);
     const manifest = { author: "José", etask: { app: "app.mjs" } };
     const module = `import { createApp } from "${LIBRARY}";
       export const app = createApp({ store: "embedded:./own" });`;
@@ -20,7 +20,7 @@ test.each(["utf8", "latin1", "utf16le"] as const)(
     await writeFile(path("app.mjs"), module);
     await mkdir(path("src"));
     using _cwd = vi.spyOn(process, "cwd").mockReturnValue(path("src"));
-    expect(await place.etask("tasks", "list")).toMatchObject({
+    expect(await sandbox.etask("tasks", "list")).toMatchObject({
       code: 0,
       stderr: expect.stringContaining(`The store embedded:${path("own")} does not exist yet`),
     });
@@ -28,13 +28,13 @@ test.each(["utf8", "latin1", "utf16le"] as const)(
 );
 
 test("--env-file: works before and after the command, and the first file wins", async () => {
-  await using place = await makePlace();
-  const first = join(place.directory, "first.env");
-  const second = join(place.directory, "second.env");
-  await writeFile(first, `ETASK_STORE=${place.store}`);
-  await writeFile(second, `ETASK_STORE=${place.store}-other`);
+  await using sandbox = await makeSandbox();
+  const first = join(sandbox.directory, "first.env");
+  const second = join(sandbox.directory, "second.env");
+  await writeFile(first, `ETASK_STORE=${sandbox.store}`);
+  await writeFile(second, `ETASK_STORE=${sandbox.store}-other`);
   const { code, stderr } = await within("--env-file", first, "tasks", "list", "--env-file", second);
   expect(code).toBe(0);
   expect(stderr).toContain("different values for ETASK_STORE");
-  expect(stderr).toContain(`The store ${place.store} does not exist yet`);
+  expect(stderr).toContain(`The store ${sandbox.store} does not exist yet`);
 });

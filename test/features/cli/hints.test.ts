@@ -1,7 +1,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 import { within } from "./within.ts";
 
 const REFUSED: readonly (readonly [args: string, message: string, hint: string])[] = [
@@ -62,26 +62,26 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
 ];
 
 test("hints: they name what was typed and say what to type next", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   for (const [args, message, hint] of REFUSED) {
-    const { code, stderr } = await within(...args.split(" "), "--store", place.store, "--json");
+    const { code, stderr } = await within(...args.split(" "), "--store", sandbox.store, "--json");
     const said = { code: "INVALID_OPTIONS", level: "error", message, hint };
     expect([args, code, JSON.parse(stderr)]).toEqual([args, 2, said]);
   }
 });
 
 test("hints: a file that was named without @ is pointed out", async () => {
-  await using place = await makePlace();
-  const file = join(place.directory, "input.json");
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "input.json");
   await writeFile(file, "[1]");
-  const { code, stderr } = await within("enqueue", "x", "--input", file, "--store", place.store);
+  const { code, stderr } = await within("enqueue", "x", "--input", file, "--store", sandbox.store);
   expect(code).toBe(2);
   expect(stderr).toContain(`To read the file, use --input @${file}`);
 });
 
 test("hints: nothing is handed over when how long to wait is refused", async () => {
-  await using place = await makePlace();
-  const args = ["enqueue", "x", "--wait", "--wait-timeout", "soon", "--store", place.store];
+  await using sandbox = await makeSandbox();
+  const args = ["enqueue", "x", "--wait", "--wait-timeout", "soon", "--store", sandbox.store];
   expect(await within(...args)).toMatchObject({ code: 2, stdout: "" });
-  expect((await place.within((app) => app.backend.list())).tasks).toEqual([]);
+  expect((await sandbox.within((app) => app.backend.list())).tasks).toEqual([]);
 });

@@ -1,20 +1,20 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { APP, makePlace } from "./command.ts";
+import { APP, makeSandbox } from "./command.ts";
 
 test("idle: a task and a schedule are told that they are, and say so", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const idle = ["--when", "idle", "--preempt"];
-  const made = await place.etask("enqueue", "disk.scrub", "--id", "a", ...idle);
+  const made = await sandbox.etask("enqueue", "disk.scrub", "--id", "a", ...idle);
   expect(made).toMatchObject({ code: 0, stdout: "a" });
-  await place.etask("enqueue", "disk.scrub", "--id", "b");
-  const shown = await place.etask("tasks", "get", "a");
+  await sandbox.etask("enqueue", "disk.scrub", "--id", "b");
+  const shown = await sandbox.etask("tasks", "get", "a");
   expect(shown.stdout).toMatch(/^when {7}idle, preemptible$/m);
-  expect((await place.etask("tasks", "get", "b")).stdout).not.toMatch(/^when/m);
-  const queues = await place.etask("queues", "list");
+  expect((await sandbox.etask("tasks", "get", "b")).stdout).not.toMatch(/^when/m);
+  const queues = await sandbox.etask("queues", "list");
   expect(queues.stdout.split("\n")[1]).toMatch(/^default +2 \(1 idle\) /);
-  const schedule = await place.etask(
+  const schedule = await sandbox.etask(
     ...["schedules", "create", "s", "--task", "disk.scrub", "--every", "1h", ...idle],
   );
   expect(schedule.stdout).toMatch(/^only when {3}idle, preemptible$/m);
@@ -30,17 +30,17 @@ test.each([
   [["worker", "--app", APP, "--concurrency", "1..2..3"], 'must be a whole number; got "2..3"'],
   [["worker", "--app", APP, "--concurrency", "2.."], "--concurrency must be a whole number"],
 ])("idle: %j is code 2 and says why", async (args, why) => {
-  await using place = await makePlace();
-  const { code, stdout, stderr } = await place.etask(...args);
+  await using sandbox = await makeSandbox();
+  const { code, stdout, stderr } = await sandbox.etask(...args);
   expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   expect(stderr).toContain(why);
 });
 
 test("workers list: says whether idle work is taken, and between which bounds a worker scales", async () => {
-  await using place = await makePlace();
-  const file = join(place.directory, "until");
-  await place.within((app) => app.enqueue("test.hold", { until: file }));
-  const scaling = place.start(
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "until");
+  await sandbox.within((app) => app.enqueue("test.hold", { until: file }));
+  const scaling = sandbox.start(
     "worker",
     "--app",
     APP,
@@ -50,11 +50,11 @@ test("workers list: says whether idle work is taken, and between which bounds a 
     "debug",
   );
   await scaling.line("stdout", (line) => line.includes("capacity for idle tasks changed"));
-  const without = place.start("worker", "--app", APP, "--no-idle");
+  const without = sandbox.start("worker", "--app", APP, "--no-idle");
   await without.line("stdout", (line) => line.includes("worker started"));
   // Workers are listed by their ids, which are random.
   const list = async () => {
-    const [head, ...rows] = (await place.etask("workers", "list")).stdout.split("\n");
+    const [head, ...rows] = (await sandbox.etask("workers", "list")).stdout.split("\n");
     return [
       head,
       ...rows.sort((a, b) => Number(b.includes("(2..4)")) - Number(a.includes("(2..4)"))),

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 import { allCommands } from "./within.ts";
 
 const NEEDS_NO_STORE = /^etask (init|completion|metrics|postgres)\b/;
@@ -22,16 +22,16 @@ const commands = [...allCommands()].filter(
 );
 
 test.each(commands)("no store: %s says so, and creates none", async (name, command) => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const required = command.registeredArguments.filter((each) => each.required).map(() => "x");
   const args = [...name.split(" ").slice(1), ...required, ...(MORE[name] ?? [])];
-  const { stdout, stderr } = await place.etask(...args);
+  const { stdout, stderr } = await sandbox.etask(...args);
   expect(stdout + stderr).toContain("does not exist yet");
-  expect(existsSync(join(place.directory, "store"))).toBe(false);
+  expect(existsSync(join(sandbox.directory, "store"))).toBe(false);
 });
 
 test("no store: the process of why lives until it has answered", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const stderr = expect.stringContaining("TASK_NOT_FOUND");
-  expect(await place.etaskWith({}, "tasks", "why", "x")).toMatchObject({ code: 1, stderr });
+  expect(await sandbox.etaskWith({}, "tasks", "why", "x")).toMatchObject({ code: 1, stderr });
 });

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 
 const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
 
@@ -19,31 +19,31 @@ ${exported} createApp({ store: "embedded:own", tasks, schedules, payloadBytesMax
 test.each(["export const app =", "export const app = await", "export default"])(
   "app module: commands use the options of `%s`, and --store moves it",
   async (exported) => {
-    await using place = await makePlace();
-    const here = { cwd: place.directory };
-    await writeFile(join(place.directory, "app.mjs"), moduleWith(exported));
+    await using sandbox = await makeSandbox();
+    const here = { cwd: sandbox.directory };
+    await writeFile(join(sandbox.directory, "app.mjs"), moduleWith(exported));
     const flags = ["--app", "app.mjs", "--store", "embedded:moved"];
-    place.startWith(here, ["worker", ...flags, "--queues", "*"]);
+    sandbox.startWith(here, ["worker", ...flags, "--queues", "*"]);
     for (const name of ["parent", "apart"]) {
-      const { stdout } = await place.etaskWith(here, "enqueue", name, ...flags, "--wait");
+      const { stdout } = await sandbox.etaskWith(here, "enqueue", name, ...flags, "--wait");
       expect(stdout).toContain("400000");
     }
-    const listed = await place.etaskWith(here, "schedules", "list", "--store", "embedded:moved");
+    const listed = await sandbox.etaskWith(here, "schedules", "list", "--store", "embedded:moved");
     expect(listed.stdout).toContain("daily");
-    expect(existsSync(join(place.directory, "own"))).toBe(false);
+    expect(existsSync(join(sandbox.directory, "own"))).toBe(false);
 
     // The place sets ETASK_STORE, which ranks below the app's own store.
-    await place.etaskWith(here, "enqueue", "child", "--app", "app.mjs", "--id", "mine");
-    const own = await place.etaskWith(here, "tasks", "list", "--store", "embedded:own");
+    await sandbox.etaskWith(here, "enqueue", "child", "--app", "app.mjs", "--id", "mine");
+    const own = await sandbox.etaskWith(here, "tasks", "list", "--store", "embedded:own");
     expect(own.stdout).toContain("mine");
   },
 );
 
 test("app module: a wrong option of its app is a usage error", async () => {
-  await using place = await makePlace();
-  const here = { cwd: place.directory };
+  await using sandbox = await makeSandbox();
+  const here = { cwd: sandbox.directory };
   const source = moduleWith("export const app =").replace('"1MiB"', "-1");
-  await writeFile(join(place.directory, "app.mjs"), source);
-  const { code, stderr } = await place.etaskWith(here, "worker", "--app", "app.mjs");
+  await writeFile(join(sandbox.directory, "app.mjs"), source);
+  const { code, stderr } = await sandbox.etaskWith(here, "worker", "--app", "app.mjs");
   expect([code, stderr]).toEqual([2, expect.stringContaining("payloadBytesMax")]);
 });

@@ -6,31 +6,31 @@ import { notePausedQueues, noteUselessPause } from "../../../src/cli/pause-notes
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { minuteStatKey } from "../../../src/task/keys/stat-keys.ts";
 import { writeWork } from "../../support/past-work.ts";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 
 test("queues pause: notes a task type and an unused queue, and still acts", async () => {
-  await using place = await makePlace();
-  await place.within(async (app) => {
+  await using sandbox = await makeSandbox();
+  await sandbox.within(async (app) => {
     await writeWork(app.store, minuteStatKey(Date.now() - 120_000, "a"));
     await app.enqueue("send", 1, { queue: "mail" });
   });
-  const type = await place.etask("queues", "pause", "send");
+  const type = await sandbox.etask("queues", "pause", "send");
   expect(type).toMatchObject({ code: 0, stdout: expect.stringMatching(/^send is paused as of/) });
   expect(type.stderr).toMatch(/^send is a task type.*etask queues pause mail\n.*resume send$/s);
-  const unused = await place.etask("queues", "pause", "mial");
+  const unused = await sandbox.etask("queues", "pause", "mial");
   expect(unused.stderr).toMatch(/^Queue mial has no tasks and no worker.*etask queues list/);
-  expect(await place.etask("queues", "pause", "mail")).toMatchObject({ code: 0, stderr: "" });
+  expect(await sandbox.etask("queues", "pause", "mail")).toMatchObject({ code: 0, stderr: "" });
 });
 
 test("enqueue: notes a paused queue, and prints only the id", async () => {
-  await using place = await makePlace();
-  await place.etask("queues", "pause", "mail", "--by", "anna");
-  expect(await place.etask("enqueue", "send", "--queue", "mail", "--id", "a")).toMatchObject({
+  await using sandbox = await makeSandbox();
+  await sandbox.etask("queues", "pause", "mail", "--by", "anna");
+  expect(await sandbox.etask("enqueue", "send", "--queue", "mail", "--id", "a")).toMatchObject({
     code: 0,
     stdout: "a",
     stderr: expect.stringMatching(/^Queue mail is paused by anna.*: etask queues resume mail$/),
   });
-  expect(await place.etask("enqueue", "send")).toMatchObject({ code: 0, stderr: "" });
+  expect(await sandbox.etask("enqueue", "send")).toMatchObject({ code: 0, stderr: "" });
 });
 
 test("a note that cannot be read is left out", async () => {

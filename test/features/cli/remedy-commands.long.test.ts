@@ -9,7 +9,7 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { createWorld } from "../../support/world.ts";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 import { allCommands, withinAt } from "./within.ts";
 
 const SOURCES = ["broker/why", "diagnosis", "app/erase"].map((folder) =>
@@ -111,7 +111,7 @@ test("commands: a remedy with a placeholder is never the command", async () => {
 });
 
 test("commands: that of 15 failures retries those, later ones, and no others", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const run = (isFinal: boolean) => {
     throw Object.assign(new Error("Down."), { name: isFinal ? "Final" : "Error" });
   };
@@ -121,7 +121,7 @@ test("commands: that of 15 failures retries those, later ones, and no others", a
     defineTask({ name: "other", retry, run }),
   ];
   const ids = Array.from({ length: 15 }, (_, index) => `send-${index}`);
-  const command = await place.within(async ({ store }) => {
+  const command = await sandbox.within(async ({ store }) => {
     await using app = await createApp({ store, tasks: [send, other], logger: false });
     await app.createWorker().start();
     for (const id of ids) {
@@ -139,16 +139,16 @@ test("commands: that of 15 failures retries those, later ones, and no others", a
     /--name send --reason error --error \S+ --since \S+ --skip-warnings --skip-cautions$/,
   );
   ids.push("later");
-  const { code, stdout } = await withinAt(place.store, ...split(command));
+  const { code, stdout } = await withinAt(sandbox.store, ...split(command));
   expect([code, stdout.split("\n").sort()]).toEqual([0, ids.toSorted()]);
-  const { items } = await place.within((app) => app.tasks.list({ state: "pending" }));
+  const { items } = await sandbox.within((app) => app.tasks.list({ state: "pending" }));
   expect(items.map(({ id }) => id).sort()).toEqual(ids.toSorted());
 });
 
 test("commands: that of expired tasks retries all of them", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const late = defineTask({ name: "late", run: () => {} });
-  const command = await place.within(async ({ store }) => {
+  const command = await sandbox.within(async ({ store }) => {
     await using app = await createApp({ store, tasks: [late], logger: false });
     await app.queues.pause("default");
     await app.createWorker().start();
@@ -156,7 +156,7 @@ test("commands: that of expired tasks retries all of them", async () => {
       await (await late.delay(undefined, { id, expiresIn: "1s" })).settle();
     return (await diagnose(store, systemClock)).find(({ code }) => code === "expired")?.command;
   });
-  expect(await withinAt(place.store, ...split(command))).toMatchObject({ stdout: "a\nb" });
+  expect(await withinAt(sandbox.store, ...split(command))).toMatchObject({ stdout: "a\nb" });
 });
 
 test("commands: unknown outcomes are listed, never retried together", async () => {

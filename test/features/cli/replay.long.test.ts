@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
-import { jsonLines, makePlace, type Place } from "./command.ts";
+import { jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 
 const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
 const CLEAN = { code: 0, stdout: "Checked 2 workflows: none affected." };
@@ -33,7 +33,7 @@ const MODULE = `
   if (process.env.WORKER) await app.createWorker().start();`;
 
 /** Leaves sleeping workflows in the store. */
-async function fill({ store }: Place, count = 2, io?: () => Promise<unknown>): Promise<void> {
+async function fill({ store }: Sandbox, count = 2, io?: () => Promise<unknown>): Promise<void> {
   const order = defineTask({
     name: "order",
     async run(_: unknown, ctx) {
@@ -53,18 +53,18 @@ async function fill({ store }: Place, count = 2, io?: () => Promise<unknown>): P
   await expect.poll(asleep, { interval: 300 }).toBe(count);
 }
 
-async function replay(place: Place, env: Record<string, string> = {}, ...flags: string[]) {
-  await writeFile(join(place.directory, "app.mjs"), MODULE);
-  return place.etaskWith({ env }, "tasks", "replay", "--app", "app.mjs", ...flags);
+async function replay(sandbox: Sandbox, env: Record<string, string> = {}, ...flags: string[]) {
+  await writeFile(join(sandbox.directory, "app.mjs"), MODULE);
+  return sandbox.etaskWith({ env }, "tasks", "replay", "--app", "app.mjs", ...flags);
 }
 
 test("tasks replay: reports groups, exits with 1, and leaves the store unchanged", async () => {
-  await using place = await makePlace();
-  await fill(place);
-  const revision = () => place.within(async (app) => (await app.tasks.list()).revision);
+  await using sandbox = await makeSandbox();
+  await fill(sandbox);
+  const revision = () => sandbox.within(async (app) => (await app.tasks.list()).revision);
   const before = await revision();
-  expect(await replay(place)).toMatchObject({ ...CLEAN, stderr: "" });
-  const renamed = await replay(place, { STEP: "pay" });
+  expect(await replay(sandbox)).toMatchObject({ ...CLEAN, stderr: "" });
+  const renamed = await replay(sandbox, { STEP: "pay" });
   expect([renamed.code, ...renamed.stdout.split("\n")]).toEqual([
     1,
     "order: 2 workflows would diverge and pause",
@@ -72,16 +72,16 @@ test("tasks replay: reports groups, exits with 1, and leaves the store unchanged
     expect.stringMatching(/^ {2}o-\d, o-\d$/),
     "Checked 2 workflows: 2 affected.",
   ]);
-  const hung = await replay(place, { HANG: "1" }, "--timeout=50ms", "--prefix=o-1", "--json");
+  const hung = await replay(sandbox, { HANG: "1" }, "--timeout=50ms", "--prefix=o-1", "--json");
   expect(jsonLines(hung.stdout)).toMatchObject([{ groups: [{ problem: "hangs", ids: ["o-1"] }] }]);
-  expect((await replay(place, { WORKER: "1" })).stderr).toContain("A worker cannot start");
+  expect((await replay(sandbox, { WORKER: "1" })).stderr).toContain("A worker cannot start");
   expect(await revision()).toBe(before);
 });
 
 test("tasks replay: names the types that it could not fully check, and passes", async () => {
-  await using place = await makePlace();
-  await fill(place, 2, () => writeFile(join(place.directory, "audit"), "order"));
-  const { code, stdout } = await replay(place, { IO: "1" });
+  await using sandbox = await makeSandbox();
+  await fill(sandbox, 2, () => writeFile(join(sandbox.directory, "audit"), "order"));
+  const { code, stdout } = await replay(sandbox, { IO: "1" });
   expect([code, ...stdout.split("\n")]).toEqual([
     0,
     "order: 2 workflows could not be fully checked",
@@ -91,48 +91,48 @@ test("tasks replay: names the types that it could not fully check, and passes", 
 });
 
 test("tasks replay: prints its progress", async () => {
-  await using place = await makePlace();
-  await fill(place, 100);
-  expect((await replay(place)).stderr).toContain("Checked 100 workflows: none affected so far");
+  await using sandbox = await makeSandbox();
+  await fill(sandbox, 100);
+  expect((await replay(sandbox)).stderr).toContain("Checked 100 workflows: none affected so far");
 });
 
 test("tasks replay: needs --app, and creates no store", async () => {
-  await using place = await makePlace();
-  expect((await place.etask("tasks", "replay")).stderr).toContain("Add: --app FILE");
-  expect(await replay(place)).toMatchObject({
+  await using sandbox = await makeSandbox();
+  expect((await sandbox.etask("tasks", "replay")).stderr).toContain("Add: --app FILE");
+  expect(await replay(sandbox)).toMatchObject({
     code: 0,
     stderr: expect.stringContaining("does not exist"),
   });
-  expect(existsSync(join(place.directory, "store"))).toBe(false);
+  expect(existsSync(join(sandbox.directory, "store"))).toBe(false);
 });
 
 test("tasks replay: without a configured store, fails unless the default one exists", async () => {
-  await using place = await makePlace();
-  const folder = join(place.directory, ".etask");
+  await using sandbox = await makeSandbox();
+  const folder = join(sandbox.directory, ".etask");
   const unset = { ETASK_STORE: "" };
-  expect(await replay(place, unset)).toMatchObject({
+  expect(await replay(sandbox, unset)).toMatchObject({
     code: 2,
     stdout: "",
     stderr: expect.stringMatching(/No store is configured.*Set ETASK_STORE/),
   });
   expect(existsSync(folder)).toBe(false);
-  await fill({ ...place, store: `embedded:${folder}` });
-  expect(await replay(place, unset)).toMatchObject({ ...CLEAN, stderr: "" });
+  await fill({ ...sandbox, store: `embedded:${folder}` });
+  expect(await replay(sandbox, unset)).toMatchObject({ ...CLEAN, stderr: "" });
 });
 
 test("tasks replay: a PostgreSQL role that may only select suffices", async () => {
   await using server = await startPostgres();
-  await using place = await makePlace(server.url);
-  expect((await replay(place)).stderr).toContain("There is no store in schema etask");
-  await fill(place);
+  await using sandbox = await makeSandbox(server.url);
+  expect((await replay(sandbox)).stderr).toContain("There is no store in schema etask");
+  await fill(sandbox);
   await server.sql(`create role reader login password 'secret';
     alter role reader set default_transaction_read_only = on`);
   const env = { ETASK_STORE: server.url.replace("admin@", "reader:secret@") };
-  const [grants = ""] = /GRANT USAGE.*TO reader/.exec((await replay(place, env)).stderr) ?? [];
+  const [grants = ""] = /GRANT USAGE.*TO reader/.exec((await replay(sandbox, env)).stderr) ?? [];
   await server.sql(grants);
   // A reader that may write would take this enqueue in.
   await server.sql("select etask.enqueue('mail')");
-  expect(await replay(place, env)).toMatchObject({ ...CLEAN, stderr: "" });
+  expect(await replay(sandbox, env)).toMatchObject({ ...CLEAN, stderr: "" });
 });
 
 test("tasks replay: an etcd role that may only read suffices; an unused namespace warns", async () => {
@@ -144,11 +144,11 @@ test("tasks replay: an etcd role that may only read suffices; an unused namespac
     await server.ctl("user", "grant-role", right, right);
   }
   const urlOf = (user: string) => `etcd://${user}:secret@127.0.0.1:${server.endpoint.port}/shop`;
-  await using place = await makePlace(urlOf("readwrite"));
-  expect(await replay(place)).toMatchObject({
+  await using sandbox = await makeSandbox(urlOf("readwrite"));
+  expect(await replay(sandbox)).toMatchObject({
     code: 0,
     stderr: expect.stringContaining("has never been used"),
   });
-  await fill(place);
-  expect(await replay(place, { ETASK_STORE: urlOf("read") })).toMatchObject(CLEAN);
+  await fill(sandbox);
+  expect(await replay(sandbox, { ETASK_STORE: urlOf("read") })).toMatchObject(CLEAN);
 });

@@ -1,25 +1,25 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { makePlace, type Place } from "./command.ts";
+import { makeSandbox, type Sandbox } from "./command.ts";
 import { withinTerminal, withinWatched } from "./within.ts";
 
 const SEARCH = ["tasks", "list", "--contains", "a-19"];
-let place: Place;
+let sandbox: Sandbox;
 
 beforeAll(async () => {
-  place = await makePlace();
-  await place.within(async ({ tasks }) => {
+  sandbox = await makeSandbox();
+  await sandbox.within(async ({ tasks }) => {
     const mails = Array.from({ length: 11_000 }, (_, input) => ({ input, id: `mail-${input}` }));
     await tasks.enqueueMany("mail", mails);
     for (const id of ["first", "the-last"]) await tasks.enqueue("order", { order: "A-19" }, { id });
   });
 });
-afterAll(() => place[Symbol.asyncDispose]());
+afterAll(() => sandbox[Symbol.asyncDispose]());
 
 test("tasks list --contains: searches all tasks, and shows its progress only in a terminal", async () => {
-  const shown = await withinTerminal(place.store, "", ...SEARCH);
+  const shown = await withinTerminal(sandbox.store, "", ...SEARCH);
   expect(shown.stderr).toContain("\rSearching: 1 found in 5,000 tasks so far. Ctrl-C stops.\r");
   expect(shown.stderr).toMatch(/1 found in 10,000 tasks.*\r\r +\r$/);
-  expect(await place.etask(...SEARCH)).toEqual({
+  expect(await sandbox.etask(...SEARCH)).toEqual({
     code: 0,
     stdout: expect.stringMatching(/^ID .*\nfirst .*\nthe-last .*$/),
     stderr: "",
@@ -27,19 +27,19 @@ test("tasks list --contains: searches all tasks, and shows its progress only in 
 });
 
 test("tasks list --contains: a signal stops the search, and its cursor continues it", async () => {
-  const stopped = await withinWatched(place.store, SEARCH, (text) => {
+  const stopped = await withinWatched(sandbox.store, SEARCH, (text) => {
     if (text.startsWith("first")) process.emit("SIGHUP", "SIGHUP");
   });
   expect(stopped).toMatchObject({ code: 1, stdout: expect.not.stringContaining("the-last") });
   const [, cursor = ""] =
     /^Not all tasks were searched: add --cursor (\S+)/.exec(stopped.stderr) ?? [];
-  const rest = await place.etask(...SEARCH, "--cursor", cursor);
+  const rest = await sandbox.etask(...SEARCH, "--cursor", cursor);
   expect(rest.stdout).toMatch(/^ID .*\nthe-last .*$/);
 });
 
 test("tasks list --contains: says when nothing matches, and refuses an empty text", async () => {
-  const none = await place.etask("tasks", "list", "--prefix", "f", "--contains", "no such");
-  expect(none.stderr).toBe(`No tasks in ${place.store} match --prefix f --contains 'no such'.`);
-  const empty = await place.etask("tasks", "list", "--contains", "");
+  const none = await sandbox.etask("tasks", "list", "--prefix", "f", "--contains", "no such");
+  expect(none.stderr).toBe(`No tasks in ${sandbox.store} match --prefix f --contains 'no such'.`);
+  const empty = await sandbox.etask("tasks", "list", "--contains", "");
   expect(empty).toMatchObject({ code: 2, stderr: expect.stringContaining("--contains") });
 });

@@ -11,7 +11,7 @@ import type { Store } from "../../../src/store/store.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
 import { changed, wrongStores } from "../../support/wrong-stores.ts";
-import { jsonLines, makePlace, type Place } from "./command.ts";
+import { jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 
 const SHARED = Object.values(storeCases).filter(({ alone }) => !alone).length;
 
@@ -24,9 +24,9 @@ test.each(ETCD_LINES)(
   "selftest: etcd %s passes while others write to it, and keeps no key of it",
   async (line) => {
     await using server = await startEtcd({ line });
-    await using place = await makePlace(`${server.url}/shop`);
+    await using sandbox = await makeSandbox(`${server.url}/shop`);
     const busy = new AbortController();
-    const writing = place.within(async ({ store }) => {
+    const writing = sandbox.within(async ({ store }) => {
       for (let iteration = 0; !busy.signal.aborted; iteration += 1) {
         await store.commit([
           { guards: [], writes: [put("others", Buffer.from(String(iteration)))] },
@@ -35,7 +35,7 @@ test.each(ETCD_LINES)(
       }
       return keysIn(store);
     });
-    const { code, stdout, stderr } = await place.etask("doctor", "--selftest", "--json");
+    const { code, stdout, stderr } = await sandbox.etask("doctor", "--selftest", "--json");
     busy.abort();
     expect(await writing).toEqual(["beat/history", "meta", "others"]);
     const findings = jsonLines(stdout);
@@ -49,21 +49,21 @@ test.each(ETCD_LINES)(
 );
 
 test("selftest: an embedded store passes, by its URL", async () => {
-  await using place = await makePlace();
-  const { code, stdout } = await place.etaskWith(
+  await using sandbox = await makeSandbox();
+  const { code, stdout } = await sandbox.etaskWith(
     { env: { ETASK_STORE: "memory:" } },
-    ...["doctor", "--selftest", place.store],
+    ...["doctor", "--selftest", sandbox.store],
   );
   expect(code).toBe(0);
   expect(stdout).toMatch(/^ok {7}lease {6}expiry deletes its keys, and only those/m);
   expect(stdout).toMatch(new RegExp(`^ok {7}selftest {3}all ${SHARED} cases passed`, "m"));
-  await using store = await openStore(place.store);
+  await using store = await openStore(sandbox.store);
   expect(await keysIn(store)).toEqual([]);
 });
 
 test("selftest: interrupted half-way it removes what it wrote, and does not say that all is well", async () => {
-  await using place = await makePlace();
-  const running = place.start("doctor", "--selftest", "--json");
+  await using sandbox = await makeSandbox();
+  const running = sandbox.start("doctor", "--selftest", "--json");
   await running.line("stdout", (line) => line.includes('"check":"watch"'));
   running.signal("SIGINT");
   const { code, stdout } = await running.ended;
@@ -72,13 +72,13 @@ test("selftest: interrupted half-way it removes what it wrote, and does not say 
     ...{ level: "warning", check: "selftest" },
     message: expect.stringMatching(/^stopped after \d+ of \d+ cases/),
   });
-  await using store = await openStore(place.store);
+  await using store = await openStore(sandbox.store);
   expect(await keysIn(store)).toEqual([]);
 });
 
 test("selftest: what a killed one left is removed by the next one", async () => {
-  await using place = await makePlace();
-  await using store = await openStore(place.store);
+  await using sandbox = await makeSandbox();
+  await using store = await openStore(sandbox.store);
   const lease = await store.grant(60_000);
   const living = "selftest/00000000000000ff";
   const writes = [
@@ -90,19 +90,19 @@ test("selftest: what a killed one left is removed by the next one", async () => 
     { guards: [], writes: [put(living, new Uint8Array(), lease.id)] },
     { guards: [], writes: writes.map((key) => put(key, new Uint8Array())) },
   ]);
-  await firstFindings(place, 1);
+  await firstFindings(sandbox, 1);
   expect(await keysIn(store)).toEqual([living, `${living}/1/a`]);
 });
 
 /** Runs it in this process, and ends it after so many findings. */
-async function firstFindings(place: Place, count: number, wrap = (store: Store) => store) {
+async function firstFindings(sandbox: Sandbox, count: number, wrap = (store: Store) => store) {
   const stop = new AbortController();
   const findings: Finding[] = [];
   let opened = 0;
   const tried = selftest({
     ...{ clock: systemClock, random: systemRandom, signal: stop.signal },
     open: async () => {
-      const store = await openStore(place.store, { inline: true });
+      const store = await openStore(sandbox.store, { inline: true });
       opened += 1;
       // The first one is that which cleans up.
       return opened === 1 ? store : wrap(store);
@@ -116,34 +116,34 @@ async function firstFindings(place: Place, count: number, wrap = (store: Store) 
 }
 
 test("selftest: a store that is wrong is told by the case that it fails", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const wrong = wrongStores["takes every absent guard for true"] ?? (() => ({}));
-  const findings = await firstFindings(place, 5, (store) => changed(store, wrong));
+  const findings = await firstFindings(sandbox, 5, (store) => changed(store, wrong));
   expect(findings.find(({ level }) => level === "error")).toMatchObject({
     check: "guard",
     message: expect.stringMatching(/^"absent" does not hold for a new key: Expected values/),
   });
   expect(findings.at(-1)).toMatchObject({ level: "error", check: "selftest" });
-  await using store = await openStore(place.store);
+  await using store = await openStore(sandbox.store);
   expect(await keysIn(store)).toEqual([]);
 });
 
 test("selftest: a store that cannot be reached, named or kept is refused", async () => {
-  await using place = await makePlace();
-  const away = await place.etask("doctor", "--selftest", "etcd://127.0.0.1:1", "--json");
+  await using sandbox = await makeSandbox();
+  const away = await sandbox.etask("doctor", "--selftest", "etcd://127.0.0.1:1", "--json");
   expect(away.code).toBe(3);
   expect(jsonLines(away.stdout)).toMatchObject([{ level: "error", check: "store" }]);
   for (const url of ["memory:", "mysql://x"]) {
-    expect((await place.etask("doctor", "--selftest", url)).code).toBe(2);
+    expect((await sandbox.etask("doctor", "--selftest", url)).code).toBe(2);
   }
 });
 
 test("selftest: a store that is nearly full is left alone", async () => {
-  await using place = await makePlace();
-  await place.within(({ store }) =>
+  await using sandbox = await makeSandbox();
+  await sandbox.within(({ store }) =>
     store.commit([{ guards: [], writes: [put("beat/admission", Buffer.from("{}"))] }]),
   );
-  const { code, stdout } = await place.etask("doctor", "--selftest", "--json");
+  const { code, stdout } = await sandbox.etask("doctor", "--selftest", "--json");
   expect(code).toBe(1);
   expect(jsonLines(stdout)).toMatchObject([{ level: "error", check: "space" }]);
 });

@@ -1,20 +1,20 @@
 import { expect, test } from "vitest";
 import { del, put, type Write } from "../../../src/store/part.ts";
 import { useFirstLayout } from "../../support/first-layout.ts";
-import { jsonLines, makePlace } from "./command.ts";
+import { jsonLines, makeSandbox } from "./command.ts";
 
-const write = (place: Awaited<ReturnType<typeof makePlace>>, ...writes: Write[]) =>
-  place.within((app) => app.store.commit([{ guards: [], writes }]));
+const write = (sandbox: Awaited<ReturnType<typeof makeSandbox>>, ...writes: Write[]) =>
+  sandbox.within((app) => app.store.commit([{ guards: [], writes }]));
 
 test("store upgrade: refuses while a node is older, and warns about producers", async () => {
-  await using place = await makePlace();
-  await place.within(({ store }) => useFirstLayout(store));
-  await write(place, put("node/n", Buffer.from('{"v":1,"host":"h","labels":{},"at":0}')));
-  const refused = await place.etask("store", "upgrade");
+  await using sandbox = await makeSandbox();
+  await sandbox.within(({ store }) => useFirstLayout(store));
+  await write(sandbox, put("node/n", Buffer.from('{"v":1,"host":"h","labels":{},"at":0}')));
+  const refused = await sandbox.etask("store", "upgrade");
   expect(refused).toMatchObject({ code: 1, stdout: expect.stringContaining("node n on h") });
-  await write(place, del("node/n"));
-  expect((await place.etask("store", "upgrade", "--dry-run")).stdout).toContain("Would raise");
-  expect(await place.etask("store", "upgrade")).toMatchObject({
+  await write(sandbox, del("node/n"));
+  expect((await sandbox.etask("store", "upgrade", "--dry-run")).stdout).toContain("Would raise");
+  expect(await sandbox.etask("store", "upgrade")).toMatchObject({
     code: 0,
     stdout: "Raised the store's layout from 1 to 3.",
     stderr: expect.stringContaining("Producers"),
@@ -22,54 +22,54 @@ test("store upgrade: refuses while a node is older, and warns about producers", 
 });
 
 test("store repair: changes a stranded task, but not in a dry run", async () => {
-  await using place = await makePlace();
-  await write(place, put("task/t#spec", Buffer.from("{")));
-  expect((await place.etask("store", "repair", "--dry-run")).stdout).toContain("Task t would be");
-  const { stdout } = await place.etask("store", "repair", "--json");
+  await using sandbox = await makeSandbox();
+  await write(sandbox, put("task/t#spec", Buffer.from("{")));
+  expect((await sandbox.etask("store", "repair", "--dry-run")).stdout).toContain("Task t would be");
+  const { stdout } = await sandbox.etask("store", "repair", "--json");
   expect(jsonLines(stdout)).toEqual([{ id: "t", state: "failed", changed: true }]);
 });
 
 test("store repair: rescues a running task that no worker lists", async () => {
-  await using place = await makePlace();
-  await place.within((app) => app.tasks.enqueue("job", 1, { id: "t" }));
+  await using sandbox = await makeSandbox();
+  await sandbox.within((app) => app.tasks.enqueue("job", 1, { id: "t" }));
   const state = '{"v":1,"state":"running","attempt":1,"at":0,"worker":"w","hand":1}';
-  await write(place, put("task/t#state", Buffer.from(state)));
-  expect(await place.etask("doctor")).toMatchObject({
+  await write(sandbox, put("task/t#state", Buffer.from(state)));
+  expect(await sandbox.etask("doctor")).toMatchObject({
     code: 1,
     stdout: expect.stringContaining("1 task in the state running, but on no worker's list: t"),
   });
   const repair = async (...flags: string[]) =>
-    (await place.etask("store", "repair", ...flags)).stdout;
+    (await sandbox.etask("store", "repair", ...flags)).stdout;
   expect(await repair("--dry-run")).toBe("Task t would be rescued from worker w.");
   expect(await repair()).toBe("Task t was rescued from worker w, and is pending.");
   expect(await repair()).toBe("No task is stranded.");
 });
 
 test("store restored: pauses for a review, which doctor asks for until store resume", async () => {
-  await using place = await makePlace();
-  expect(await place.etask("store", "restored", "--pause")).toMatchObject({
+  await using sandbox = await makeSandbox();
+  expect(await sandbox.etask("store", "restored", "--pause")).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(/is empty.*\n.*--pause --store/),
   });
   const options = { id: "sdb", queue: "disks", atMostOnce: true };
-  await place.within((app) => app.tasks.enqueue("format", 1, options));
-  await place.etask("queues", "pause", "mail");
+  await sandbox.within((app) => app.tasks.enqueue("format", 1, options));
+  await sandbox.etask("queues", "pause", "mail");
   const restored = async (...flags: string[]) =>
-    (await place.etask("store", "restored", ...flags)).stdout;
+    (await sandbox.etask("store", "restored", ...flags)).stdout;
   expect(await restored("--copy", "--dry-run")).toContain("Would pause queue disks.");
   expect(await restored("--pause")).toContain("Paused queue disks.");
   expect(await restored("--pause")).toContain("The queue disks is paused already.");
-  expect(await place.etask("doctor")).toMatchObject({
+  expect(await sandbox.etask("doctor")).toMatchObject({
     code: 1,
     stdout: expect.stringMatching(/error +restore +the store has lost writes.*\n.*store review/),
   });
-  expect((await place.etask("store", "review")).stdout).toMatch(
+  expect((await sandbox.etask("store", "review")).stdout).toMatch(
     /task +sdb +format +disks +pending/,
   );
-  expect((await place.etask("tasks", "why", "sdb")).stdout).not.toContain("queues resume");
-  const { stdout } = await place.etask("store", "resume", "--json");
+  expect((await sandbox.etask("tasks", "why", "sdb")).stdout).not.toContain("queues resume");
+  const { stdout } = await sandbox.etask("store", "resume", "--json");
   expect(jsonLines(stdout)).toMatchObject([
     { resumed: ["default", "disks"], stillPaused: ["mail"] },
   ]);
-  expect((await place.etask("doctor")).stdout).not.toContain("lost writes");
+  expect((await sandbox.etask("doctor")).stdout).not.toContain("lost writes");
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createApp, defineStream, defineTask } from "../../../src/index.ts";
 import { defineTeller } from "../../support/teller.ts";
-import { jsonLines, makePlace } from "./command.ts";
+import { jsonLines, makeSandbox } from "./command.ts";
 
 const greet = defineTask({
   name: "greet",
@@ -9,10 +9,10 @@ const greet = defineTask({
 });
 
 test("tasks stream: prints live text, resets and the end, and continues after a cursor", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const { task, tell } = defineTeller();
-  await using app = await createApp({ store: place.store, tasks: [task, greet], logger: false });
-  const stream = (...words: string[]) => place.etask("tasks", "stream", ...words);
+  await using app = await createApp({ store: sandbox.store, tasks: [task, greet], logger: false });
+  const stream = (...words: string[]) => sandbox.etask("tasks", "stream", ...words);
   await greet.delay("Hello", { id: "one" });
   expect((await stream("one", "--no-follow")).stderr).toContain("has written no stream");
   const greeting = stream("one");
@@ -20,7 +20,7 @@ test("tasks stream: prints live text, resets and the end, and continues after a 
   await app.createWorker().start();
   expect(await greeting).toMatchObject({ code: 0, stdout: "Hello" });
 
-  const live = place.start("tasks", "stream", "a", "answer");
+  const live = sandbox.start("tasks", "stream", "a", "answer");
   tell("one ", "\u001b[2Jtwo", { n: 3 });
   await live.line("stdout", (line) => line === "one \ufffd[2Jtwo");
   await live.line("stdout", (line) => line === '{"n":3}');

@@ -2,10 +2,10 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { HANG_MS } from "../../support/hang.ts";
-import { APP, jsonLines, makePlace, type Place } from "./command.ts";
+import { APP, jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 
-async function enqueueIn(place: Place, ...ids: readonly string[]): Promise<void> {
-  await place.within(async (app) => {
+async function enqueueIn(sandbox: Sandbox, ...ids: readonly string[]): Promise<void> {
+  await sandbox.within(async (app) => {
     for (const id of ids) {
       await app.enqueue("disk.format", { device: "/dev/sdb" }, { id });
       // Tasks of the same millisecond are listed by id.
@@ -16,16 +16,16 @@ async function enqueueIn(place: Place, ...ids: readonly string[]): Promise<void>
 }
 
 test("tasks list: an aligned table without colours, and one JSON value a line", async () => {
-  await using place = await makePlace();
-  await enqueueIn(place, "node-7/long-id", "node-7/a", "node-8/a");
-  const words = await place.etask("tasks", "list", "--prefix", "node-7/");
+  await using sandbox = await makeSandbox();
+  await enqueueIn(sandbox, "node-7/long-id", "node-7/a", "node-8/a");
+  const words = await sandbox.etask("tasks", "list", "--prefix", "node-7/");
   expect({ code: words.code, stderr: words.stderr }).toEqual({ code: 0, stderr: "" });
   expect(words.stdout.replace(/\d+s/g, "0s").split("\n")).toEqual([
     "ID              NAME         QUEUE    STATE    AGE  DETAIL",
     "node-7/a        disk.format  default  pending  0s",
     "node-7/long-id  disk.format  default  pending  0s",
   ]);
-  const json = await place.etask("tasks", "list", "--state", "pending", "--json");
+  const json = await sandbox.etask("tasks", "list", "--state", "pending", "--json");
   expect(json.stderr).toBe("");
   const tasks = jsonLines(json.stdout);
   expect(tasks.map(({ id }) => id)).toEqual(["node-7/a", "node-7/long-id", "node-8/a"]);
@@ -50,68 +50,68 @@ test("tasks list: an aligned table without colours, and one JSON value a line", 
 });
 
 test("tasks list: says how to get the next page, which goes on after the first", async () => {
-  await using place = await makePlace();
-  await enqueueIn(place, "a", "b", "c");
-  const first = await place.etask("tasks", "list", "--limit", "2", "--json");
+  await using sandbox = await makeSandbox();
+  await enqueueIn(sandbox, "a", "b", "c");
+  const first = await sandbox.etask("tasks", "list", "--limit", "2", "--json");
   expect(jsonLines(first.stderr)).toEqual([
     { level: "note", message: "More results: add --cursor b", cursor: "b", revision: 5 },
   ]);
-  const next = await place.etask("tasks", "list", "--limit", "2", "--cursor", "b");
+  const next = await sandbox.etask("tasks", "list", "--limit", "2", "--cursor", "b");
   expect(next.stdout).toMatch(/^ID.*\nc /);
   expect(next.stderr).toBe("");
 });
 
 test("tasks list: newest first, by several filters; when nothing fits it says where it looked", async () => {
-  await using place = await makePlace();
-  await enqueueIn(place, "b", "c", "a");
+  await using sandbox = await makeSandbox();
+  await enqueueIn(sandbox, "b", "c", "a");
   const filters = ["--state", "pending", "failed", "--queue", "default", "--since", "1h"];
-  const latest = await place.etask("tasks", "list", "--latest", "--limit", "2", ...filters);
+  const latest = await sandbox.etask("tasks", "list", "--latest", "--limit", "2", ...filters);
   expect(latest.stdout).toMatch(/^ID.*\na .*\nc /);
   const [, cursor = ""] = /^More results: add --cursor (\S+)$/.exec(latest.stderr) ?? [];
-  const next = await place.etask("tasks", "list", "--latest", "--cursor", cursor);
+  const next = await sandbox.etask("tasks", "list", "--latest", "--cursor", cursor);
   expect(next.stdout).toMatch(/^ID.*\nb .*$/);
-  const none = await place.etask("tasks", "list", "--name", "other", "--until", "1h");
+  const none = await sandbox.etask("tasks", "list", "--name", "other", "--until", "1h");
   expect(none).toMatchObject({
     code: 0,
     stdout: "",
-    stderr: `No tasks in ${place.store} match --name other --until 1h.`,
+    stderr: `No tasks in ${sandbox.store} match --name other --until 1h.`,
   });
 });
 
 test("tasks get: shows a task in words; one that is not there is code 1", async () => {
-  await using place = await makePlace();
-  await enqueueIn(place, "a");
-  const { code, stdout } = await place.etask("tasks", "get", "a");
+  await using sandbox = await makeSandbox();
+  await enqueueIn(sandbox, "a");
+  const { code, stdout } = await sandbox.etask("tasks", "get", "a");
   expect(code).toBe(0);
   expect(stdout).toMatch(
     /^id {9}a\nname {7}disk\.format\nstate {6}pending\ncreated {4}\S+Z {2}\d+s ago\n/,
   );
   expect(stdout).toContain('\ninput      {"device":"/dev/sdb"}\n');
-  const none = await place.etask("tasks", "get", "b", "--json");
+  const none = await sandbox.etask("tasks", "get", "b", "--json");
   expect({ code: none.code, stdout: none.stdout }).toEqual({ code: 1, stdout: "" });
   expect(jsonLines(none.stderr)).toMatchObject([{ level: "error", code: "TASK_NOT_FOUND" }]);
 });
 
 test("tasks remove: removes what it can, and is code 1 when something was not there", async () => {
-  await using place = await makePlace();
-  await enqueueIn(place, "a", "b", "c");
-  const words = await place.etask("tasks", "remove", "a", "x", "b");
+  await using sandbox = await makeSandbox();
+  await enqueueIn(sandbox, "a", "b", "c");
+  const words = await sandbox.etask("tasks", "remove", "a", "x", "b");
   expect({ code: words.code, stdout: words.stdout }).toEqual({
     code: 1,
     stdout: "a removed\nb removed",
   });
   expect(words.stderr).toMatch(/^etask: Task x was not found\..*\nhint: .*\(TASK_NOT_FOUND\)$/);
-  const json = await place.etask("tasks", "remove", "c", "--json");
+  const json = await sandbox.etask("tasks", "remove", "c", "--json");
   expect(json).toMatchObject({ code: 0, stdout: '{"id":"c","removed":true}', stderr: "" });
-  expect((await place.within((app) => app.backend.list())).tasks).toEqual([]);
+  expect((await sandbox.within((app) => app.backend.list())).tasks).toEqual([]);
 });
 
 test("tasks watch: shows changes in order until SIGINT, and goes on after them", async () => {
-  await using place = await makePlace();
-  await enqueueIn(place, "before");
-  const watch = place.start("tasks", "watch", "--prefix", "node-7/", "--json");
+  await using sandbox = await makeSandbox();
+  await enqueueIn(sandbox, "before");
+  const watch = sandbox.start("tasks", "watch", "--prefix", "node-7/", "--json");
   await watch.line("stderr", (line) => line.includes("Watching changes after revision"));
-  await enqueueIn(place, "node-7/a", "node-8/a", "node-7/b");
+  await enqueueIn(sandbox, "node-7/a", "node-8/a", "node-7/b");
   await watch.line("stdout", (line) => line.includes("node-7/b"));
   watch.signal("SIGINT");
   const ended = await watch.ended;
@@ -128,8 +128,8 @@ test("tasks watch: shows changes in order until SIGINT, and goes on after them",
     revision,
   });
 
-  await place.within((app) => app.backend.remove("node-7/a"));
-  const again = place.start("tasks", "watch", "--after", `${revision}`);
+  await sandbox.within((app) => app.backend.remove("node-7/a"));
+  const again = sandbox.start("tasks", "watch", "--after", `${revision}`);
   const line = await again.line("stdout", () => true);
   expect(line).toMatch(/^\d+ {2}removed {3}node-7\/a$/);
   again.signal("SIGTERM");
@@ -137,12 +137,12 @@ test("tasks watch: shows changes in order until SIGINT, and goes on after them",
 });
 
 test("tasks watch: when its reader goes away it ends quietly", async () => {
-  await using place = await makePlace();
-  await enqueueIn(place, "before");
-  const watch = place.start("tasks", "watch");
+  await using sandbox = await makeSandbox();
+  await enqueueIn(sandbox, "before");
+  const watch = sandbox.start("tasks", "watch");
   await watch.line("stderr", (line) => line.includes("Watching"));
   watch.child.stdout?.destroy();
-  await enqueueIn(place, "a");
+  await enqueueIn(sandbox, "a");
   const { code, stderr } = await watch.ended;
   expect({ code, stderr }).toEqual({
     code: 0,
@@ -151,11 +151,11 @@ test("tasks watch: when its reader goes away it ends quietly", async () => {
 });
 
 test("tasks log: follows a task to its end, then shows what is kept", async () => {
-  await using place = await makePlace();
-  const until = join(place.directory, "until");
-  await place.within((app) => app.enqueue("test.hold", { until }, { id: "h" }));
-  const follow = place.start("tasks", "log", "h", "--follow");
-  const worker = place.start("worker", "--app", APP);
+  await using sandbox = await makeSandbox();
+  const until = join(sandbox.directory, "until");
+  await sandbox.within((app) => app.enqueue("test.hold", { until }, { id: "h" }));
+  const follow = sandbox.start("tasks", "log", "h", "--follow");
+  const worker = sandbox.start("worker", "--app", APP);
   expect(await follow.line("stdout", () => true)).toMatch(/^\d{4}-\S+Z #1 holding$/);
   await writeFile(until, "");
   const { code, stdout } = await follow.ended;
@@ -168,11 +168,11 @@ test("tasks log: follows a task to its end, then shows what is kept", async () =
   ).toEqual(["#1 holding", "#1 let go", "#1 in two lines"]);
   worker.signal("SIGTERM");
   await worker.ended;
-  const json = await place.etask("tasks", "log", "h", "--after", "1", "--json");
+  const json = await sandbox.etask("tasks", "log", "h", "--after", "1", "--json");
   expect(jsonLines(json.stdout)).toEqual([
     { line: 2, at: expect.any(String), attempt: 1, text: "in two lines" },
   ]);
-  const none = await place.etask("tasks", "log", "nope");
+  const none = await sandbox.etask("tasks", "log", "nope");
   expect(none.code).toBe(1);
   expect(none.stderr).toContain("TASK_NOT_FOUND");
 });

@@ -1,17 +1,17 @@
 import { expect, test } from "vitest";
 import { impliedUnits } from "../../../src/cli/implied-units.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { jsonLines, makePlace } from "./command.ts";
+import { jsonLines, makeSandbox } from "./command.ts";
 import { allCommands } from "./within.ts";
 
 test("typed values: flags take durations, sizes, rates and dates as people write them", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const settings = ["--timeout", "1h30m", "--retention", "3 days", "--keep-bytes", "64MiB"];
-  expect((await place.etask("queues", "set", "q", ...settings)).stderr).toBe("");
-  await place.etask("enqueue", "a", "--id", "later", "--at", "2030-01-31 09:00:00Z");
-  await place.within((app) => app.enqueue("a", 1, { limit: { starts: "1/s" } }));
-  await place.etask("limits", "set", "a", "--starts", "100/min");
-  await place.within(async ({ queues, tasks, limits }) => {
+  expect((await sandbox.etask("queues", "set", "q", ...settings)).stderr).toBe("");
+  await sandbox.etask("enqueue", "a", "--id", "later", "--at", "2030-01-31 09:00:00Z");
+  await sandbox.within((app) => app.enqueue("a", 1, { limit: { starts: "1/s" } }));
+  await sandbox.etask("limits", "set", "a", "--starts", "100/min");
+  await sandbox.within(async ({ queues, tasks, limits }) => {
     expect((await queues.get("q")).settings).toMatchObject({
       timeout: { softMs: 5_400_000 },
       retention: { succeededMs: 259_200_000 },
@@ -29,8 +29,8 @@ test.each([
   ["tasks list --since 10", "--since 10 means 10ms ago"],
   ["tasks failed --since 2026-12-25", "--since 2026-12-25 means 2026-12-25T00:00:00Z"],
 ])("typed values: etask %s says how it read the value", async (line, note) => {
-  await using place = await makePlace();
-  const { code, stderr } = await place.etask(...line.split(" "), "--json");
+  await using sandbox = await makeSandbox();
+  const { code, stderr } = await sandbox.etask(...line.split(" "), "--json");
   expect(code).toBe(0);
   expect(jsonLines(stderr)[0]).toEqual({ level: "note", message: expect.stringContaining(note) });
 });
@@ -47,13 +47,13 @@ test("typed values: every flag for a duration explains a bare number, and no oth
 });
 
 test("typed values: unique: { key } is unique: key", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const scan = defineTask({
     name: "scan",
     unique: { key: ({ device }) => device },
     run: ({ device }: { device: string }) => device,
   });
-  await using app = await createApp({ store: place.store, tasks: [scan], logger: false });
+  await using app = await createApp({ store: sandbox.store, tasks: [scan], logger: false });
   const first = await scan.delay({ device: "sdb" });
   for (const unique of ["sdb", { key: "sdb" }, { key: "sdb", again: false }]) {
     expect(await app.enqueue("scan", null, { unique })).toMatchObject({

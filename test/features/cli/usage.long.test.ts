@@ -2,7 +2,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { VERSION } from "../../../src/base/version.ts";
-import { APP, type CommandOptions, jsonLines, makePlace, type Place } from "./command.ts";
+import { APP, type CommandOptions, jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 import { allCommands, within } from "./within.ts";
 
 for (const command of allCommands().keys()) {
@@ -84,8 +84,8 @@ const WRONG: readonly (readonly [
 
 for (const [what, args, says, expected] of WRONG) {
   test(`usage: ${what} is code 2, in words and in JSON`, async () => {
-    await using place = await makePlace();
-    const store = args.includes("--store") ? [] : ["--store", place.store];
+    await using sandbox = await makeSandbox();
+    const store = args.includes("--store") ? [] : ["--store", sandbox.store];
     const words = await within(...args, ...store);
     expect(words.code).toBe(2);
     expect(words.stdout).toBe("");
@@ -105,40 +105,40 @@ for (const [what, args, says, expected] of WRONG) {
 }
 
 test("usage: a stack trace is shown with ETASK_DEBUG=1 and never without", async () => {
-  await using place = await makePlace();
-  await writeFile(join(place.directory, "broken.mjs"), "throw new Error('broken on purpose')");
+  await using sandbox = await makeSandbox();
+  await writeFile(join(sandbox.directory, "broken.mjs"), "throw new Error('broken on purpose')");
   const args = ["enqueue", "x", "--app", "broken.mjs"];
-  const plain = await place.etaskWith({}, ...args);
+  const plain = await sandbox.etaskWith({}, ...args);
   expect(plain.code).toBe(2);
   expect(plain.stderr).toContain("could not be loaded: broken on purpose");
   expect(plain.stderr).not.toMatch(/^ +at /m);
-  const debug = await place.etaskWith({ env: { ETASK_DEBUG: "1" } }, ...args);
+  const debug = await sandbox.etaskWith({ env: { ETASK_DEBUG: "1" } }, ...args);
   expect(debug.code).toBe(2);
   expect(debug.stderr).toMatch(/at .*broken\.mjs/);
 });
 
 test("store: --store wins over ETASK_STORE, an empty ETASK_STORE counts as none", async () => {
-  await using place = await makePlace();
-  const elsewhere = `embedded:${join(place.directory, "elsewhere")}`;
-  await place.etask("enqueue", "math.sum", "--id", "a", "--store", elsewhere);
-  expect(await place.within((app) => app.backend.get("a"))).toBe(undefined);
+  await using sandbox = await makeSandbox();
+  const elsewhere = `embedded:${join(sandbox.directory, "elsewhere")}`;
+  await sandbox.etask("enqueue", "math.sum", "--id", "a", "--store", elsewhere);
+  expect(await sandbox.within((app) => app.backend.get("a"))).toBe(undefined);
   const env = { ETASK_STORE: elsewhere };
-  expect((await place.etaskWith({ env }, "tasks", "get", "a")).code).toBe(0);
-  const none = await place.etaskWith({ env: { ETASK_STORE: "" } }, "doctor");
-  expect(none.stdout).toContain(`store embedded:${join(place.directory, ".etask")}\n`);
+  expect((await sandbox.etaskWith({ env }, "tasks", "get", "a")).code).toBe(0);
+  const none = await sandbox.etaskWith({ env: { ETASK_STORE: "" } }, "doctor");
+  expect(none.stdout).toContain(`store embedded:${join(sandbox.directory, ".etask")}\n`);
 });
 
 test("store: a directory that is not etask's is code 3, and left alone", async () => {
-  await using place = await makePlace();
-  await writeFile(join(place.directory, "letter.txt"), "Dear");
-  const args = ["--store", `embedded:${place.directory}`];
-  const { code, stderr } = await place.etask("tasks", "list", ...args);
+  await using sandbox = await makeSandbox();
+  await writeFile(join(sandbox.directory, "letter.txt"), "Dear");
+  const args = ["--store", `embedded:${sandbox.directory}`];
+  const { code, stderr } = await sandbox.etask("tasks", "list", ...args);
   expect(code).toBe(3);
   expect(stderr).toContain("(STORE_REFUSED)");
 });
 
 /** Says at its end, on stderr, whether protobuf was loaded. */
-async function withLoadReport({ directory }: Place): Promise<CommandOptions> {
+async function withLoadReport({ directory }: Sandbox): Promise<CommandOptions> {
   const report = join(directory, "report.cjs");
   const code = `
     process.on("exit", () => {
@@ -150,10 +150,10 @@ async function withLoadReport({ directory }: Place): Promise<CommandOptions> {
 }
 
 test("store: an etcd that does not answer is code 3, and named without its password", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const url = "etcd://root:s3cret@127.0.0.1:1/x";
   const args = ["tasks", "list", "--store", url];
-  const { code, stdout, stderr } = await place.etaskWith(await withLoadReport(place), ...args);
+  const { code, stdout, stderr } = await sandbox.etaskWith(await withLoadReport(sandbox), ...args);
   expect({ code, stdout }).toEqual({ code: 3, stdout: "" });
   expect(stderr).toMatch(/^etask: No etcd server answered.*\nhint: .*\(STORE_UNAVAILABLE\)\n/s);
   expect(stderr).not.toContain("s3cret");
@@ -161,8 +161,8 @@ test("store: an etcd that does not answer is code 3, and named without its passw
 });
 
 test("store: an embedded one loads no protobuf", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const args = ["enqueue", "math.sum", "--app", APP, "--input", "[]"];
-  const { code, stderr } = await place.etaskWith(await withLoadReport(place), ...args);
+  const { code, stderr } = await sandbox.etaskWith(await withLoadReport(sandbox), ...args);
   expect({ code, stderr }).toEqual({ code: 0, stderr: "no protobuf" });
 });

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { makePlace } from "./command.ts";
+import { makeSandbox } from "./command.ts";
 
 /** Clears the screen in two ways, reverses the line, and forges a line of its own. */
 const TEXT = "anna\u001b[2J\u009b2J\u202e\u2028\r\nforged";
 
 test("user text: no command lets it control the terminal or begin a line", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const fails = defineTask({
     name: "fails",
     run: (_input: unknown, ctx) => {
@@ -16,7 +16,7 @@ test("user text: no command lets it control the terminal or begin a line", async
   });
   const input = { [TEXT]: TEXT };
   {
-    await using app = await createApp({ store: place.store, tasks: [fails], logger: false });
+    await using app = await createApp({ store: sandbox.store, tasks: [fails], logger: false });
     await using worker = app.createWorker();
     await worker.start();
     await (await fails.delay(input, { id: "failed", unique: TEXT })).settle();
@@ -33,7 +33,7 @@ test("user text: no command lets it control the terminal or begin a line", async
   for (const line of lines) {
     const args = line.split(" ").map((word) => (word === "TEXT" ? TEXT : word));
     for (const format of [[], ["--json"]]) {
-      const { stdout, stderr } = await place.etask(...args, ...format);
+      const { stdout, stderr } = await sandbox.etask(...args, ...format);
       const output = `${stdout}\n${stderr}`;
       expect(output, line).not.toMatch(/[^\P{Cc}\n]|[\u202e\u2028]|^forged/mu);
       if (format.length === 0 && stdout.includes("anna")) shown += 1;

@@ -4,57 +4,64 @@ import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
 import { HANG_MS } from "../../support/hang.ts";
-import { makePlace, type Place } from "./command.ts";
+import { makeSandbox, type Sandbox } from "./command.ts";
 import { makeProject } from "./project.ts";
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 
 /** Replaces a file in one step, as many editors do. */
-async function save({ directory }: Place, name: string, text: string): Promise<void> {
+async function save({ directory }: Sandbox, name: string, text: string): Promise<void> {
   await mkdir(dirname(join(directory, name)), { recursive: true });
   await writeFile(join(directory, "saving"), text);
   await rename(join(directory, "saving"), join(directory, name));
 }
 
 test("worker --watch: runs the tasks of a Next project, and each new version of them", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const tasks = `import "server-only";
     import { defineTask } from "${INDEX}";
     import { version } from "./lib/version";
     export const city = defineTask({ name: "city", run: () => process.env.CITY + version });`;
-  await save(place, "package.json", "{}");
-  await save(place, ".env.local", "CITY=Rome\n");
-  await save(place, "tasks.ts", tasks);
-  await save(place, "lib/version.ts", "export const version = 1;");
-  const worker = place.start("worker", "--app", "tasks.ts", "--env-file", ".env.local", "--watch");
+  await save(sandbox, "package.json", "{}");
+  await save(sandbox, ".env.local", "CITY=Rome\n");
+  await save(sandbox, "tasks.ts", tasks);
+  await save(sandbox, "lib/version.ts", "export const version = 1;");
+  const worker = sandbox.start(
+    "worker",
+    "--app",
+    "tasks.ts",
+    "--env-file",
+    ".env.local",
+    "--watch",
+  );
   await worker.line("stdout", (line) => line.includes("worker started"));
   const runs = () =>
-    place.within(async (app) => (await app.enqueue("city")).result({ timeout: HANG_MS }));
+    sandbox.within(async (app) => (await app.enqueue("city")).result({ timeout: HANG_MS }));
   expect(await runs()).toBe("Rome1");
-  await save(place, "lib/version.ts", "export const version = (;");
+  await save(sandbox, "lib/version.ts", "export const version = (;");
   await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
-  await save(place, "lib/version.ts", "export const version = 2;");
+  await save(sandbox, "lib/version.ts", "export const version = 2;");
   expect(await runs()).toBe("Rome2");
-  await save(place, ".env.local", "CITY=Oslo\n");
+  await save(sandbox, ".env.local", "CITY=Oslo\n");
   await expect.poll(runs).toBe("Oslo2");
   worker.signal("SIGTERM");
   expect(await worker.ended).toMatchObject({ code: 0 });
 });
 
 test("worker --watch: runs the new code after each build that recreates its folder", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const build = (version: number) =>
     save(
-      place,
+      sandbox,
       "dist/tasks.mjs",
       `import { defineTask } from "${INDEX}";
       export const job = defineTask({ name: "job", run: () => {} });
       process.send(null); // not every message is a report of a loaded file
       console.log("loaded ${version}");`,
     );
-  const clean = () => rm(join(place.directory, "dist"), { recursive: true });
+  const clean = () => rm(join(sandbox.directory, "dist"), { recursive: true });
   await build(1);
-  const worker = place.start("worker", "--app", "dist/tasks.mjs", "--watch");
+  const worker = sandbox.start("worker", "--app", "dist/tasks.mjs", "--watch");
   await worker.line("stdout", (line) => line.includes("worker started"));
   await clean();
   await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
@@ -70,15 +77,15 @@ test("worker --watch: runs the new code after each build that recreates its fold
 test.each(["module", "commonjs"])(
   "worker --watch: restarts when a missing import is created, in a package of type %s",
   async (type) => {
-    await using place = await makePlace();
+    await using sandbox = await makeSandbox();
     const tasks = `import { defineTask } from "${INDEX}";
       import { run } from "./lib/run";
       export const job = defineTask({ name: "job", run });`;
-    await save(place, "package.json", JSON.stringify({ type }));
-    await save(place, "tasks.ts", tasks);
-    const worker = place.start("worker", "--app", "tasks.ts", "--watch");
+    await save(sandbox, "package.json", JSON.stringify({ type }));
+    await save(sandbox, "tasks.ts", tasks);
+    const worker = sandbox.start("worker", "--app", "tasks.ts", "--watch");
     await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
-    await save(place, "lib/run.ts", "export function run() {}");
+    await save(sandbox, "lib/run.ts", "export function run() {}");
     await worker.line("stdout", (line) => line.includes("worker started"));
     worker.signal("SIGTERM");
     expect(await worker.ended).toMatchObject({ code: 0 });
@@ -86,12 +93,12 @@ test.each(["module", "commonjs"])(
 );
 
 test("worker --watch: an undone change of a limit or a schedule applies", async () => {
-  await using place = await makePlace();
-  const worker = place.start("worker", "--app", "tasks.mjs", "--watch");
+  await using sandbox = await makeSandbox();
+  const worker = sandbox.start("worker", "--app", "tasks.mjs", "--watch");
   // It waits for an app module that is yet to be written.
   await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
   const stored = () =>
-    place.within(async (app) => ({
+    sandbox.within(async (app) => ({
       every: (await app.schedules.get("often"))?.every,
       running: (await app.limits.get("job"))?.count,
     }));
@@ -102,7 +109,7 @@ test("worker --watch: an undone change of a limit or a schedule applies", async 
     first,
   ]) {
     await save(
-      place,
+      sandbox,
       "tasks.mjs",
       `import { defineSchedule, defineTask } from "${INDEX}";
       export const task = defineTask({ name: "job", limit: { running: ${running} }, run() {} });
@@ -117,23 +124,23 @@ test("worker --watch: an undone change of a limit or a schedule applies", async 
 });
 
 test("worker --env-file: a missing file is named", async () => {
-  await using place = await makePlace();
-  const worker = place.start("worker", "--app", "tasks.ts", "--env-file=none.env");
+  await using sandbox = await makeSandbox();
+  const worker = sandbox.start("worker", "--app", "tasks.ts", "--env-file=none.env");
   const { code, stderr } = await worker.ended;
   expect(code).not.toBe(0);
   expect(stderr).toContain("none.env");
 });
 
 test("worker --watch: the debugger's port belongs to the process that runs the tasks", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const tasks = `import { url } from "node:inspector";
     import { defineTask } from "${INDEX}";
     export const job = defineTask({ name: "job", run: () => {} });
     console.log("debugger", url());`;
-  await save(place, "tasks.mjs", tasks);
+  await save(sandbox, "tasks.mjs", tasks);
   const port = await freePort();
   const env = { NODE_OPTIONS: `--inspect=127.0.0.1:${port}` };
-  const worker = place.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
+  const worker = sandbox.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
   const line = await worker.line("stdout", (each) => each.startsWith("debugger"));
   expect(line).toContain(`ws://127.0.0.1:${port}/`);
   worker.signal("SIGTERM");
@@ -141,7 +148,7 @@ test("worker --watch: the debugger's port belongs to the process that runs the t
 });
 
 test("worker --watch: a restart is orderly even where a signal kills, as on Windows", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const signalsKill = `import { ChildProcess } from "node:child_process";
     const { kill } = ChildProcess.prototype;
     ChildProcess.prototype.kill = function () { return kill.call(this, "SIGKILL"); };`;
@@ -149,12 +156,12 @@ test("worker --watch: a restart is orderly even where a signal kills, as on Wind
     export const job = defineTask({ name: "job", run() {} });
     process.on("SIGTERM", (name) => console.log("heard", name));
     console.log("loaded ${version}");`;
-  await save(place, "signals-kill.mjs", signalsKill);
-  await save(place, "tasks.mjs", tasks(1));
+  await save(sandbox, "signals-kill.mjs", signalsKill);
+  await save(sandbox, "tasks.mjs", tasks(1));
   const env = { NODE_OPTIONS: "--import=./signals-kill.mjs" };
-  const worker = place.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
+  const worker = sandbox.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
   await worker.line("stdout", (line) => line.includes("worker started"));
-  await save(place, "tasks.mjs", tasks(2));
+  await save(sandbox, "tasks.mjs", tasks(2));
   await worker.line("stdout", (line) => line === "loaded 2");
   worker.signal("SIGTERM");
   const { code, stdout, stderr } = await worker.ended;
@@ -164,17 +171,17 @@ test("worker --watch: a restart is orderly even where a signal kills, as on Wind
 });
 
 test("worker --watch: a terminal shows the story of an isolated task", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const tasks = `import { defineTask } from "${INDEX}";
     export const job = defineTask({
       name: "job", isolate: "thread", run: (_, ctx) => ctx.log("from a thread"),
     });`;
-  await save(place, "tasks.mjs", tasks);
+  await save(sandbox, "tasks.mjs", tasks);
   const NODE_OPTIONS = "--import=data:text/javascript,process.stdout.isTTY=true";
   const env = { NODE_OPTIONS, NO_COLOR: "1" };
-  const worker = place.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
+  const worker = sandbox.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
   await worker.line("stdout", (line) => line.includes("worker started"));
-  await place.within((app) => app.enqueue("job"));
+  await sandbox.within((app) => app.enqueue("job"));
   await worker.line("stdout", (line) => /succeeded|attempt finished|failed/.test(line));
   worker.signal("SIGTERM");
   const story = (await worker.ended).stdout.match(/(?<=INFO {2}job {2}).*(?= {2}id=)/g);

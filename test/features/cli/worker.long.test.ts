@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
 import { HANG_MS } from "../../support/hang.ts";
-import { APP, jsonLines, makePlace, type Place, type Running } from "./command.ts";
+import { APP, jsonLines, makeSandbox, type Running, type Sandbox } from "./command.ts";
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 
@@ -13,19 +13,19 @@ const stopping = (line: string) => line.includes("stopping");
 
 /** Starts a worker and lets it run one task that ends when the file is there. */
 async function holdOne(
-  place: Place,
+  sandbox: Sandbox,
   ...args: string[]
 ): Promise<{ worker: Running; file: string }> {
-  const file = join(place.directory, "until");
-  await place.within((app) => app.enqueue("test.hold", { until: file }, { id: "held" }));
-  const worker = place.start("worker", "--app", APP, "--log-level", "debug", ...args);
+  const file = join(sandbox.directory, "until");
+  await sandbox.within((app) => app.enqueue("test.hold", { until: file }, { id: "held" }));
+  const worker = sandbox.start("worker", "--app", APP, "--log-level", "debug", ...args);
   await worker.line("stdout", (line) => line.includes("task taken"));
   return { worker, file };
 }
 
 test("worker: SIGTERM lets running tasks end, then the code is 0", async () => {
-  await using place = await makePlace();
-  const { worker, file } = await holdOne(place);
+  await using sandbox = await makeSandbox();
+  const { worker, file } = await holdOne(sandbox);
   worker.signal("SIGTERM");
   // What sends to a whole process group often sends to us once more.
   worker.signal("SIGTERM");
@@ -33,7 +33,7 @@ test("worker: SIGTERM lets running tasks end, then the code is 0", async () => {
   await writeFile(file, "");
   const { code, stdout, stderr } = await worker.ended;
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
-  const task = await place.within((app) => app.backend.get("held"));
+  const task = await sandbox.within((app) => app.backend.get("held"));
   expect(task).toMatchObject({ state: "succeeded", result: "held", attempt: 1 });
 
   const log = jsonLines(stdout);
@@ -62,9 +62,9 @@ test("worker: SIGTERM lets running tasks end, then the code is 0", async () => {
 });
 
 test("worker: a handler that throws says so where it runs, with its error and its place", async () => {
-  await using place = await makePlace();
-  const worker = place.start("worker", "--app", APP);
-  await place.within((app) => app.enqueue("test.fail", undefined, { id: "f1" }));
+  await using sandbox = await makeSandbox();
+  const worker = sandbox.start("worker", "--app", APP);
+  await sandbox.within((app) => app.enqueue("test.fail", undefined, { id: "f1" }));
   const line = await worker.line("stdout", (text) => text.includes("task failed"));
   expect(JSON.parse(line)).toMatchObject({
     level: "error",
@@ -79,28 +79,28 @@ test("worker: a handler that throws says so where it runs, with its error and it
 });
 
 test("worker: what does not end within --drain goes back to its queue", async () => {
-  await using place = await makePlace();
-  const { worker } = await holdOne(place, "--drain", "0");
+  await using sandbox = await makeSandbox();
+  const { worker } = await holdOne(sandbox, "--drain", "0");
   worker.signal("SIGINT");
   const { code, stdout } = await worker.ended;
   expect(code).toBe(0);
   const stopped = jsonLines(stdout).find(({ event }) => event === "etask:worker:stopped");
   expect(stopped).toMatchObject({ released: 1 });
-  const task = await place.within((app) => app.backend.get("held"));
+  const task = await sandbox.within((app) => app.backend.get("held"));
   expect(task).toMatchObject({ state: "pending", attempt: 0 });
 });
 
 test("worker: it goes on when nobody reads its log any more, and stops when its terminal closes", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const tasks = `import { defineTask } from ${JSON.stringify(INDEX)};
     const run = (text) => (console.log(text), console.error(text), text);
     export const say = defineTask({ name: "say", run });`;
-  await writeFile(join(place.directory, "tasks.mjs"), tasks);
-  const worker = place.start("worker", "--app", "tasks.mjs", "--log-level", "debug");
+  await writeFile(join(sandbox.directory, "tasks.mjs"), tasks);
+  const worker = sandbox.start("worker", "--app", "tasks.mjs", "--log-level", "debug");
   await worker.line("stdout", started);
   worker.child.stdout?.destroy();
   worker.child.stderr?.destroy();
-  const results = await place.within(async (app) => {
+  const results = await sandbox.within(async (app) => {
     const said = [];
     for (const text of ["one", "two", "three"]) {
       const handle = await app.enqueue("say", text);
@@ -118,8 +118,8 @@ for (const [name, code] of [
   ["SIGINT", 130],
 ] as const) {
   test(`worker: a second ${name} ends it at once with ${code}`, async () => {
-    await using place = await makePlace();
-    const { worker } = await holdOne(place);
+    await using sandbox = await makeSandbox();
+    const { worker } = await holdOne(sandbox);
     worker.signal(name);
     await worker.line("stdout", stopping);
     // Whoever is impatient presses again and again.
@@ -131,12 +131,12 @@ for (const [name, code] of [
 }
 
 test("worker: options that are wrong are code 2, an app without tasks too", async () => {
-  await using place = await makePlace();
-  await writeFile(join(place.directory, "empty.mjs"), "export const helper = () => 1;");
-  const empty = await place.etaskWith({}, "worker", "--app", "empty.mjs");
+  await using sandbox = await makeSandbox();
+  await writeFile(join(sandbox.directory, "empty.mjs"), "export const helper = () => 1;");
+  const empty = await sandbox.etaskWith({}, "worker", "--app", "empty.mjs");
   expect(empty.code).toBe(2);
   expect(empty.stderr).toMatch(/exports no task.*It exports helper/);
-  const ttl = await place.etask("worker", "--app", APP, "--lease-ttl", "1ms");
+  const ttl = await sandbox.etask("worker", "--app", APP, "--lease-ttl", "1ms");
   expect({ code: ttl.code, stdout: ttl.stdout }).toEqual({ code: 2, stdout: "" });
   expect(ttl.stderr).toMatch(/--lease-ttl must be .*\(INVALID_OPTIONS\)/s);
 });
@@ -149,8 +149,8 @@ const SOURCES = {
 
 for (const [what, [file, manifest]] of Object.entries(SOURCES)) {
   test(`worker: an app in ${what} is compiled on this Node`, async () => {
-    await using place = await makePlace();
-    const folder = join(place.directory, "app");
+    await using sandbox = await makeSandbox();
+    const folder = join(sandbox.directory, "app");
     await mkdir(folder);
     if (manifest !== undefined) await writeFile(join(folder, "package.json"), manifest);
     await writeFile(join(folder, "level.ts"), "export enum Level { High = 7 }\n");
@@ -168,10 +168,10 @@ for (const [what, [file, manifest]] of Object.entries(SOURCES)) {
        export const other = defineTask({ name: "other", run: (): void => {} });
        export default other;`,
     );
-    const worker = place.start("worker", "--app", join("app", file));
+    const worker = sandbox.start("worker", "--app", join("app", file));
     const line = await worker.line("stdout", started);
     expect(JSON.parse(line).kinds).toEqual(["other", "twice"]);
-    const result = await place.within(async (app) => (await app.enqueue("twice", 3)).result());
+    const result = await sandbox.within(async (app) => (await app.enqueue("twice", 3)).result());
     expect(result).toBe(42);
     worker.signal("SIGTERM");
     expect((await worker.ended).code).toBe(0);
@@ -179,14 +179,14 @@ for (const [what, [file, manifest]] of Object.entries(SOURCES)) {
 }
 
 test("workers list: says why a worker leaves a place free while a task waits", async () => {
-  await using place = await makePlace();
-  await place.within(async (app) => {
+  await using sandbox = await makeSandbox();
+  await sandbox.within(async (app) => {
     await app.queues.pause("default");
     await app.enqueue("test.hold", {});
   });
-  const worker = place.start("worker", "--app", APP);
+  const worker = sandbox.start("worker", "--app", APP);
   const last = async () =>
-    (await place.etask("workers", "list")).stdout.trimEnd().split("\n").at(-1);
+    (await sandbox.etask("workers", "list")).stdout.trimEnd().split("\n").at(-1);
   await expect
     .poll(last)
     .toMatch(
@@ -197,23 +197,23 @@ test("workers list: says why a worker leaves a place free while a task waits", a
 });
 
 test("workers and queues: show who works, what waits and what runs", async () => {
-  await using place = await makePlace();
-  const none = await place.etask("workers", "list");
+  await using sandbox = await makeSandbox();
+  const none = await sandbox.etask("workers", "list");
   expect(none).toMatchObject({
     code: 0,
     stdout: "",
     stderr: expect.stringMatching(/\nNo live workers\.$/),
   });
-  expect((await place.etask("queues", "list")).stderr).toMatch(/^No queues/m);
+  expect((await sandbox.etask("queues", "list")).stderr).toMatch(/^No queues/m);
 
-  const { worker } = await holdOne(place, "--queue", "default", "mail", "--concurrency", "7");
-  await place.within((app) => app.enqueue("x", undefined, { queue: "other" }));
+  const { worker } = await holdOne(sandbox, "--queue", "default", "mail", "--concurrency", "7");
+  await sandbox.within((app) => app.enqueue("x", undefined, { queue: "other" }));
   const { pid } = worker;
   const [workers, queues, workersJson, queuesJson] = await Promise.all([
-    place.etask("workers", "list"),
-    place.etask("queues", "list"),
-    place.etask("workers", "list", "--json"),
-    place.etask("queues", "list", "--json"),
+    sandbox.etask("workers", "list"),
+    sandbox.etask("queues", "list"),
+    sandbox.etask("workers", "list", "--json"),
+    sandbox.etask("queues", "list", "--json"),
   ]);
   expect(workers.stdout.split("\n")[0]).toMatch(
     /^ID +HOST +PID +QUEUES +TASK TYPES +CONCURRENCY +RUNNING +SINCE +IDLE WORK$/,
@@ -267,12 +267,12 @@ test("workers and queues: show who works, what waits and what runs", async () =>
 });
 
 test("worker: TypeScript needs no folder for temporary files", async () => {
-  await using place = await makePlace();
-  const file = join(place.directory, "tasks.ts");
+  await using sandbox = await makeSandbox();
+  const file = join(sandbox.directory, "tasks.ts");
   const task = 'defineTask({ name: "typed", isolate: "process", run: (n: number) => n + 1 })';
   await writeFile(file, `import { defineTask } from "${INDEX}"; export const typed = ${task};`);
   const env = { TMPDIR: "/dev/null/nowhere" };
-  const worker = place.startWith({ env }, ["worker", "--app", file]);
+  const worker = sandbox.startWith({ env }, ["worker", "--app", file]);
   await worker.line("stdout", started);
-  expect(await place.within(async (app) => (await app.enqueue("typed", 1)).result())).toBe(2);
+  expect(await sandbox.within(async (app) => (await app.enqueue("typed", 1)).result())).toBe(2);
 });

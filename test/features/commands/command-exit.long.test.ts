@@ -172,6 +172,6 @@ test("a #! line is read as UTF-8", async () => {
   await mkdir(home);
   await symlink("/bin/sh", join(home, "sh"));
   await writeFile(join(folder.path, "script"), `#!${home}/sh\necho 1\n`, { mode: 0o755 });
-  const place = { agent: "a", folder: folder.path, clock: systemClock };
-  await expect(commandMethod({ command: "./script" }, place)).resolves.toBeTypeOf("function");
+  const context = { agent: "a", folder: folder.path, clock: systemClock };
+  await expect(commandMethod({ command: "./script" }, context)).resolves.toBeTypeOf("function");
 });

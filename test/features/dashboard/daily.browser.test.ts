@@ -56,10 +56,10 @@ const stories = {
     const { page } = watched;
     const row = (id: string) => page.getByRole("row", { name: id });
     const beside = page.getByRole("complementary");
-    const place = await row("mail-b").boundingBox();
+    const position = await row("mail-b").boundingBox();
     await page.getByRole("link", { name: "mail-b" }).click();
     await beside.getByText("mail-b", { exact: true }).waitFor();
-    expect(await row("mail-b").boundingBox()).toEqual(place);
+    expect(await row("mail-b").boundingBox()).toEqual(position);
     await page.keyboard.press("j");
     await beside.getByText(/^mail-[ac]$/).waitFor();
     await page.keyboard.press("x");
@@ -89,7 +89,7 @@ const stories = {
     const { page } = watched;
     const link = page.getByRole("link", { name: "old15" });
     await link.scrollIntoViewIfNeeded();
-    const place = await link.boundingBox();
+    const position = await link.boundingBox();
     const address = await link.getAttribute("href");
     // Past the time after which the place is kept.
     await expect.poll(() => page.evaluate("history.state.top")).toBeGreaterThan(0);
@@ -98,9 +98,9 @@ const stories = {
     await expect.poll(() => page.evaluate("scrollY")).toBe(0);
     await quick.delayMany(new Array(9).fill(0), idAs("new"));
     await page.goBack();
-    await expect.poll(() => link.boundingBox()).toEqual(place);
+    await expect.poll(() => link.boundingBox()).toEqual(position);
     await page.getByRole("button", { name: "9 new" }).waitFor();
-    expect(await link.boundingBox()).toEqual(place);
+    expect(await link.boundingBox()).toEqual(position);
   },
   "a peak in a plot leads to its tasks": async (browser: Browser) => {
     const clock = createWrongClock(systemClock, -480_000);

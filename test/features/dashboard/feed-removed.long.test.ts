@@ -14,8 +14,8 @@ const task = defineTask({
 });
 
 test.each(scenarioStores)("feed: the history shows no erased task, on $name", async ({ open }) => {
-  await using place = await open();
-  await using fed = await serveFeed({ store: place.url, tasks: [task] });
+  await using fixture = await open();
+  await using fed = await serveFeed({ store: fixture.url, tasks: [task] });
   const { app, feed, url } = fed;
   await app.createWorker().start();
   const run = async (id: string, tag: string) =>

@@ -16,7 +16,7 @@ import { optionsFor } from "../../../src/task/define/enqueue-options.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
-import { makePlace } from "../cli/command.ts";
+import { makeSandbox } from "../cli/command.ts";
 import { failAll, serveDashboard } from "./support.ts";
 
 const SECRET = "4111111111111111";
@@ -325,8 +325,8 @@ test("operations: a new entry is a method, a command, a route and a part of the 
   const none = { text: "0 mails" };
   await using app = await createApp({ store: "memory:" });
   expect(await Object(app.queues).count("mail", { unitName: "mails" })).toEqual(none);
-  await using place = await makePlace();
-  const { stdout } = await place.etask("queues", "count", "mail", "--unit-name", "mails");
+  await using sandbox = await makeSandbox();
+  const { stdout } = await sandbox.etask("queues", "count", "mail", "--unit-name", "mails");
   expect(JSON.parse(stdout)).toEqual(none);
   await using api = await serveApi();
   expect(await api.call("queues.count", { queue: "mail", unitName: "mails" })).toEqual(none);

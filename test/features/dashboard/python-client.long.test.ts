@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { findPython } from "../../../scripts/python.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { startEtcd } from "../../support/etcd-server.ts";
-import { makePlace, type Place } from "../cli/command.ts";
+import { makeSandbox, type Sandbox } from "../cli/command.ts";
 import { serveDashboard } from "./support.ts";
 
 const FOLDER = join(ROOT, "examples/python");
@@ -19,8 +19,8 @@ async function python(...args: string[]): Promise<string[]> {
   return stdout.trim().split("\n");
 }
 
-async function serve(place: Place, port = "0") {
-  const server = place.start("dashboard", ...APP, "--token", "secret", "--port", port, "--json");
+async function serve(sandbox: Sandbox, port = "0") {
+  const server = sandbox.start("dashboard", ...APP, "--token", "secret", "--port", port, "--json");
   const { url } = JSON.parse(await server.line("stdout", (line) => line.includes("url")));
   return { server, url: url as string };
 }
@@ -29,9 +29,11 @@ test.each(["embedded", "etcd"])(
   "python client: the example runs against a worker on %s",
   async (kind) => {
     const etcd = kind === "etcd" ? await startEtcd() : undefined;
-    await using place = await makePlace(etcd && `etcd://127.0.0.1:${etcd.endpoint.port}/python`);
-    place.start("worker", ...APP, "--queue", "nodes");
-    const { url } = await serve(place);
+    await using sandbox = await makeSandbox(
+      etcd && `etcd://127.0.0.1:${etcd.endpoint.port}/python`,
+    );
+    sandbox.start("worker", ...APP, "--queue", "nodes");
+    const { url } = await serve(sandbox);
     expect(await python("control_plane.py", url, "secret")).toEqual([
       "tonight: ['scheduled']",
       "cancel: cancelled",
@@ -46,9 +48,9 @@ test.each(["embedded", "etcd"])(
 );
 
 test("python client: a watch misses nothing while its server is killed", async () => {
-  await using place = await makePlace();
-  const { server, url } = await serve(place);
-  const first = await place.within((app) => app.tasks.enqueue("note", 0, { id: "n/0" }));
+  await using sandbox = await makeSandbox();
+  const { server, url } = await serve(sandbox);
+  const first = await sandbox.within((app) => app.tasks.enqueue("note", 0, { id: "n/0" }));
   const watching = python(
     "-c",
     `import etask, itertools
@@ -57,14 +59,14 @@ for change in itertools.islice(client.watch("n/", ${first.revision}), 3):
     client.enqueue("ack", id="ack/" + change["id"], queue="acks")
     print(change["id"])`,
   );
-  await place.within(async (app) => {
+  await sandbox.within(async (app) => {
     await app.tasks.enqueue("note", 1, { id: "n/1" });
     await expect.poll(() => app.tasks.get("ack/n/1")).toBeDefined();
     server.signal("SIGKILL");
     await server.ended;
     for (const n of [2, 3]) await app.tasks.enqueue("note", n, { id: `n/${n}` });
   });
-  await serve(place, new URL(url).port);
+  await serve(sandbox, new URL(url).port);
   expect(await watching).toEqual(["n/1", "n/2", "n/3"]);
 });
 

@@ -15,7 +15,7 @@ const mail = defineTask({
 });
 
 /** Where things are on the page. */
-function placesOf(...things: readonly Locator[]): Promise<unknown[]> {
+function positionsOf(...things: readonly Locator[]): Promise<unknown[]> {
   return Promise.all(things.map((thing) => thing.boundingBox()));
 }
 
@@ -30,12 +30,12 @@ const stories = {
     const button = (name: string) => page.getByRole("button", { name, exact: true });
     const state = (name: string) => page.locator(".subject").getByText(name).waitFor();
     await state("running");
-    const places = await placesOf(button("Retry"), button("Cancel"), button("Remove"));
+    const positions = await positionsOf(button("Retry"), button("Cancel"), button("Remove"));
     expect(await button("Retry").isDisabled()).toBe(true);
     calls[0]?.end.resolve("paid");
     await state("succeeded");
     const again = button("Run again");
-    expect(await placesOf(again, button("Cancel"), button("Remove"))).toEqual(places);
+    expect(await positionsOf(again, button("Cancel"), button("Remove"))).toEqual(positions);
     expect(await again.getAttribute("class")).not.toBe("strong");
     await again.click();
     await page.getByText(/It has already succeeded\. The handler's side effects/).waitFor();
@@ -66,12 +66,12 @@ const stories = {
     const resume = (queue: string) => row(queue).getByRole("button", { name: "Resume" });
     const paused = async () => (await app.queues.list()).filter((each) => each.paused);
     await resume("three").waitFor();
-    const places = await placesOf(resume("two"), resume("three"));
+    const positions = await positionsOf(resume("two"), resume("three"));
     await add("three", 9);
     await resume("one").click();
     await row("one").getByText("Outdated").waitFor();
     await row("three").getByText("10 mail tasks are waiting").waitFor();
-    expect(await placesOf(resume("two"), resume("three"))).toEqual(places);
+    expect(await positionsOf(resume("two"), resume("three"))).toEqual(positions);
     expect(await resume("one").count()).toBe(0);
     await page.getByRole("button", { name: "Refresh" }).click();
     await row("one").waitFor({ state: "detached" });
@@ -79,10 +79,10 @@ const stories = {
     await page.getByRole("link", { name: "two", exact: true }).click();
     const button = (name: string) => page.locator(".heading").getByRole("button", { name });
     await page.getByText(/^Paused/).waitFor();
-    const buttons = await placesOf(button("Pause"), button("Resume"));
+    const buttons = await positionsOf(button("Pause"), button("Resume"));
     await app.queues.resume("two");
     await expect.poll(() => button("Resume").isDisabled()).toBe(true);
-    expect(await placesOf(button("Pause"), button("Resume"))).toEqual(buttons);
+    expect(await positionsOf(button("Pause"), button("Resume"))).toEqual(buttons);
 
     const { id } = await mail.delay("full", { queue: "three" });
     await page.goto(`${served.url}#/task/${id}`);
@@ -113,7 +113,7 @@ const stories = {
     const [first, second, third] = [0, 1, 2].map((n) => page.getByRole("row", { name: `old${n}` }));
     if (!first || !second || !third) throw new Error("There are three rows.");
     await first.waitFor();
-    const places = await placesOf(first, second, third);
+    const positions = await positionsOf(first, second, third);
     await failAll(app, await mail.delayMany(["full", "full"], idAs("new")));
     await page.getByRole("button", { name: "2 new" }).waitFor();
     await app.tasks.remove("old2");
@@ -121,7 +121,7 @@ const stories = {
     await first.getByRole("checkbox").check();
     await page.getByRole("button", { name: "Retry", exact: true }).click();
     await first.getByText("waiting").waitFor();
-    expect(await placesOf(first, second, third)).toEqual(places);
+    expect(await positionsOf(first, second, third)).toEqual(positions);
     await page.getByRole("button", { name: "2 new" }).click();
     await page.getByRole("row", { name: "new1" }).waitFor();
     expect(await first.count()).toBe(0);
@@ -138,15 +138,15 @@ const stories = {
     const { page } = watched;
     const group = (why: string) => page.getByRole("listitem").filter({ hasText: `is ${why}` });
     await group("gone").waitFor();
-    const places = await placesOf(group("gone"), group("full"));
+    const positions = await positionsOf(group("gone"), group("full"));
     await failAll(app, await mail.delayMany(["full", "on fire"]));
     await group("on fire").waitFor();
-    expect(await placesOf(group("gone"), group("full"))).toEqual(places);
+    expect(await positionsOf(group("gone"), group("full"))).toEqual(positions);
     await group("full").getByRole("button", { name: "Retry all" }).click();
     await page.getByText("All mail tasks that failed with Error: The mailbox is full").waitFor();
     await page.getByRole("dialog").getByRole("button", { name: "Retry all" }).click();
     await expect.poll(() => group("full").getByRole("button").isDisabled()).toBe(true);
-    expect(await placesOf(group("gone"), group("full"))).toEqual(places);
+    expect(await positionsOf(group("gone"), group("full"))).toEqual(positions);
     await page.getByRole("button", { name: "1 new" }).click();
     await expect.poll(() => group("full").count()).toBe(0);
     expect(await page.getByRole("listitem").first().textContent()).toContain("on fire");

@@ -71,7 +71,7 @@ test("a type without statistics gets ten minutes, unless warnAfter gives it more
 
 test.each(["definition", "schedule"])("warnAfter on a %s applies to its runs", async (on) => {
   await using world = createWorld();
-  const option = (place: string) => (on === place ? { warnAfter: 20_000 } : {});
+  const option = (location: string) => (on === location ? { warnAfter: 20_000 } : {});
   const task = timed(world, option("definition"));
   const at = new Date(world.clock.now() + 5_000);
   const once = defineSchedule({ name: "once", task, input: HOUR, at, ...option("schedule") });

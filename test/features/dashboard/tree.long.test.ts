@@ -7,7 +7,7 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
-import { makePlace } from "../cli/command.ts";
+import { makeSandbox } from "../cli/command.ts";
 import { type Served, serveDashboard } from "./support.ts";
 
 const approved = defineSignal("approved");
@@ -102,13 +102,13 @@ const pay = defineTask({
 });
 
 test("tasks tree: the command says how long a step took, and how many tasks it was", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   {
-    await using app = await createApp({ store: place.store, tasks: [pay, pick], logger: false });
+    await using app = await createApp({ store: sandbox.store, tasks: [pay, pick], logger: false });
     await app.createWorker().start();
     await (await pay.delay(undefined, { id: "p1" })).settle();
   }
-  const { stdout, stderr } = await place.etask("tasks", "tree", "p1");
+  const { stdout, stderr } = await sandbox.etask("tasks", "tree", "p1");
   const lines = stdout
     .replace(/\d+m?s/g, "1ms")
     .replaceAll(", 1ms in the queue", "")

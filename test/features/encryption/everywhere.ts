@@ -8,9 +8,9 @@ import { HANG_MS } from "../../support/hang.ts";
 const WAIT = { timeout: HANG_MS } as const;
 const planted = new Set<string>();
 
-function secret(place: string): string {
-  planted.add(`s3cr3t_${place}`);
-  return `s3cr3t_${place}`;
+function secret(location: string): string {
+  planted.add(`s3cr3t_${location}`);
+  return `s3cr3t_${location}`;
 }
 
 /** The markers in some bytes. */
@@ -24,9 +24,11 @@ export function secretsIn(bytes: Uint8Array): string[] {
   ].sort();
 }
 
-function errorAt(place: string): Error {
-  const error = new Error(secret(`${place}message`), { cause: new Error(secret(`${place}cause`)) });
-  return Object.assign(error, { code: "E_PLAIN", stack: secret(`${place}stack`) });
+function errorAt(location: string): Error {
+  const error = new Error(secret(`${location}message`), {
+    cause: new Error(secret(`${location}cause`)),
+  });
+  return Object.assign(error, { code: "E_PLAIN", stack: secret(`${location}stack`) });
 }
 
 const note = defineSignal<string, string>("note");

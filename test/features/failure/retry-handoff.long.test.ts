@@ -3,7 +3,7 @@ import { defineTask } from "../../../src/index.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const RETRY = { attempts: 2, backoff: "constant", delay: "500ms" } as const;
-const PLACES = {
+const LOCATIONS = {
   "a shard": {},
   "a shard, without a pause": { retry: { attempts: 2, backoff: "immediate" } },
   "a strict queue": { isStrict: true },
@@ -44,7 +44,7 @@ function openCluster(world: World, { isStrict = false, ...options }) {
   return { start };
 }
 
-describe.each(Object.entries(PLACES))("a retry in %s", (_name, options) => {
+describe.each(Object.entries(LOCATIONS))("a retry in %s", (_name, options) => {
   test("goes to another worker, and soon", async () => {
     await using world = createWorld();
     const { start } = openCluster(world, options);

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { strayPart } from "../../../src/broker/moves/rescue.ts";
 import { keyPresent } from "../../../src/store/part.ts";
-import { handRange, taskKey, workerKey } from "../../../src/task/keys/keyspace.ts";
+import { inFlightRange, taskKey, workerKey } from "../../../src/task/keys/keyspace.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
 import { startMortalWorker as startWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
@@ -33,7 +33,7 @@ test("deploys: three that run into SIGKILL end no healthy task", async () => {
   calls.at(-1)?.end.resolve("done");
   expect(await world.drive(handle.result())).toBe("done");
   // Nothing is left of the workers that said that they stop.
-  await world.until(async () => (await world.store.range(handRange())).entries.length === 0);
+  await world.until(async () => (await world.store.range(inFlightRange())).entries.length === 0);
 });
 
 test("deploys: one that runs into SIGKILL uses up no attempt of the retry policy", async () => {
@@ -136,7 +136,7 @@ test("neighbours: none counts a loss when their worker names the task that ends 
     const entry = await world.store.get(taskKey(id, "state"));
     expect(entry && decodeState(entry.value).lost).toBeUndefined();
   }
-  const keys = (await world.store.range(handRange())).entries.map(({ key }) => key);
+  const keys = (await world.store.range(inFlightRange())).entries.map(({ key }) => key);
   expect(keys.filter((key) => key.endsWith("/stray"))).toEqual([]);
 });
 
@@ -148,10 +148,10 @@ test("stop: a worker that has ended all its tasks leaves no word of it", async (
   await world.until(() => calls.length === 2);
   const stopped = worker.stop();
   await world.clock.advance(1_000);
-  expect((await world.store.range(handRange(worker.id))).entries.map(({ key }) => key)).toContain(
-    `hand/${worker.id}/stopping`,
-  );
+  expect(
+    (await world.store.range(inFlightRange(worker.id))).entries.map(({ key }) => key),
+  ).toContain(`hand/${worker.id}/stopping`);
   for (const { end } of calls) end.resolve("done");
   await world.drive(stopped);
-  expect((await world.store.range(handRange())).entries).toEqual([]);
+  expect((await world.store.range(inFlightRange())).entries).toEqual([]);
 });

@@ -4,7 +4,7 @@ import { createDashboard, type DashboardOptions } from "../../../src/dashboard/i
 import { type App, createApp, defineTask, type TaskFilter } from "../../../src/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import { nodesText } from "../../../src/task/nodes/node-names.ts";
-import { makePlace } from "../cli/command.ts";
+import { makeSandbox } from "../cli/command.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 import { reboot, repair, rollout, TASKS } from "./rollout.ts";
 
@@ -97,16 +97,16 @@ test.each<[string, Partial<DashboardOptions>, boolean]>([
 });
 
 test("etask tasks list and tree name the nodes", async () => {
-  await using place = await makePlace();
-  await using store = await openStore(place.store);
+  await using sandbox = await makeSandbox();
+  await using store = await openStore(sandbox.store);
   await using app = await createApp({ store, tasks: TASKS, logger: false });
   await app.createWorker({ drain: 0 }).start();
   await rollout.delay(["a1", "b1"], { id: "r" });
   await repair.delay(undefined, { id: "any" });
   await reboot.delay("b1", { id: "later", in: "1h" });
   await untilWaiting(app, 3);
-  expect((await place.etask("tasks", "list")).stdout).toMatch(/any .* waits for rack=z/);
-  const { stdout } = await place.etask("tasks", "list", "--node", "b1");
+  expect((await sandbox.etask("tasks", "list")).stdout).toMatch(/any .* waits for rack=z/);
+  const { stdout } = await sandbox.etask("tasks", "list", "--node", "b1");
   expect(stdout).toMatch(/later .* for b1: in .*\n.*00001\/reboot .* waits for b1[^\n]*$/);
-  expect((await place.etask("tasks", "tree", "r")).stdout).toContain("node.renew.00001 [b1]");
+  expect((await sandbox.etask("tasks", "tree", "r")).stdout).toContain("node.renew.00001 [b1]");
 });

@@ -195,8 +195,8 @@ test("onFailed: the reason is invalid for a refused call that has lost its input
   const { job, calls } = hooked();
   await using t = await testApp({ tasks: [job] });
   const now = t.clock.now();
-  const place = { queue: "default", priority: 5, sequence: "0".repeat(26) };
-  const spec = { id: "a", name: "job", ...place, dropped: ["the input"], createdAt: now };
+  const position = { queue: "default", priority: 5, sequence: "0".repeat(26) };
+  const spec = { id: "a", name: "job", ...position, dropped: ["the input"], createdAt: now };
   await t.app.store.commit([await failedAtOncePart(t.app.store, spec, new Error("No."), now)]);
   await t.skip("1m");
   expect(calls).toMatchObject([{ input: undefined, reason: "invalid" }]);

@@ -273,8 +273,14 @@ test.for([10, 900_000])("onFailed: runs for a refused call with %i bytes", async
   await using app = await open({
     tasks: [defineTask({ name: "job", run: (_: string) => fail(), onFailed })],
   });
-  const place = { queue: "default", priority: 5, sequence: "0".repeat(26) };
-  const spec = { id: "a", name: "job", ...place, input: "x".repeat(size), createdAt: Date.now() };
+  const position = { queue: "default", priority: 5, sequence: "0".repeat(26) };
+  const spec = {
+    id: "a",
+    name: "job",
+    ...position,
+    input: "x".repeat(size),
+    createdAt: Date.now(),
+  };
   const part = await failedAtOncePart(app.store, spec, new Error("Refused."), Date.now());
   expect(partBytes(part)).toBeLessThan(1_000_000);
   await app.store.commit([part]);

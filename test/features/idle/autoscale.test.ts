@@ -52,8 +52,8 @@ const resizes = (log: { seen: readonly { from: number; to: number; why: string }
 
 test("autoscale: slots grow while tasks wait, up to the bound, and go when they are not used", async () => {
   using resized = noteEvents("etask:worker:resized");
-  await using place = await setup({ concurrency: { min: 2, max: 12 } });
-  const { world, app, held } = place;
+  await using fixture = await setup({ concurrency: { min: 2, max: 12 } });
+  const { world, app, held } = fixture;
   await world.clock.advance(500);
   expect(held.running()).toBe(2);
   await world.until(() => held.running() === 12);
@@ -69,7 +69,7 @@ test("autoscale: slots grow while tasks wait, up to the bound, and go when they 
     concurrency: 12,
     scale: { min: 2, max: 12 },
   });
-  await place.endAll();
+  await fixture.endAll();
   await world.clock.advance(300_000);
   expect(resizes(resized).slice(4)).toEqual([
     ...["12 to 9: not used", "9 to 6: not used", "6 to 4: not used"],
@@ -79,8 +79,8 @@ test("autoscale: slots grow while tasks wait, up to the bound, and go when they 
 });
 
 test("autoscale: a host without room keeps it small, and one that fills up makes it smaller", async () => {
-  await using place = await setup({ concurrency: { min: 2, max: 12 } });
-  const { world, held, host } = place;
+  await using fixture = await setup({ concurrency: { min: 2, max: 12 } });
+  const { world, held, host } = fixture;
   host.sample = { ...AT_REST, cpuUsed: 0.85 };
   await world.clock.advance(30_000);
   expect(held.running()).toBe(2);
@@ -99,14 +99,14 @@ test("autoscale: a host without room keeps it small, and one that fills up makes
 });
 
 test("autoscale: it grows for idle tasks, too, while there is room for them", async () => {
-  let room = false;
-  const idle = { probe: () => room };
-  await using place = await setup({ concurrency: { min: 1, max: 4 }, idle }, 0);
-  const { world, held } = place;
+  let hasHeadroom = false;
+  const idle = { probe: () => hasHeadroom };
+  await using fixture = await setup({ concurrency: { min: 1, max: 4 }, idle }, 0);
+  const { world, held } = fixture;
   await held.task.delayMany([1, 2, 3, 4, 5, 6], { when: "idle" });
   await world.clock.advance(30_000);
   expect(held.running()).toBe(0);
-  room = true;
+  hasHeadroom = true;
   await world.until(() => held.running() === 3);
   await world.clock.advance(30_000);
   expect(held.runningMax()).toBe(3);
@@ -118,8 +118,8 @@ test("autoscale: it grows for idle tasks, too, while there is room for them", as
 
 test("autoscale: a worker with a fixed concurrency keeps it", async () => {
   using resized = noteEvents("etask:worker:resized");
-  await using place = await setup({ concurrency: 3 });
-  await place.world.clock.advance(60_000);
-  expect([place.held.running(), resized.seen.length]).toEqual([3, 0]);
-  expect((await place.app.broker.workers())[0]?.scale).toBeUndefined();
+  await using fixture = await setup({ concurrency: 3 });
+  await fixture.world.clock.advance(60_000);
+  expect([fixture.held.running(), resized.seen.length]).toEqual([3, 0]);
+  expect((await fixture.app.broker.workers())[0]?.scale).toBeUndefined();
 });

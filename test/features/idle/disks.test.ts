@@ -45,8 +45,8 @@ test("disks: idle tasks wait while others wait for disks, and everybody is told 
 
 test("disks: the kernel tells of a process that waits for them, where it tells of such", async () => {
   // The system's directory for such files may be in memory.
-  await using place = await makeDirectory("node_modules");
-  const file = JSON.stringify(place.directory);
+  await using folder = await makeDirectory("node_modules");
+  const file = JSON.stringify(folder.directory);
   const program = `const { fsyncSync, openSync, writeSync } = require("node:fs");
     const file = openSync(${file}, "w");
     for (;;) fsyncSync(file, writeSync(file, "x".repeat(65536), 0));`;

@@ -50,11 +50,11 @@ for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 
   test(`hog: idle work stops on a busy host and resumes on a calm one, on ${name}`, async ({
     annotate,
   }) => {
-    await using place = await start(open, 0.9);
-    const { app, worker, takenIdle } = place;
+    await using fixture = await start(open, 0.9);
+    const { app, worker, takenIdle } = fixture;
     await app.enqueue("scrub", 3_600_000, { when: "idle", preempt: true, id: "given" });
     if (!(await happensWhenCalm(worker.pid, worker.seen(TAKEN)))) {
-      expect([place.hasRoom(), takenIdle()]).toEqual([false, []]);
+      expect([fixture.hasRoom(), takenIdle()]).toEqual([false, []]);
       await annotate(ONLY_BUSY);
       return;
     }
@@ -77,7 +77,7 @@ for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 
     await hogs[Symbol.asyncDispose]();
     const later = worker.seenThat(TAKEN, ({ id }) => id === "later");
     if (await happensWhenCalm(worker.pid, later)) return;
-    expect(place.hasRoom()).toBe(false);
+    expect(fixture.hasRoom()).toBe(false);
     await annotate(ONLY_BUSY);
   });
 }
@@ -86,11 +86,11 @@ test("hog: idle work of one's own is none, so it ends although it wants a whole 
   annotate,
 }) => {
   const { open } = scenarioStores[0] as (typeof scenarioStores)[number];
-  await using place = await start(open, 0.6);
-  const { app, worker } = place;
+  await using fixture = await start(open, 0.6);
+  const { app, worker } = fixture;
   const handle = await app.enqueue("grind", 6_000, { when: "idle", preempt: true });
   if (!(await happensWhenCalm(worker.pid, worker.seen(TAKEN)))) {
-    expect([place.hasRoom(), place.takenIdle()]).toEqual([false, []]);
+    expect([fixture.hasRoom(), fixture.takenIdle()]).toEqual([false, []]);
     await annotate(ONLY_BUSY);
     return;
   }
@@ -101,8 +101,8 @@ test("autoscale: a worker grows while tasks wait, and shrinks when they have end
   annotate,
 }) => {
   const { open } = scenarioStores[0] as (typeof scenarioStores)[number];
-  await using place = await start(open, 0.9, { min: 1, max: 4 });
-  const { app, worker } = place;
+  await using fixture = await start(open, 0.9, { min: 1, max: 4 });
+  const { app, worker } = fixture;
   for (let n = 0; n < 12; n += 1) await app.enqueue("scrub", 3_000);
   const resized = (to: number) => worker.seenThat(RESIZED, (event) => event.to === to);
   if (!(await happensWhenCalm(worker.pid, resized(4)))) {

@@ -90,18 +90,18 @@ test("idle: every task that is not idle goes first, whatever their priorities", 
 
 test("idle: nothing is taken before the host was looked at, nor while the probe says no", async () => {
   await using world = createWorld();
-  let room = false;
+  let hasHeadroom = false;
   const { task, calls } = defineHeldTask<number>("held");
   const app = await world.app([task]);
   await task.delayMany([1, 2, 3], { when: "idle" });
-  await app.createWorker({ concurrency: 4, idle: { probe: () => room } }).start();
+  await app.createWorker({ concurrency: 4, idle: { probe: () => hasHeadroom } }).start();
   await world.clock.advance(900);
   expect(calls).toHaveLength(0);
   await world.clock.advance(60_000);
   expect(calls).toHaveLength(0);
   const [busy] = await app.broker.workers();
   expect(busy?.room).toMatchObject({ idle: false, why: ["the probe returned false"] });
-  room = true;
+  hasHeadroom = true;
   await world.until(() => calls.length === 3);
   await world.clock.advance(5_000);
   const [free] = await app.broker.workers();
@@ -111,17 +111,17 @@ test("idle: nothing is taken before the host was looked at, nor while the probe 
 
 test("idle: a busy host takes no more, and gives what it may back uncounted", async () => {
   await using world = createWorld();
-  let room = true;
+  let hasHeadroom = true;
   using finished = noteEvents("etask:task:finished");
   const { task, runs, running } = defineObedient(world, "scrub");
   const app = await world.app([task]);
-  await app.createWorker({ concurrency: 5, idle: { probe: () => room } }).start();
+  await app.createWorker({ concurrency: 5, idle: { probe: () => hasHeadroom } }).start();
   const given = await task.delay(0, { when: "idle", preempt: true });
   const kept = await task.delay(1, { when: "idle" });
   await world.until(() => running().length === 2);
   await task.delay(2, { when: "always" });
   await world.until(() => running().length === 3);
-  room = false;
+  hasHeadroom = false;
   await world.clock.advance(5_000);
   expect(finished.seen).toHaveLength(1);
   expect(finished.seen[0]).toMatchObject({ id: given.id, state: "released" });
@@ -133,7 +133,7 @@ test("idle: a busy host takes no more, and gives what it may back uncounted", as
   await task.delay(3, { when: "idle" });
   await world.clock.advance(60_000);
   expect(runs).toHaveLength(3);
-  room = true;
+  hasHeadroom = true;
   await world.clock.advance(15_000);
   expect(running()).toHaveLength(4);
   expect(await given.state()).toMatchObject({ state: "running", attempt: 1 });
@@ -226,13 +226,13 @@ test("idle: a handler that is deaf to its signal is given back without it", asyn
 
 test("idle: a cancellation goes before being given back", async () => {
   await using world = createWorld();
-  let room = true;
+  let hasHeadroom = true;
   const { task, running } = defineObedient(world, "scrub");
   const app = await world.app([task]);
-  await app.createWorker({ idle: { probe: () => room } }).start();
+  await app.createWorker({ idle: { probe: () => hasHeadroom } }).start();
   const handle = await task.delay(0, { when: "idle", preempt: true });
   await world.until(() => running().length === 1);
-  room = false;
+  hasHeadroom = false;
   await world.until(() => running().length === 0);
   await world.drive(handle.cancel());
   expect(await world.drive(handle.settle())).toMatchObject({ state: "cancelled" });
@@ -365,11 +365,11 @@ test.each([
 
 test("idle: what a worker says of its host is written when it changes, and not otherwise", async () => {
   await using world = createWorld();
-  let room = true;
+  let hasHeadroom = true;
   const { task } = defineHeldTask<number>("held");
   const app = await world.app([task], { beat: false });
   using said = noteEvents("etask:worker:room");
-  const worker = app.createWorker({ idle: { probe: () => room } });
+  const worker = app.createWorker({ idle: { probe: () => hasHeadroom } });
   await worker.start();
   const version = async () => {
     const { entries } = await world.store.range({ start: "worker/", end: "worker0" });
@@ -377,7 +377,7 @@ test("idle: what a worker says of its host is written when it changes, and not o
   };
   await world.clock.advance(60_000);
   expect(await version()).toEqual([2]);
-  room = false;
+  hasHeadroom = false;
   await world.clock.advance(60_000);
   expect(await version()).toEqual([3]);
   expect(said.seen.map(({ idle }) => idle)).toEqual([true, false]);

@@ -1,7 +1,7 @@
 import { compiledProgram } from "../../support/compiled-program.ts";
 import type * as tasks from "./tasks.ts";
 
-export type { Place } from "./tasks.ts";
+export type { Location } from "./tasks.ts";
 
 /** The tasks of `tasks.ts`, in a module that runners load quickly. */
 const compiled: typeof tasks = await import(

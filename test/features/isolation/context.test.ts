@@ -4,7 +4,7 @@ import { createApp } from "../../../src/app/app.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import type { Middleware } from "../../../src/task/define/middleware.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { actors, derived, type Place, picky, shout } from "./compiled-tasks.ts";
+import { actors, derived, type Location, picky, shout } from "./compiled-tasks.ts";
 import { errorOf, startWorker } from "./support.ts";
 import type { Act } from "./tasks.ts";
 
@@ -64,10 +64,10 @@ each("isolation: %s: user code has Node's own channel to itself", async (_kind, 
   const handle = await task.delay({ act: "chatter" });
   for await (const { progress } of handle.watch()) if (progress) break;
   await handle.cancel();
-  const { heard, place } = (await handle.result()) as { heard: unknown[]; place: Place };
+  const { heard, location } = (await handle.result()) as { heard: unknown[]; location: Location };
   expect(heard).toEqual([]);
   // The same runner still works, also with messages that need several reads.
-  expect(await (await task.delay({ act: "where" })).result()).toEqual(place);
+  expect(await (await task.delay({ act: "where" })).result()).toEqual(location);
   const text = "ä\n\u2028".repeat(30_000);
   expect(await (await task.delay({ act: "echo", text })).result()).toBe(text);
 });

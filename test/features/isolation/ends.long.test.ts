@@ -3,16 +3,16 @@ import { expect, test } from "vitest";
 import type { TaskHandle } from "../../../src/task/define/handle.ts";
 import { noteEvents } from "../../support/events.ts";
 import { dropSessions } from "../../support/sessions.ts";
-import { actors, inProcess, inThread, type Place } from "./compiled-tasks.ts";
+import { actors, inProcess, inThread, type Location } from "./compiled-tasks.ts";
 import { isAlive, untilDead } from "./processes.ts";
 import { errorOf, startWorker } from "./support.ts";
 
 const each = test.each([...actors]);
 
 /** Waits until the handler has said where it runs. */
-async function placeOf<Detail>(handle: TaskHandle): Promise<Place & Detail> {
+async function locationOf<Detail>(handle: TaskHandle): Promise<Location & Detail> {
   for await (const { progress } of handle.watch()) {
-    if (progress?.detail !== undefined) return progress.detail as Place & Detail;
+    if (progress?.detail !== undefined) return progress.detail as Location & Detail;
   }
   throw new Error("The task ended before its handler said anything.");
 }
@@ -23,7 +23,7 @@ each("isolation: %s: an endless loop ends at the hard limit, with its runner", a
   await using world = await startWorker([task], { concurrency: 1 });
   const timeout = { soft: "500ms", hard: "1s" };
   const handle = await task.delay({ act: "spin" }, { timeout, retry: { attempts: 1 } });
-  const { pid } = await placeOf(handle);
+  const { pid } = await locationOf(handle);
   const behind = await task.delay({ act: "echo", text: "next" });
   expect(await errorOf(handle)).toMatchObject({ code: "ATTEMPT_TIMEOUT" });
   expect(await behind.result()).toBe("next");
@@ -37,12 +37,12 @@ each("isolation: %s: a cancel is obeyed, or ends the runner", async (_kind, task
   using ended = noteEvents("etask:runner:ended");
   await using _world = await startWorker([task], { concurrency: 1 });
   const obedient = await task.delay({ act: "obey" });
-  await placeOf(obedient);
+  await locationOf(obedient);
   await obedient.cancel({ grace: "1m" });
   expect((await obedient.settle()).state).toBe("cancelled");
   expect(ended.seen).toEqual([]);
   const deaf = await task.delay({ act: "deaf" });
-  await placeOf(deaf);
+  await locationOf(deaf);
   await deaf.cancel({ grace: "100ms" });
   expect((await deaf.settle()).state).toBe("cancelled");
   expect((await deaf.state()).cancel).toMatchObject({ forced: true });
@@ -123,7 +123,7 @@ each("isolation: %s: a rejection that nobody handles ends the attempt alone", as
 each("isolation: %s: what is thrown after the end costs an idle runner only", async (_k, task) => {
   using ended = noteEvents("etask:runner:ended");
   await using _world = await startWorker([task]);
-  const first = (await (await task.delay({ act: "late" })).result()) as Place;
+  const first = (await (await task.delay({ act: "late" })).result()) as Location;
   await ended.wait();
   expect(ended.seen).toMatchObject([{ why: "crashed", runs: 1 }]);
   expect(await (await task.delay({ act: "where" })).result()).not.toEqual(first);
@@ -132,10 +132,11 @@ each("isolation: %s: what is thrown after the end costs an idle runner only", as
 each("isolation: %s: a runner is replaced after so many attempts", async (_kind, task) => {
   using ended = noteEvents("etask:runner:ended");
   await using _world = await startWorker([task], { concurrency: 1, isolation: { attemptsMax: 3 } });
-  const places: unknown[] = [];
-  for (let n = 0; n < 4; n += 1) places.push(await (await task.delay({ act: "where" })).result());
-  expect(new Set(places.map((place) => JSON.stringify(place))).size).toBe(2);
-  expect(places[3]).not.toEqual(places[2]);
+  const locations: unknown[] = [];
+  for (let n = 0; n < 4; n += 1)
+    locations.push(await (await task.delay({ act: "where" })).result());
+  expect(new Set(locations.map((location) => JSON.stringify(location))).size).toBe(2);
+  expect(locations[3]).not.toEqual(locations[2]);
   expect(ended.seen).toMatchObject([{ why: "recycled", runs: 3 }]);
 });
 
@@ -160,7 +161,7 @@ each("isolation: %s: a worker that stops gives tasks back when they are dead", a
   using stopped = noteEvents("etask:worker:stopped");
   await using world = await startWorker([task]);
   const handle = await task.delay({ act: "spin" });
-  const { pid } = await placeOf(handle);
+  const { pid } = await locationOf(handle);
   await world.worker.stop();
   expect(stopped.seen).toMatchObject([{ released: 1 }]);
   expect((await handle.state()).state).toBe("pending");
@@ -171,7 +172,7 @@ each("isolation: %s: a worker that stops gives tasks back when they are dead", a
 test("isolation: process: what the handler started dies with it", async () => {
   await using _world = await startWorker([inProcess]);
   const handle = await inProcess.delay({ act: "child" }, { retry: { attempts: 1 } });
-  const { child } = await placeOf<{ readonly child: number }>(handle);
+  const { child } = await locationOf<{ readonly child: number }>(handle);
   expect(isAlive(child)).toBe(true);
   using ended = noteEvents("etask:runner:ended");
   await handle.cancel({ grace: 0 });
@@ -184,7 +185,7 @@ each("isolation: %s: after its worker lost the lease a deaf handler is ended", a
   using ended = noteEvents("etask:runner:ended");
   await using world = await startWorker([task], { concurrency: 1 });
   const handle = await task.delay({ act: "deaf" });
-  await placeOf(handle);
+  await locationOf(handle);
   await dropSessions(world.app);
   await ended.wait();
   expect(ended.seen).toMatchObject([{ why: "over", runs: 1 }]);

@@ -18,7 +18,7 @@ export interface Act {
 }
 
 /** Where a handler ran. */
-export interface Place {
+export interface Location {
   readonly pid: number;
   readonly thread: number;
 }
@@ -28,10 +28,10 @@ class DiskGoneError extends Error {
   readonly code = "DISK_GONE";
 }
 
-const place = (): Place => ({ pid: process.pid, thread: threadId });
+const location = (): Location => ({ pid: process.pid, thread: threadId });
 
 const acts = {
-  where: () => place(),
+  where: () => location(),
   echo: ({ text }: Act) => text,
   date: () => ({ at: new Date(0) }),
   throttled: ({ number = 0, text }: Act, ctx: TaskContext) => {
@@ -73,16 +73,16 @@ const acts = {
   },
   badProgress: (_act: Act, ctx: TaskContext) => ctx.progress("5" as never),
   spin: (_act: Act, ctx: TaskContext) => {
-    for (;;) ctx.progress(50, place());
+    for (;;) ctx.progress(50, location());
   },
   obey: async (_act: Act, { signal, progress }: TaskContext) => {
-    progress(1, place());
+    progress(1, location());
     await sleep(600_000, undefined, { signal }).catch(() => {
       throw signal.reason;
     });
   },
   deaf: async (_act: Act, ctx: TaskContext) => {
-    ctx.progress(1, place());
+    ctx.progress(1, location());
     await sleep(600_000);
   },
   hog: () => {
@@ -107,7 +107,7 @@ const acts = {
     setTimeout(() => {
       throw new Error("after the end");
     }, 20);
-    return place();
+    return location();
   },
   fail: ({ text = "" }: Act) => {
     throw new DiskGoneError(text, { cause: new TypeError("inner") });
@@ -125,18 +125,18 @@ const acts = {
       if (parentPort) parentPort.postMessage(message);
       else await new Promise((resolve) => process.send?.(message, resolve));
     }
-    ctx.progress(1, place());
+    ctx.progress(1, location());
     await once(ctx.signal, "abort");
     if (parentPort) parentPort.close();
     else process.disconnect?.();
-    return { heard, place: place() };
+    return { heard, location: location() };
   },
-  snooze: (_act: Act, { id }: TaskContext) => (seen(id) ? place() : snooze("10ms", "the disk")),
+  snooze: (_act: Act, { id }: TaskContext) => (seen(id) ? location() : snooze("10ms", "the disk")),
   again: (_act: Act, { attempt }: TaskContext) =>
     attempt < 2 ? retryAt(0, "not yet") : { attempt },
   child: async (_act: Act, ctx: TaskContext) => {
     const { pid } = spawn(process.execPath, ["-e", "setInterval(() => {}, 1e6)"]);
-    ctx.progress(1, { ...place(), child: pid });
+    ctx.progress(1, { ...location(), child: pid });
     for (;;);
   },
 } satisfies Record<string, (act: Act, ctx: TaskContext) => unknown>;

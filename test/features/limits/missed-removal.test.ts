@@ -78,6 +78,6 @@ test("limits: a removal of settings that a refused take found waits for earlier 
   limits.late = undefined;
   permits.late = undefined;
   await world.clock.settle();
-  expect(view.room([{ ...LIMIT, count: 3 }])).toBe(2);
+  expect(view.available([{ ...LIMIT, count: 3 }])).toBe(2);
   expect(view.obstacle([{ ...LIMIT, count: 3 }], ENTRY)).toBeUndefined();
 });

@@ -30,10 +30,10 @@ test("limits: a worker whose take was refused leaves nothing under hand/ when it
   const app = await world.app([task], { beat: false, decorate });
   const worker = app.createWorker({ concurrency: 1 });
   await worker.start();
-  const hands = () => world.storage.range({ start: "hand/", end: "hand0" }, {}).entries;
-  await world.until(() => hands().some(({ key }) => key.endsWith("/refused")));
+  const inFlight = () => world.storage.range({ start: "hand/", end: "hand0" }, {}).entries;
+  await world.until(() => inFlight().some(({ key }) => key.endsWith("/refused")));
   await world.drive(taken?.succeed() ?? Promise.reject());
   await world.drive(first.result());
   await world.drive(worker.stop());
-  expect(hands()).toEqual([]);
+  expect(inFlight()).toEqual([]);
 });

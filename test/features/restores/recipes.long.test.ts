@@ -10,7 +10,7 @@ import { WITH_STEPS } from "../../../src/task/records/form.ts";
 import { entriesOf } from "../../../src/task/records/index-entries.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
 import { HANG_MS } from "../../support/hang.ts";
-import { makePlace } from "../cli/command.ts";
+import { makeSandbox } from "../cli/command.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/operating/restore.md", import.meta.url), "utf8");
 const SECTIONS = PAGE.split(/^## /m).slice(1);
@@ -61,11 +61,11 @@ async function openTasks({ tasks }: App): Promise<string[]> {
 
 /** Orders 7 and 8 are paid and wait for their parcels. The refund of order 9 and a hook are due. */
 async function createBackup() {
-  const place = await makePlace();
-  onTestFinished(async () => place[Symbol.asyncDispose]());
+  const sandbox = await makeSandbox();
+  onTestFinished(async () => sandbox[Symbol.asyncDispose]());
   const calls: string[] = [];
   const shop = defineShop(calls);
-  const open = () => createApp({ store: place.store, tasks: Object.values(shop), logger: false });
+  const open = () => createApp({ store: sandbox.store, tasks: Object.values(shop), logger: false });
   await using app = await open();
   const worker = app.createWorker({ queues: ["default"] });
   await worker.start();
@@ -79,14 +79,14 @@ async function createBackup() {
   await app.tasks.cancel("order-9");
   expect(calls.splice(0)).toEqual(["charge", "charge", "charge"]);
   return {
-    get: (id: string) => place.within(({ tasks }) => tasks.get(id)),
+    get: (id: string) => sandbox.within(({ tasks }) => tasks.get(id)),
     /** Returns what the commands print. */
     async run(commands: readonly string[]) {
       let printed = "";
       for (const command of commands) {
         const words = command.replaceAll("'", "").split(" ");
-        const here = words.map((word) => (word.startsWith("postgres:") ? place.store : word));
-        const { code, stdout, stderr } = await place.etask(...here);
+        const here = words.map((word) => (word.startsWith("postgres:") ? sandbox.store : word));
+        const { code, stdout, stderr } = await sandbox.etask(...here);
         expect(code, `${command}: ${stderr}`).toBe(command === "doctor" ? 1 : 0);
         printed += `${stdout}\n${stderr}\n`;
       }
@@ -95,7 +95,7 @@ async function createBackup() {
     /** The parcel of order 7 is being shipped by a worker of which there is no record. */
     async loseWorker() {
       const state = { state: "running", attempt: 1, at: 0, worker: "w", hand: 1, began: 1 };
-      await place.within(async ({ store }) => {
+      await sandbox.within(async ({ store }) => {
         const { spec } = (await readTask(store, "order-7/ship")) as StoredTask;
         const ready = entriesOf(spec, currentState(spec, undefined)).map(({ key }) => del(key));
         const writes = [...ready, put("task/order-7/ship#state", WITH_STEPS.encode(state))];

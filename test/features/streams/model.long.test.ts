@@ -59,9 +59,11 @@ function expectOrder(output: Output, shown: readonly string[]): void {
   if (typeof output === "string") return;
   for (const each of Array.isArray(output) ? output : output.parallel) expectOrder(each, shown);
   if (!Array.isArray(output)) return;
-  const ascending = (places: number[]) => places.toSorted((one, other) => one - other);
-  const places = output.flatMap((each) => ascending(chunksIn(each).map((it) => shown.indexOf(it))));
-  expect(places).toEqual(ascending(places));
+  const ascending = (positions: number[]) => positions.toSorted((one, other) => one - other);
+  const positions = output.flatMap((each) =>
+    ascending(chunksIn(each).map((it) => shown.indexOf(it))),
+  );
+  expect(positions).toEqual(ascending(positions));
 }
 
 function defineFlows({ clock, random }: World, rounds: readonly Node[], isFixed: () => boolean) {

@@ -19,7 +19,7 @@ const retry = { attempts: 3, delay: 10 };
 type Write = (ctx: TaskContext) => unknown;
 
 /** Runs `write` in one place of a handler. */
-const PLACES: Record<string, (write: Write, ctx: TaskContext) => unknown> = {
+const LOCATIONS: Record<string, (write: Write, ctx: TaskContext) => unknown> = {
   "a plain task": (write, ctx) => write(ctx),
   "a step": (write, ctx) => ctx.step("a", () => write(ctx)),
   "the time between steps": async (write, ctx) => {
@@ -39,14 +39,14 @@ const UNHANDLED: Record<string, Write> = {
 };
 const REFUSAL = /262144|type Map|100 streams/;
 
-describe.each(Object.entries(PLACES))("in %s", (_, place) => {
+describe.each(Object.entries(LOCATIONS))("in %s", (_, location) => {
   test.each(Object.entries(UNHANDLED))("%s fails it without a retry", async (_, write) => {
     let writes = 0;
     const counted: Write = (ctx) => {
       writes += 1;
       write(ctx);
     };
-    const task = defineTask({ name: "t", retry, run: (_, ctx) => place(counted, ctx) });
+    const task = defineTask({ name: "t", retry, run: (_, ctx) => location(counted, ctx) });
     await expect(runHandler(task)).rejects.toThrow(REFUSAL);
     await using t = await testApp({ tasks: [task], logger: false });
     const handle = await task.delay();
@@ -61,7 +61,7 @@ describe.each(Object.entries(PLACES))("in %s", (_, place) => {
         await ctx.stream("s").write(BIG);
       } catch {}
     };
-    const task = defineTask({ name: "t", run: (_, ctx) => place(write, ctx) });
+    const task = defineTask({ name: "t", run: (_, ctx) => location(write, ctx) });
     await runHandler(task);
     await using t = await testApp({ tasks: [task], logger: false });
     expect((await t.until((await task.delay()).settle())).state).toBe("succeeded");

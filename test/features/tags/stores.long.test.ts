@@ -6,15 +6,15 @@ import { compiledProgram } from "../../support/compiled-program.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
-import { jsonLines, makePlace } from "../cli/command.ts";
+import { jsonLines, makeSandbox } from "../cli/command.ts";
 import type * as isolated from "./eraser.ts";
 import { defineIngest, INDEXES, idsOf, keysWith } from "./support.ts";
 
 const tag = "tenant:acme";
 
 test.each(scenarioStores)("erase: needs no key for encrypted tasks, on $name", async ({ open }) => {
-  await using place = await open();
-  const options = { store: place.url, logger: false } as const;
+  await using fixture = await open();
+  const options = { store: fixture.url, logger: false } as const;
   const ingest = defineIngest();
   const codec = encrypt({ keys: [Buffer.alloc(32, 1).toString("base64")] });
   await using _app = await createApp({ ...options, tasks: [ingest], codec });
@@ -33,12 +33,12 @@ test.each(scenarioStores)("erase: needs no key for encrypted tasks, on $name", a
 test.each(scenarioStores.slice(1))(
   "erase: from a thread, it stops a call at an agent",
   async ({ open }) => {
-    await using place = await open();
+    await using fixture = await open();
     const { eraser }: typeof isolated = await import(
       compiledProgram(new URL("./eraser.ts", import.meta.url))
     );
     const call = rpcTask<string>({ name: "hold", method: "hold", agent: "node", tags: [tag] });
-    await using app = await createApp({ store: place.url, tasks: [eraser, call], logger: false });
+    await using app = await createApp({ store: fixture.url, tasks: [eraser, call], logger: false });
     let hasBegun = false;
     await using _agent = await serveAgent({
       store: app.store,
@@ -56,16 +56,16 @@ test.each(scenarioStores.slice(1))(
     await app.createWorker().start();
     await call.delay("SECRET");
     await vi.waitUntil(() => hasBegun, HANG_MS);
-    const task = await eraser.delay(place.url, { tags: [tag] });
+    const task = await eraser.delay(fixture.url, { tags: [tag] });
     expect(await task.result()).toMatchObject([{ id: task.id, reason: "caller" }]);
     expect(await keysWith(app.store, /^accepted|SECRET/)).toEqual([]);
   },
 );
 
 test("tasks erase: needs a confirmation, except for a dry run", async () => {
-  await using place = await makePlace();
-  await place.etask("enqueue", "ingest", "--tag", tag);
-  const erase = (...flags: string[]) => place.etask("tasks", "erase", tag, ...flags);
+  await using sandbox = await makeSandbox();
+  await sandbox.etask("enqueue", "ingest", "--tag", tag);
+  const erase = (...flags: string[]) => sandbox.etask("tasks", "erase", tag, ...flags);
   expect(await erase()).toMatchObject({ code: 2, stderr: expect.stringContaining("confirm") });
   expect(await erase("--dry-run")).toMatchObject({
     code: 0,

@@ -7,7 +7,7 @@ import { connect } from "../../stores/postgres/support.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { noteEvents } from "../../support/events.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
-import { makePlace } from "../cli/command.ts";
+import { makeSandbox } from "../cli/command.ts";
 
 const server = postgresForFile();
 const exportCsv = defineTask({ name: "export", priority: 8, unique: "all", run: () => {} });
@@ -25,17 +25,17 @@ async function open() {
 }
 
 test("the command line says on stderr which flags to pass", async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   await using shop = await open();
   const enqueue = (...flags: string[]) =>
-    place.etask("enqueue", "export", "--store", shop.store, ...flags);
+    sandbox.etask("enqueue", "export", "--store", shop.store, ...flags);
   expect(await enqueue()).toMatchObject({
     code: 0,
     stderr:
       "export was enqueued without the priority and unique of its definition. " +
       "Next time, pass --app FILE, or --priority 8, --unique KEY (or --no-unique).",
   });
-  const file = join(place.directory, "all.json");
+  const file = join(sandbox.directory, "all.json");
   await writeFile(file, "[1, 2]");
   const meant = await enqueue("--priority", "5", "--no-unique", "--each", file);
   expect(meant).toMatchObject({ code: 0, stderr: "" });

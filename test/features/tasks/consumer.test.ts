@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { handRange } from "../../../src/task/keys/keyspace.ts";
+import { inFlightRange } from "../../../src/task/keys/keyspace.ts";
 import { readyRange } from "../../../src/task/keys/ready-keys.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
@@ -49,7 +49,7 @@ test("dequeue: it succeeds with its progress and result, once, and leaves no han
     result: { done: true },
     progress: { percent: 100, detail: { disk: 1 } },
   });
-  expect((await world.store.range(handRange())).entries).toEqual([]);
+  expect((await world.store.range(inFlightRange())).entries).toEqual([]);
   for (const again of [taken?.succeed(), taken?.fail("no"), taken?.release(), taken?.progress(1)]) {
     await expect(again).rejects.toMatchObject(refused("ATTEMPT_STALE"));
   }
@@ -170,5 +170,5 @@ test("dequeue: of many who want one task one gets it, and no hands pile up", asy
   const all = await Promise.all(apps.map((app) => app.broker.dequeue("a")));
   expect(all.filter((taken) => taken !== undefined)).toHaveLength(1);
   await world.clock.settle();
-  expect((await world.store.range(handRange())).entries).toHaveLength(1);
+  expect((await world.store.range(inFlightRange())).entries).toHaveLength(1);
 });

@@ -2,13 +2,13 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
-import { makePlace } from "../cli/command.ts";
+import { makeSandbox } from "../cli/command.ts";
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 
 test("a command with the declaration enqueues for a worker that isolates its handler", async () => {
-  await using place = await makePlace();
-  const [shared, app] = [join(place.directory, "shared.mjs"), join(place.directory, "app.mjs")];
+  await using sandbox = await makeSandbox();
+  const [shared, app] = [join(sandbox.directory, "shared.mjs"), join(sandbox.directory, "app.mjs")];
   await writeFile(
     shared,
     `import { declareTask } from "${INDEX}";
@@ -22,11 +22,17 @@ test("a command with the declaration enqueues for a worker that isolates its han
     export { declared };
     export const app = createApp({ tasks: [declared.implement({ run: () => isMainThread })] });`,
   );
-  const worker = place.start("worker", "--app", app, "--queues", "far");
+  const worker = sandbox.start("worker", "--app", app, "--queues", "far");
   await worker.line("stdout", (line) => line.includes("worker started"));
-  const { code, stdout, stderr } = await place.etask("enqueue", "where", "--app", shared, "--wait");
+  const { code, stdout, stderr } = await sandbox.etask(
+    "enqueue",
+    "where",
+    "--app",
+    shared,
+    "--wait",
+  );
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   expect(stdout).toMatch(/\nfalse$/);
-  const refused = await place.start("worker", "--app", shared).ended;
+  const refused = await sandbox.start("worker", "--app", shared).ended;
   expect(refused.stderr).toContain("implement({ run })");
 });

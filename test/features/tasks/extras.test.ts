@@ -52,7 +52,7 @@ test("extras: a full part keeps their guards, and leaves their writes to the cal
   await commit();
   await world.store.commit([BARRING]);
   await commit();
-  expect(outcomes).toMatchObject([{ applied: true, hadRoom: false }, { applied: false }]);
+  expect(outcomes).toMatchObject([{ applied: true, didFit: false }, { applied: false }]);
   expect(world.storage.get(NOTE)).toBeUndefined();
 });
 
@@ -65,5 +65,5 @@ test("extras: they count as applied with a part whose answer was lost", async ()
   const { extras, outcomes } = noting();
   const results = commitWith(createResolvingStore(store, world), [PART], extras);
   expect(await world.drive(results)).toMatchObject([{ applied: true, resent: true }]);
-  expect(outcomes).toMatchObject([{ applied: true, hadRoom: true }]);
+  expect(outcomes).toMatchObject([{ applied: true, didFit: true }]);
 });

@@ -2,8 +2,13 @@ import { expect, test } from "vitest";
 import type { WatchBatch } from "../../../src/store/store.ts";
 import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { handKey, idOfDueKey, isHeartbeatKey, workerKey } from "../../../src/task/keys/keyspace.ts";
-import { decodeHand, decodeReady, decodeState } from "../../../src/task/records/decode.ts";
+import {
+  idOfDueKey,
+  inFlightKey,
+  isHeartbeatKey,
+  workerKey,
+} from "../../../src/task/keys/keyspace.ts";
+import { decodeInFlight, decodeReady, decodeState } from "../../../src/task/records/decode.ts";
 import { isFinal, type TaskState } from "../../../src/task/records/state.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
@@ -11,21 +16,21 @@ import { createWorld } from "../../support/world.ts";
 
 /** Where a task is to be found: the places at which somebody will come across it, or its end. */
 function whereabouts(entries: ReadonlyMap<string, Uint8Array>, id: string): string[] {
-  const places: string[] = [];
+  const locations: string[] = [];
   for (const [key, value] of entries) {
     if (isHeartbeatKey(key)) continue;
-    if (key.startsWith("ready/") && decodeReady(value).id === id) places.push("ready");
-    if (key.startsWith("due/") && idOfDueKey(key) === id) places.push("due");
+    if (key.startsWith("ready/") && decodeReady(value).id === id) locations.push("ready");
+    if (key.startsWith("due/") && idOfDueKey(key) === id) locations.push("due");
   }
   const record = entries.get(`task/${id}#state`);
   const state = record && decodeState(record);
   if (state?.state === "running") {
-    const hand = entries.get(handKey(state.worker ?? "", state.hand ?? 0));
-    const listed = hand && Object.values(decodeHand(hand).queues).flat().includes(id);
-    places.push(listed ? "hand" : "nowhere");
+    const inFlight = entries.get(inFlightKey(state.worker ?? "", state.hand ?? 0));
+    const listed = inFlight && Object.values(decodeInFlight(inFlight).queues).flat().includes(id);
+    locations.push(listed ? "hand" : "nowhere");
   }
-  if (state && isFinal(state.state)) places.push("ended");
-  return places;
+  if (state && isFinal(state.state)) locations.push("ended");
+  return locations;
 }
 
 /** The whereabouts of a task at every revision since it was accepted, without repetition. */
@@ -38,8 +43,8 @@ function journey(log: readonly WatchBatch[], id: string): string[] {
       else entries.delete(event.key);
     }
     const accepted = entries.has(`task/${id}#spec`);
-    const places = accepted ? whereabouts(entries, id).join("+") || "nowhere" : "unknown";
-    if (places !== steps.at(-1)) steps.push(places);
+    const locations = accepted ? whereabouts(entries, id).join("+") || "nowhere" : "unknown";
+    if (locations !== steps.at(-1)) steps.push(locations);
   }
   return steps.slice(steps.findIndex((step) => step !== "unknown"));
 }

@@ -189,10 +189,10 @@ test("turns: an idle task does not wait for a candidate whose host has just got 
   for (let seed = 1; seed <= 4; seed += 1) {
     await using world = createWorld(seed);
     const scrub = defineTask({ name: "scrub", when: "idle", run: () => {} });
-    let hasRoom = true;
-    const busy = { idle: { probe: () => hasRoom } };
+    let hasHeadroom = true;
+    const busy = { idle: { probe: () => hasHeadroom } };
     await start(world, [scrub], [busy, busy, busy, {}]);
-    hasRoom = false;
+    hasHeadroom = false;
     await world.clock.advance(5_000);
     const task = await scrub.delay();
     await world.clock.advance(250);

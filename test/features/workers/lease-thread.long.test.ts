@@ -13,8 +13,8 @@ import { makeDirectory } from "../../stores/embedded/directory.ts";
 const RUNTIME = { clock: systemClock, random: systemRandom };
 
 async function setup() {
-  const place = await makeDirectory();
-  const store = await openStore(`embedded:${place.directory}`);
+  const folder = await makeDirectory();
+  const store = await openStore(`embedded:${folder.directory}`);
   const threads: Thread[] = [];
   const keepers: LeaseKeeper[] = [];
   const note = (thread: Thread) => threads.push(thread);
@@ -24,7 +24,7 @@ async function setup() {
     process.off("worker", note);
     await Promise.all(keepers.map((keeper) => keeper.stop()));
     await store.close();
-    await place[Symbol.asyncDispose]();
+    await folder[Symbol.asyncDispose]();
   });
   const keep = async (blockedKey?: string) => {
     const keeper = await startLeaseKeeper(new PassingStore(store), RUNTIME);

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { del, put } from "../../../src/store/part.ts";
 import { batched } from "../../../src/task/define/batch.ts";
-import { handRange, taskKey } from "../../../src/task/keys/keyspace.ts";
+import { inFlightRange, taskKey } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { defineHeldTask, defineQuickTask } from "../../support/tasks.ts";
@@ -118,7 +118,7 @@ test("rescue: a task that its worker had taken twice is found in two hands and p
   await world.until(() => calls.length === 2);
   calls.find(({ input }) => input === "b")?.end.reject(new Error("first"));
   await world.until(() => calls.length === 3);
-  expect((await world.store.range(handRange())).entries).toHaveLength(2);
+  expect((await world.store.range(inFlightRange())).entries).toHaveLength(2);
   using rescued = noteEvents("etask:task:rescued");
   await (await world.app([defineQuickTask("other")])).createWorker().start();
   await world.clock.settle();
@@ -175,7 +175,7 @@ test("rescue: a task that has cost three workers fails and says which", async ()
     error: { code: "WORKER_LOST", message: expect.stringContaining(ids[2] ?? "?") as string },
   });
   expect((await handle.state()).attempt).toBe(3);
-  expect((await world.store.range(handRange())).entries).toEqual([]);
+  expect((await world.store.range(inFlightRange())).entries).toEqual([]);
 });
 
 test("rescue: a task that ends the Beat together with each worker fails too", async () => {
@@ -242,10 +242,10 @@ test("rescue: a damaged hand or state does not keep the others from being rescue
     await producer.enqueue("held", 1, { id });
     await world.until(() => calls.some(({ ctx }) => ctx.id === id));
   }
-  const [hand] = (await world.store.range(handRange())).entries;
+  const [inFlight] = (await world.store.range(inFlightRange())).entries;
   const garbage = Buffer.from("{");
   await world.store.commit([
-    { guards: [], writes: [put(hand?.key ?? "", garbage), put("hand/x", garbage)] },
+    { guards: [], writes: [put(inFlight?.key ?? "", garbage), put("hand/x", garbage)] },
     { guards: [], writes: [put(taskKey("b", "state"), garbage)] },
   ]);
   using rescued = noteEvents("etask:task:rescued");

@@ -7,8 +7,8 @@ import { createWorld } from "../../support/world.ts";
 
 const BUG = new TypeError("total is not a function");
 
-/** A saga that waits for ten seconds when a deploy breaks it at `place`. */
-async function brokenAt(place: string, options: DelayOptions = {}, error: Error = BUG) {
+/** A saga that waits for ten seconds when a deploy breaks it at `location`. */
+async function brokenAt(location: string, options: DelayOptions = {}, error: Error = BUG) {
   const world = createWorld();
   const calls: string[] = [];
   const code = { brokenAt: "", replays: [] as number[] };
@@ -40,7 +40,7 @@ async function brokenAt(place: string, options: DelayOptions = {}, error: Error 
   await world.drive(app.createWorker({ awake: 0 }).start());
   const handle = await world.drive(order.delay("anna", options));
   await world.clock.advance("1s");
-  code.brokenAt = place;
+  code.brokenAt = location;
   await world.clock.advance("15s");
   const why = async () => (await app.tasks.why(handle.id)).reasons[0];
   const view = () => app.tasks.get(handle.id);
@@ -50,8 +50,8 @@ async function brokenAt(place: string, options: DelayOptions = {}, error: Error 
 
 test.each(["schema", "start", "middle", "race", "step type"])(
   "bad deploy: a bug in the %s pauses a saga, and the rollback resumes it",
-  async (place) => {
-    await using saga = await brokenAt(place);
+  async (location) => {
+    await using saga = await brokenAt(location);
     expect(await saga.why()).toMatchObject({ code: "replay-failed" });
     saga.code.brokenAt = "";
     expect(await saga.world.drive(saga.handle.result())).toBe("packed");
@@ -103,8 +103,8 @@ test.each(["cancelled", "failed"])(
 test.each([
   ["a FinalError", "middle", new FinalError("withdrawn")],
   ["an error at a new point", "end", BUG],
-])("bad deploy: %s ends the workflow", async (_, place, error) => {
-  await using saga = await brokenAt(place, {}, error);
+])("bad deploy: %s ends the workflow", async (_, location, error) => {
+  await using saga = await brokenAt(location, {}, error);
   expect(await saga.view()).toMatchObject({ state: "failed", error: { message: error.message } });
   expect(saga.calls).toEqual(["charge", "refund"]);
 });

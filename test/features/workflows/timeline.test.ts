@@ -4,7 +4,7 @@ import { createApp, defineSignal, defineTask, snooze } from "../../../src/index.
 import { prefixRange } from "../../../src/store/range.ts";
 import { tryViews } from "../../../src/task/steps/step-tries.ts";
 import { createWorld } from "../../support/world.ts";
-import { makePlace } from "../cli/command.ts";
+import { makeSandbox } from "../cli/command.ts";
 import { withinAt } from "../cli/within.ts";
 
 const retry = { attempts: 3, backoff: "constant", delay: "10s" } as const;
@@ -127,9 +127,9 @@ test("actions: each is in the commit of its effect, is bounded, and goes with th
 test("actions: commands record the system's user, also for many tasks", {
   tags: "long",
 }, async () => {
-  await using place = await makePlace();
-  await place.within((app) => app.tasks.enqueue("x", 1, { id: "a" }));
-  const run = (line: string) => withinAt(place.store, "tasks", ...line.split(" "));
+  await using sandbox = await makeSandbox();
+  await sandbox.within((app) => app.tasks.enqueue("x", 1, { id: "a" }));
+  const run = (line: string) => withinAt(sandbox.store, "tasks", ...line.split(" "));
   for (const line of [
     "edit --all --priority 1 --reason late",
     "signal a go --by ops",
@@ -147,16 +147,16 @@ test("actions: commands record the system's user, also for many tasks", {
 test("tries: the command lists them, and counts those that are not kept", {
   tags: "long",
 }, async () => {
-  await using place = await makePlace();
+  await using sandbox = await makeSandbox();
   const often = { retry: { ...retry, attempts: 15, delay: 2 } };
   const flow = defineTask({
     name: "flow",
     run: (_, ctx) => ctx.step("own", failsBefore(15), often),
   });
-  await using app = await createApp({ store: place.store, tasks: [flow], logger: false });
+  await using app = await createApp({ store: sandbox.store, tasks: [flow], logger: false });
   await app.createWorker().start();
   await (await flow.delay(undefined, { id: "f" })).result();
-  expect((await withinAt(place.store, "tasks", "tree", "f")).stdout).toMatch(
+  expect((await withinAt(sandbox.store, "tasks", "tree", "f")).stdout).toMatch(
     /15 tries\n.*try 1 {2}failed .*no 1; pause of 2ms.*\n.*4 more, no longer kept\n.*try 6 /,
   );
 });

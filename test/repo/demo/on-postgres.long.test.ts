@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { jsonLines, makePlace } from "../../features/cli/command.ts";
+import { jsonLines, makeSandbox } from "../../features/cli/command.ts";
 import { SETUPS } from "../../stores/postgres/setups.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
@@ -49,16 +49,16 @@ test("README: its program runs on PostgreSQL, until its workflow sleeps", async 
 });
 
 test("first program: it runs on PostgreSQL, and the dashboard shows that store", async () => {
-  await using place = await makePlace(newStoreIn(server().url));
-  await using program = startOn(place.store, compiledProgram(FIRST_PROGRAM));
+  await using sandbox = await makeSandbox(newStoreIn(server().url));
+  await using program = startOn(sandbox.store, compiledProgram(FIRST_PROGRAM));
   expect(await program.ended, program.text).toBe(0);
   expect(program.lines).toContain("Hello, world!");
-  await place.within(async ({ tasks }) => {
+  await sandbox.within(async ({ tasks }) => {
     const { items } = await tasks.list();
     expect(items).toMatchObject([{ name: "greet", state: "succeeded", result: "Hello, world!" }]);
     await tasks.enqueue("greet", { name: "nobody" });
   });
-  const dashboard = place.start("dashboard", "--port", "0", "--no-auth", "--json");
+  const dashboard = sandbox.start("dashboard", "--port", "0", "--no-auth", "--json");
   const [{ url } = {}] = jsonLines(await dashboard.line("stdout", (it) => it.includes("http://")));
   const overview = await fetch(new URL("api/overview", String(url)));
   expect(await overview.json()).toMatchObject({ waiting: 1, running: 0, failed: 0 });
@@ -67,15 +67,15 @@ test("first program: it runs on PostgreSQL, and the dashboard shows that store",
 });
 
 test("doctor: it finds nothing wrong with a store on PostgreSQL, nor does its selftest", async () => {
-  await using place = await makePlace(newStoreIn(server().url));
+  await using sandbox = await makeSandbox(newStoreIn(server().url));
   await using app = await createApp({
-    store: place.store,
+    store: sandbox.store,
     tasks: [defineTask({ name: "idle", run() {} })],
   });
   await using worker = app.createWorker();
   await worker.start();
   const doctor = async (...args: string[]) => {
-    const { code, stdout, stderr } = await place.etaskWith({}, "doctor", "--json", ...args);
+    const { code, stdout, stderr } = await sandbox.etaskWith({}, "doctor", "--json", ...args);
     expect(jsonLines(stdout).filter(({ level }) => level !== "ok")).toEqual([]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     return stdout;

@@ -45,15 +45,15 @@ export function requireRoot(): void {
 
 /** What a Dockerfile makes, without Docker. Instructions that have no effect here are ignored. */
 export class Image implements AsyncDisposable {
-  readonly #place: string;
+  readonly #location: string;
   readonly #env: Record<string, string> = {};
   readonly #volumes: string[] = [];
   #folder = "/";
   #user = "root";
   #command: readonly string[] = [];
 
-  private constructor(place: string) {
-    this.#place = place;
+  private constructor(location: string) {
+    this.#location = location;
   }
 
   /** Follows the Dockerfile of a folder. Rejects with what a command said when it fails. */
@@ -83,21 +83,21 @@ export class Image implements AsyncDisposable {
 
   async #begin(): Promise<void> {
     for (const folder of ["upper/etc", "work", "root"]) {
-      await mkdir(join(this.#place, folder), { recursive: true });
+      await mkdir(join(this.#location, folder), { recursive: true });
     }
     for (const [file, entry] of [
       ["passwd", `node:x:${NODE_USER}:${NODE_USER}::/home/node:/bin/sh\n`],
       ["group", `node:x:${NODE_USER}:\n`],
     ] as const) {
       const known = await readFile(join("/etc", file), "utf8");
-      await writeFile(join(this.#place, "upper/etc", file), entry + known);
+      await writeFile(join(this.#location, "upper/etc", file), entry + known);
     }
   }
 
   /** The shell finds the files, and tar leaves out what `.dockerignore` names. */
   async #copy(context: string, rest: string): Promise<void> {
     const words = rest.split(/\s+/);
-    const target = join(this.#place, "upper", this.#folder, words.pop() ?? "");
+    const target = join(this.#location, "upper", this.#folder, words.pop() ?? "");
     await mkdir(target, { recursive: true });
     const pack = `tar --exclude-from=.dockerignore -cf - ${words.join(" ")}`;
     const script = `set -e; ${pack} | tar --no-same-owner --no-overwrite-dir -xf - -C "$0"`;
@@ -106,7 +106,7 @@ export class Image implements AsyncDisposable {
 
   async #run(command: readonly string[]): Promise<void> {
     const env = Object.entries(this.#env).map(([key, value]) => `${key}=${value}`);
-    const args = ["--mount", "--pid", "--fork", "sh", "-c", ENTER, "sh", this.#place, "rw"];
+    const args = ["--mount", "--pid", "--fork", "sh", "-c", ENTER, "sh", this.#location, "rw"];
     const all = [...args, this.#user, this.#folder, "/usr/bin/env", ...env, ...command];
     await expectDone(runIn("/", "unshare", all, BUILD_MS_MAX));
   }
@@ -114,7 +114,7 @@ export class Image implements AsyncDisposable {
   /** Starts the image's command, with a root that cannot be changed and a network of its own. */
   async start(): Promise<Container> {
     const env = { PATH: process.env.PATH ?? "", HOME: "/tmp", ...this.#env };
-    const enter = ["sh", "-c", ENTER, "sh", this.#place, "ro", this.#user, this.#folder];
+    const enter = ["sh", "-c", ENTER, "sh", this.#location, "ro", this.#user, this.#folder];
     const child = spawn(
       "unshare",
       ["--mount", "--pid", "--net", "--fork", "--kill-child", ...enter, ...this.#command],
@@ -124,7 +124,7 @@ export class Image implements AsyncDisposable {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return rm(this.#place, { recursive: true, force: true });
+    return rm(this.#location, { recursive: true, force: true });
   }
 }
 

@@ -62,15 +62,15 @@ test(
   "deploy: Kubernetes takes the manifests, and knows every word of them",
   async () => {
     const programs = await findJudges();
-    const place = await mkdtemp(join(tmpdir(), "etask-judged-"));
+    const folder = await mkdtemp(join(tmpdir(), "etask-judged-"));
     try {
       await using api = await startKubernetesApi(programs);
-      const ready = async () => (await api.kubectl(place, "get", "--raw", "/readyz")).stdout;
+      const ready = async () => (await api.kubectl(folder, "get", "--raw", "/readyz")).stdout;
       await expect.poll(ready, { interval: 1_000 }).toBe("ok");
-      await writeFile(join(place, "keda.json"), JSON.stringify(SCALED_OBJECT));
-      const known = await api.kubectl(place, "apply", "-f", "keda.json");
+      await writeFile(join(folder, "keda.json"), JSON.stringify(SCALED_OBJECT));
+      const known = await api.kubectl(folder, "apply", "-f", "keda.json");
       expect(known, known.stderr).toMatchObject({ code: 0 });
-      await api.kubectl(place, "wait", "--for=condition=established", "crd/scaledobjects.keda.sh");
+      await api.kubectl(folder, "wait", "--for=condition=established", "crd/scaledobjects.keda.sh");
 
       const judge = ["apply", "--dry-run=server", "--validate=strict", "-f"];
       const judged = await api.kubectl(FOLDER, ...judge, "kubernetes");
@@ -78,11 +78,11 @@ test(
       expect(judged.stdout.trim().split("\n")).toHaveLength(4);
 
       const worker = textOf("examples/deploy/kubernetes/worker.yaml");
-      await writeFile(join(place, "worker.yaml"), worker.replace("livenessProbe", "liveProbe"));
-      const refused = await api.kubectl(place, ...judge, "worker.yaml");
+      await writeFile(join(folder, "worker.yaml"), worker.replace("livenessProbe", "liveProbe"));
+      const refused = await api.kubectl(folder, ...judge, "worker.yaml");
       expect(refused.stderr).toContain("liveProbe");
     } finally {
-      await rm(place, { recursive: true, force: true });
+      await rm(folder, { recursive: true, force: true });
     }
   },
   JUDGED_MS_MAX,

@@ -26,19 +26,19 @@ export interface KubernetesApi extends AsyncDisposable {
 
 /** Starts one on the loopback address, from the programs in a folder. */
 export async function startKubernetesApi(programs: string): Promise<KubernetesApi> {
-  const place = await mkdtemp(join(tmpdir(), "etask-kubernetes-"));
+  const directory = await mkdtemp(join(tmpdir(), "etask-kubernetes-"));
   const etcd = await startEtcd();
   const port = await freePort();
-  const key = join(place, "accounts.key");
+  const key = join(directory, "accounts.key");
   const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2_048 });
   await writeFile(key, privateKey.export({ type: "pkcs1", format: "pem" }));
-  await writeFile(join(place, "tokens"), "token,tester,1,system:masters\n");
+  await writeFile(join(directory, "tokens"), "token,tester,1,system:masters\n");
   const flags = {
     "etcd-servers": `http://${etcd.endpoint.host}:${etcd.endpoint.port}`,
     "bind-address": "127.0.0.1",
     "secure-port": port,
-    "cert-dir": place,
-    "token-auth-file": join(place, "tokens"),
+    "cert-dir": directory,
+    "token-auth-file": join(directory, "tokens"),
     "service-account-issuer": "https://127.0.0.1",
     "service-account-key-file": key,
     "service-account-signing-key-file": key,
@@ -56,7 +56,7 @@ export async function startKubernetesApi(programs: string): Promise<KubernetesAp
       server.kill("SIGKILL");
       await ended;
       await etcd.stop();
-      await rm(place, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
 }

@@ -25,12 +25,12 @@ export interface Program {
  * `// tasks.ts` is that file, so that others of its page can import it; the rest is numbered.
  */
 export async function writeProject(pages: readonly Page[]): Promise<Project> {
-  const place = await mkdtemp(join(tmpdir(), "etask-docs-"));
-  const folder = join(place, "project");
+  const directory = await mkdtemp(join(tmpdir(), "etask-docs-"));
+  const folder = join(directory, "project");
   await mkdir(join(folder, "node_modules"), { recursive: true });
   await symlink(ROOT, join(folder, "node_modules", "etask"));
   // What else the programs import is found one folder higher.
-  await symlink(join(ROOT, "node_modules"), join(place, "node_modules"));
+  await symlink(join(ROOT, "node_modules"), join(directory, "node_modules"));
   const config = {
     extends: join(ROOT, "tsconfig.json"),
     // `await using app` may stand there for its end alone.
@@ -48,7 +48,7 @@ export async function writeProject(pages: readonly Page[]): Promise<Project> {
   return {
     folder,
     programs,
-    [Symbol.asyncDispose]: () => rm(place, { recursive: true, force: true }),
+    [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }),
   };
 }
 

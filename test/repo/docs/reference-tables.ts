@@ -95,9 +95,9 @@ export function optionsText(interfaces: string): string {
       const text = ts.getTextOfJSDocComment(comment?.comment) ?? "";
       const [first = "", ...more] = sentencesOf(text.replaceAll(/\{@link (.+?) ?\}/g, "`$1`"));
       if (first === "") throw new Error(`The option ${member.name.text} has no comment.`);
-      const place = wanted.includes("TaskOptions") ? placeOf(member.name.text) : "";
+      const location = wanted.includes("TaskOptions") ? locationOf(member.name.text) : "";
       const said = [first, ...more.filter((each) => each.startsWith("Default"))];
-      return [`- \`${member.name.text}\`${place}: ${said.join(" ")}`];
+      return [`- \`${member.name.text}\`${location}: ${said.join(" ")}`];
     }),
   );
   return lines.join("\n");
@@ -161,7 +161,7 @@ export function waysText(): string {
   ].join("\n");
 }
 
-function placeOf(option: string): string {
+function locationOf(option: string): string {
   if (!TASK_OPTIONS.includes(option)) return " (`delay` only)";
   return DELAY_OPTIONS.includes(option) ? "" : " (definition only)";
 }

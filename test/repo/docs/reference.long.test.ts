@@ -21,17 +21,17 @@ async function deadLinks(site: string): Promise<readonly string[]> {
     .filter((path) => path.endsWith(".html"))
     .map(async (path) => [path, await readFile(join(site, path), "utf8")] as const);
   const pages = new Map(await Promise.all(texts));
-  const places = new Map(
+  const locations = new Map(
     [...pages].map(([path, text]) => [path, new Set(attributesOf(text, "id"))]),
   );
   return [...pages].flatMap(([page, text]) =>
     [...attributesOf(text, "href"), ...attributesOf(text, "src")]
       .filter((link) => !/^[a-z]+:/.test(link))
       .filter((link) => {
-        const [path = "", place = ""] = link.split("#").map(decodeURIComponent);
+        const [path = "", location = ""] = link.split("#").map(decodeURIComponent);
         const target = path === "" ? page : join(dirname(page), path);
-        const there = places.get(target);
-        return there ? place !== "" && !there.has(place) : !existsSync(join(site, target));
+        const there = locations.get(target);
+        return there ? location !== "" && !there.has(location) : !existsSync(join(site, target));
       })
       .map((link) => `${page}: ${link}`),
   );

@@ -20,8 +20,8 @@ Object.defineProperty(process, "platform", {
 
 if (!existsSync("/proc/self")) {
   const folders = (process.env.PATH ?? "").split(delimiter);
-  const places = folders.map((folder) => join(folder, "node"));
-  if (!isAbsolute(process.execPath)) process.execPath = places.find(existsSync) ?? "node";
+  const locations = folders.map((folder) => join(folder, "node"));
+  if (!isAbsolute(process.execPath)) process.execPath = locations.find(existsSync) ?? "node";
   const rss = () => process.resourceUsage().maxRSS * 1_024;
   const heap = { heapTotal: 0, heapUsed: 0, external: 0, arrayBuffers: 0 };
   process.memoryUsage = Object.assign(() => ({ rss: rss(), ...heap }), { rss });

@@ -37,10 +37,10 @@ test("a Mac's tests pass: no /proc, bash as sh, tools without GNU's options, /tm
       "a namespace for mounts is missing; run the tests as root on Linux",
     );
   }
-  const place = await mkdtemp(join(tmpdir(), "etask-mac-"));
+  const folder = await mkdtemp(join(tmpdir(), "etask-mac-"));
   try {
     const vitest = [join(ROOT, "node_modules/vitest/vitest.mjs"), "run", "--no-color", "-t", NAMES];
-    const program = ["bash", fileOf("enter.sh"), place, process.execPath, ...vitest, ...FILES];
+    const program = ["bash", fileOf("enter.sh"), folder, process.execPath, ...vitest, ...FILES];
     const { PATH, HOME } = process.env;
     const env = { PATH, HOME, NODE_OPTIONS: `--import=${fileOf("like-mac.mjs")}` };
     const options = { cwd: ROOT, env, maxBuffer: 2 ** 26, timeout: MS_MAX };
@@ -49,6 +49,6 @@ test("a Mac's tests pass: no /proc, bash as sh, tools without GNU's options, /tm
     const count = FILES.length + FILES.filter((path) => TAGGED.includes(path)).length;
     expect(stdout).toMatch(new RegExp(`Test Files +${count} passed`));
   } finally {
-    await rm(place, { recursive: true, force: true });
+    await rm(folder, { recursive: true, force: true });
   }
 });

@@ -90,8 +90,8 @@ describe("what is in the package", () => {
   test("nothing tells of the place where it was made", async () => {
     const local = [resolve(ROOT), homedir(), "file://", "/tmp/"];
     for (const [path, text] of await files()) {
-      for (const place of local.filter((each) => each.length > 1)) {
-        expect([path, text.includes(place)]).toEqual([path, false]);
+      for (const location of local.filter((each) => each.length > 1)) {
+        expect([path, text.includes(location)]).toEqual([path, false]);
       }
     }
   });

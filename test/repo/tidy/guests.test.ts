@@ -139,7 +139,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "why/why-queue",
   ],
   backend: ["task-tree", "open-undos", "deposited", "stream-reader", "task-history"],
-  host: ["room/idle-room"],
+  host: ["headroom/node-headroom"],
   schedule: ["edit-schedule", "resolve-schedule", "schedule-view"],
   worker: [
     "run/standalone",

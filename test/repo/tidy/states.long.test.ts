@@ -28,8 +28,8 @@ test("tidy: only the constructors make or copy a task's state", () => {
   };
   const findings = paths.flatMap((path) => {
     const tree = program.getSourceFile(path) as ts.SourceFile;
-    const places = nodesIn(tree).filter(makesState);
-    return places.map((node) => `${relative(ROOT, path)}:${lineOf(tree, node)}: use ${HOME}`);
+    const locations = nodesIn(tree).filter(makesState);
+    return locations.map((node) => `${relative(ROOT, path)}:${lineOf(tree, node)}: use ${HOME}`);
   });
   expect(findings).toEqual([]);
 });

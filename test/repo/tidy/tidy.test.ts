@@ -88,13 +88,13 @@ function at(source: Source, node: ts.Node): string {
 /**
  * The name of a path's place in {@link FLOORS}: its folder, or "app" for what joins the folders.
  */
-function placeOf(path: string): string {
+function folderOf(path: string): string {
   const [, folder = "", file] = path.split("/");
   return file === undefined ? "app" : folder;
 }
 
 function floorOf(path: string): number {
-  return FLOORS.findIndex((floor) => floor.includes(placeOf(path)));
+  return FLOORS.findIndex((floor) => floor.includes(folderOf(path)));
 }
 
 /** `a.b` for a property access of a plain name, and plain names that are called or constructed. */
@@ -129,7 +129,7 @@ test("tidy: a folder imports lower floors only, and siblings do not import each 
     const floor = floorOf(source.path);
     if (floor === -1) return [`${source.path} is on no floor`];
     return importsOf(source)
-      .filter(({ local, target }) => local && placeOf(target) !== placeOf(source.path))
+      .filter(({ local, target }) => local && folderOf(target) !== folderOf(source.path))
       .filter(({ target }) => !(target.startsWith("src/") && floorOf(target) < floor))
       .map(({ line, target }) => `${source.path}:${line} imports ${target}`);
   });
@@ -137,14 +137,16 @@ test("tidy: a folder imports lower floors only, and siblings do not import each 
 });
 
 test("tidy: the rooms of a folder import each other one way", () => {
-  const roomOf = (path: string) => /^src\/[^/]+\/[^/]+(?=\/)/.exec(path)?.[0];
+  const subfolderOf = (path: string) => /^src\/[^/]+\/[^/]+(?=\/)/.exec(path)?.[0];
   const edges = new Map<string, string[]>();
   for (const source of product) {
-    const room = roomOf(source.path);
-    if (room === undefined) continue;
-    const others = importsOf(source).flatMap(({ target }) => roomOf(target) ?? []);
-    const beside = others.filter((other) => other !== room && placeOf(other) === placeOf(room));
-    edges.set(room, [...(edges.get(room) ?? []), ...beside]);
+    const subfolder = subfolderOf(source.path);
+    if (subfolder === undefined) continue;
+    const others = importsOf(source).flatMap(({ target }) => subfolderOf(target) ?? []);
+    const beside = others.filter(
+      (other) => other !== subfolder && folderOf(other) === folderOf(subfolder),
+    );
+    edges.set(subfolder, [...(edges.get(subfolder) ?? []), ...beside]);
   }
   expectNone(cyclesIn(edges).map((cycle) => cycle.join(" <-> ")));
 });

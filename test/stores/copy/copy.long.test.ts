@@ -9,7 +9,7 @@ import { installSql } from "../../../src/store/postgres/sql/install.ts";
 import type { PostgresLocation } from "../../../src/store/postgres/url.ts";
 import { pagesOf, prefixRange } from "../../../src/store/range.ts";
 import { parseStoreUrl } from "../../../src/store/store-url.ts";
-import { jsonLines, makePlace } from "../../features/cli/command.ts";
+import { jsonLines, makeSandbox } from "../../features/cli/command.ts";
 import { withinOn, withinTerminal } from "../../features/cli/within.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { HANG_MS } from "../../support/hang.ts";
@@ -38,10 +38,10 @@ async function openPrevious(store: string) {
 
 /** A folder with tasks, and the URL of a schema that does not exist. */
 async function openPair(tasks = 3) {
-  const place = await makePlace();
+  const sandbox = await makeSandbox();
   const inputs = Array.from({ length: tasks }, (_, n) => n);
-  await place.within((app) => Promise.all(inputs.map((n) => app.tasks.enqueue("mail", n))));
-  return Object.assign(place, { from: place.store, to: newStoreIn(server().url) });
+  await sandbox.within((app) => Promise.all(inputs.map((n) => app.tasks.enqueue("mail", n))));
+  return Object.assign(sandbox, { from: sandbox.store, to: newStoreIn(server().url) });
 }
 
 /** All entries but `meta`, whose revision the mark changes. */

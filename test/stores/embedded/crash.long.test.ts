@@ -22,7 +22,7 @@ const STUFFED = compiledProgram(new URL("../../../chaos/crash/stuffed.ts", impor
 const KILLS = extent(8, 26);
 const COMMITS_MIN = extent(24, 100);
 
-async function makePlace() {
+async function makeSandbox() {
   const directory = await mkdtemp(join(tmpdir(), "etask-crash-"));
   return {
     directory,
@@ -44,15 +44,15 @@ function writeWithin(blocks: number, directory: string) {
 
 describe("an embedded store whose processes are killed", () => {
   test("holds what they were told is on disk, nothing by halves, and opens at once", async () => {
-    await using place = await makePlace();
-    const report = await tryKills({ directory: place.directory, seed: 1, times: KILLS });
+    await using sandbox = await makeSandbox();
+    const report = await tryKills({ directory: sandbox.directory, seed: 1, times: KILLS });
     assert.deepEqual(report.wrong, []);
     assert.ok(report.commits > COMMITS_MIN, `${report.commits}`);
   });
 
   test("is found to have lost something when it has", async () => {
-    await using place = await makePlace();
-    const directory = join(place.directory, "store");
+    await using sandbox = await makeSandbox();
+    const directory = join(sandbox.directory, "store");
     spawnSync(process.execPath, [WRITER, directory, "w", "3"]);
     assert.deepEqual(await examine(directory, new Map([["w-0", 3]])), []);
     assert.deepEqual(await examine(directory, new Map([["w-0", 4]])), [
@@ -66,8 +66,8 @@ describe("an embedded store whose processes are killed", () => {
 
 describe("the pages of an embedded store's file", () => {
   test("have one use each, and it is found out when one has two", async () => {
-    await using place = await makePlace();
-    const directory = join(place.directory, "store");
+    await using sandbox = await makeSandbox();
+    const directory = join(sandbox.directory, "store");
     spawnSync(process.execPath, [WRITER, directory, "w", "40"]);
     const path = join(directory, DATA_FILE);
     assert.deepEqual(wrongPages(path), []);
@@ -93,8 +93,8 @@ function tableRecord(file: Buffer, name: string): Buffer {
 
 describe("an embedded store whose power fails", () => {
   test("holds what was said to be on disk, whichever of the other pages survive", async () => {
-    await using place = await makePlace();
-    const { directory } = place;
+    await using sandbox = await makeSandbox();
+    const { directory } = sandbox;
     if (!(await canTrace())) {
       throw new MissingProgram(
         "strace",
@@ -146,8 +146,8 @@ describe("an embedded store whose power fails", () => {
 
 describe("an embedded store whose disk is full", () => {
   test("says so, loses nothing, and goes on when there is room", async () => {
-    await using place = await makePlace();
-    const directory = join(place.directory, "store");
+    await using sandbox = await makeSandbox();
+    const directory = join(sandbox.directory, "store");
     const { stdout, stderr, status } = writeWithin(2_000, directory);
     assert.equal(status, 1);
     assert.match(stderr, /StoreFullError: The disk of the embedded store is full/);
@@ -159,23 +159,23 @@ describe("an embedded store whose disk is full", () => {
   });
 
   test("goes on in the same process after many refusals, of large writes too", async () => {
-    await using place = await makePlace();
-    const args = [STUFFED, join(place.directory, "store"), "10"];
+    await using sandbox = await makeSandbox();
+    const args = [STUFFED, join(sandbox.directory, "store"), "10"];
     const { signal, status, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
     assert.deepEqual([signal, status], [null, 0], stderr);
   });
 
   test("says so also when the last write had room for a part", async () => {
-    await using place = await makePlace();
+    await using sandbox = await makeSandbox();
     // Not a whole number of pages.
-    const { stderr, status } = writeWithin(2_001, join(place.directory, "store"));
+    const { stderr, status } = writeWithin(2_001, join(sandbox.directory, "store"));
     assert.equal(status, 1);
     assert.match(stderr, /StoreFullError: The disk of the embedded store is full/);
   });
 
   test("and that is new there is refused instead of ending the process", async () => {
-    await using place = await makePlace();
-    const directory = join(place.directory, "store");
+    await using sandbox = await makeSandbox();
+    const directory = join(sandbox.directory, "store");
     const { stdout, stderr, status } = writeWithin(64, directory);
     assert.deepEqual([stdout, status], ["", 1]);
     assert.match(stderr, /StoreRefusedError: .* has a file size limit that is too low/);

@@ -4,14 +4,14 @@ import { makeDirectory } from "./directory.ts";
 import { Program } from "./processes.ts";
 
 test("embedded store: who gives up on a locked one asks again, and the task is made once", async () => {
-  await using place = await makeDirectory();
+  await using folder = await makeDirectory();
   const task = defineTask({ name: "double", run: (n: number) => 2 * n });
   await using app = await createApp({
-    store: `embedded:${place.directory}`,
+    store: `embedded:${folder.directory}`,
     tasks: [task],
     logger: false,
   });
-  await using holder = new Program("hold", place.directory, "600000");
+  await using holder = new Program("hold", folder.directory, "600000");
   await holder.said(1);
   const error = await task.delay(21, {}, { timeout: "100ms" }).catch((thrown) => thrown);
   expect(error).toMatchObject({ code: "STORE_UNAVAILABLE", applied: "unknown" });

@@ -32,9 +32,9 @@ const FIRST = spawnSync("unshare", [...AS_FIRST, "true"]).status === 0;
 
 describe("embedded store, processes that end", () => {
   test("an exit waits for the lock that another process holds, but not for ever, nor in a container", async () => {
-    await using place = await makeDirectory();
+    await using folder = await makeDirectory();
     await using other = await makeDirectory();
-    await using leaver = new Program("exitLocked", place.directory, "30000");
+    await using leaver = new Program("exitLocked", folder.directory, "30000");
     if (FIRST) {
       const program = compiledProgram(new URL("./program.ts", import.meta.url));
       const args = [...AS_FIRST, process.execPath, program, "exitLocked", other.directory, "30000"];
@@ -50,9 +50,9 @@ describe("embedded store, processes that end", () => {
   test.each(Object.entries(THREADS))(
     "a process exits well while a thread %s",
     async (_, thread) => {
-      await using place = await makeDirectory();
+      await using folder = await makeDirectory();
       for (let times = 0; times < EXITS; times++) {
-        const args = [THREAD_ALONE, place.directory, thread];
+        const args = [THREAD_ALONE, folder.directory, thread];
         const { status, signal } = spawnSync(process.execPath, args, { timeout: HANG_MS });
         assert.equal(signal ?? status, 0, `the exit number ${times + 1}`);
       }
@@ -62,9 +62,9 @@ describe("embedded store, processes that end", () => {
 
 describe("embedded store, processes that open it", () => {
   test("what was committed stays while others open and close the store", async () => {
-    await using place = await makeDirectory(MEMORY);
-    await using store = await openEmbeddedStore({ ...place, inline: true });
-    const openers = [1, 2].map(() => new Program("reopen", place.directory, OPENINGS));
+    await using folder = await makeDirectory(MEMORY);
+    await using store = await openEmbeddedStore({ ...folder, inline: true });
+    const openers = [1, 2].map(() => new Program("reopen", folder.directory, OPENINGS));
     let opening = true;
     const codes = Promise.all(openers.map((opener) => opener.ended())).finally(() => {
       opening = false;
@@ -80,10 +80,10 @@ describe("embedded store, processes that open it", () => {
   });
 
   test("a store opens while the last process that had it open closes it", async () => {
-    await using place = await makeDirectory(MEMORY);
+    await using folder = await makeDirectory(MEMORY);
     const openers = Array.from(
       { length: 4 },
-      () => new Program("reopen", place.directory, OPENINGS),
+      () => new Program("reopen", folder.directory, OPENINGS),
     );
     assert.deepEqual(await Promise.all(openers.map((opener) => opener.ended())), [0, 0, 0, 0]);
   });

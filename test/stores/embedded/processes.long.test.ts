@@ -61,8 +61,8 @@ async function assertIntact(store: EmbeddedStore): Promise<Map<string, [Revision
 
 describe("embedded store, several processes", () => {
   test("guarded increments of four processes lose no update", async () => {
-    await using place = await makeDirectory();
-    await using store = await openEmbeddedStore(place);
+    await using folder = await makeDirectory();
+    await using store = await openEmbeddedStore(folder);
     const seen: string[] = [];
     const watching = (async () => {
       for await (const { events } of store.watch(everything, { after: 1 })) {
@@ -74,7 +74,7 @@ describe("embedded store, several processes", () => {
     })();
     const programs = Array.from(
       { length: 4 },
-      () => new Program("increment", place.directory, "100"),
+      () => new Program("increment", folder.directory, "100"),
     );
     for (const program of programs) assert.equal(await program.ended(), 0);
     await watching;
@@ -85,11 +85,11 @@ describe("embedded store, several processes", () => {
   });
 
   test("a writer that is killed again and again loses nothing that it was told is done", async () => {
-    await using place = await makeDirectory();
-    await using store = await openEmbeddedStore(place);
+    await using folder = await makeDirectory();
+    await using store = await openEmbeddedStore(folder);
     const told: string[] = [];
     for (let round = 0; round < KILLS; round++) {
-      await using program = new Program("write", place.directory, `round-${round}`);
+      await using program = new Program("write", folder.directory, `round-${round}`);
       await program.said(20 + ((round * 53) % 200));
       await program.kill();
       told.push(...program.lines);
@@ -104,32 +104,32 @@ describe("embedded store, several processes", () => {
       assert.deepEqual(found.get(key), [Number(revision), Number(bytes)], line);
     }
     await store.close();
-    await using reopened = await openEmbeddedStore(place);
+    await using reopened = await openEmbeddedStore(folder);
     assert.deepEqual(await assertIntact(reopened), found);
   });
 
   test("a process that exits amid its writes ends well and leaves the store intact", async () => {
-    await using place = await makeDirectory();
-    await using store = await openEmbeddedStore(place);
+    await using folder = await makeDirectory();
+    await using store = await openEmbeddedStore(folder);
     for (let round = 0; round < EXITS; round++) {
-      await using program = new Program("exit", place.directory, String(round * 13));
+      await using program = new Program("exit", folder.directory, String(round * 13));
       assert.equal(await program.ended(), 0);
     }
     await assertIntact(store);
   });
 
   test("a process that forgets to close ends by itself", async () => {
-    await using place = await makeDirectory();
-    await using program = new Program("leave", place.directory);
+    await using folder = await makeDirectory();
+    await using program = new Program("leave", folder.directory);
     assert.equal(await program.ended(), 0);
-    await using store = await openEmbeddedStore(place);
+    await using store = await openEmbeddedStore(folder);
     assert.notEqual(await store.get("left"), undefined);
   });
 
   test("the lease of a killed process is ended by another one, not before its time", async () => {
-    await using place = await makeDirectory();
-    await using store = await openEmbeddedStore(place);
-    await using program = new Program("lease", place.directory, "1500");
+    await using folder = await makeDirectory();
+    await using store = await openEmbeddedStore(folder);
+    await using program = new Program("lease", folder.directory, "1500");
     await program.said(1);
     // All processes of a machine have one monotonic clock.
     const since = Number(program.lines[0]);
@@ -140,10 +140,10 @@ describe("embedded store, several processes", () => {
   });
 
   test("a blocked main thread holds up neither others nor its own commits and leases", async () => {
-    await using place = await makeDirectory();
-    await using store = await openBystander(place.directory);
-    const gate = join(place.directory, "until");
-    await using program = new Program("block", place.directory, gate);
+    await using folder = await makeDirectory();
+    await using store = await openBystander(folder.directory);
+    const gate = join(folder.directory, "until");
+    await using program = new Program("block", folder.directory, gate);
     await program.said(1);
     for (let iteration = 0; iteration < 50; iteration++) {
       await store.commit([{ guards: [], writes: [put("mine", Buffer.from(String(iteration)))] }]);
@@ -158,8 +158,8 @@ describe("embedded store, several processes", () => {
   });
 
   test("thirty idle watches cost next to nothing", async () => {
-    await using place = await makeDirectory();
-    await using program = new Program("idle", place.directory, "4000");
+    await using folder = await makeDirectory();
+    await using program = new Program("idle", folder.directory, "4000");
     await program.said(1);
     const [, used, , of] = (program.lines[0] ?? "").split(" ");
     assert.ok(Number(used) < Number(of) * 0.05, program.lines[0]);

@@ -18,15 +18,15 @@ const ONE = new Uint8Array([1]);
 
 /** An inline store on a virtual clock, in a directory of its own. */
 async function setup(historyMs = 60_000) {
-  const place = await makeDirectory();
+  const folder = await makeDirectory();
   const clock = createVirtualClock();
-  const { directory } = place;
+  const { directory } = folder;
   const store = await openEmbeddedStore({ directory, inline: true, clock, historyMs });
   return {
     ...{ directory, clock, store },
     [Symbol.asyncDispose]: async () => {
       await store.close();
-      await place[Symbol.asyncDispose]();
+      await folder[Symbol.asyncDispose]();
     },
   };
 }
@@ -52,8 +52,8 @@ async function makeStore(directory: string): Promise<string> {
 
 describe("embedded store, opening", () => {
   test("a missing directory is made, for its owner alone, and opened again", async () => {
-    await using place = await makeDirectory();
-    const directory = join(place.directory, "deeper");
+    await using folder = await makeDirectory();
+    const directory = join(folder.directory, "deeper");
     const first = await openEmbeddedStore({ directory });
     assert.equal(first.url, `embedded:${directory}`);
     const at = await write(first, put("a", ONE));
@@ -72,84 +72,84 @@ describe("embedded store, opening", () => {
   });
 
   test("a path that is a file, or below one, is refused", async () => {
-    await using place = await makeDirectory();
-    await writeFile(place.directory, "");
-    await refused(place.directory, /is a file/);
-    await refused(join(place.directory, "below"), /a file as a parent/);
-    assert.equal((await readFile(place.directory)).byteLength, 0);
+    await using folder = await makeDirectory();
+    await writeFile(folder.directory, "");
+    await refused(folder.directory, /is a file/);
+    await refused(join(folder.directory, "below"), /a file as a parent/);
+    assert.equal((await readFile(folder.directory)).byteLength, 0);
   });
 
   test("a directory of something else is refused and left alone", async () => {
-    await using place = await makeDirectory();
-    await mkdir(place.directory);
-    await writeFile(join(place.directory, "thesis.tex"), "x");
-    await refused(place.directory, /thesis\.tex.*its own directory/);
-    assert.deepEqual(await readdir(place.directory), ["thesis.tex"]);
+    await using folder = await makeDirectory();
+    await mkdir(folder.directory);
+    await writeFile(join(folder.directory, "thesis.tex"), "x");
+    await refused(folder.directory, /thesis\.tex.*its own directory/);
+    assert.deepEqual(await readdir(folder.directory), ["thesis.tex"]);
   });
 
   test("a new volume is taken, with the folder that its file system has made", async () => {
-    await using place = await makeDirectory();
-    await mkdir(join(place.directory, "lost+found"), { recursive: true });
-    await using store = await openEmbeddedStore({ ...place, inline: true });
+    await using folder = await makeDirectory();
+    await mkdir(join(folder.directory, "lost+found"), { recursive: true });
+    await using store = await openEmbeddedStore({ ...folder, inline: true });
     assert.equal(await store.get("a"), undefined);
   });
 
   test("an LMDB file of another program is refused and left alone", async () => {
-    await using place = await makeDirectory();
-    await mkdir(place.directory);
-    const path = join(place.directory, "etask.mdb");
+    await using folder = await makeDirectory();
+    await mkdir(folder.directory);
+    const path = join(folder.directory, "etask.mdb");
     const foreign = open({ path, noSubdir: true });
     await foreign.put("their", "data");
     await foreign.close();
     const before = await readFile(path);
-    await refused(place.directory, /another program/);
+    await refused(folder.directory, /another program/);
     assert.ok(before.equals(await readFile(path)));
   });
 
   test.each([1, 3])("a store of format %i is refused", async (version) => {
-    await using place = await makeDirectory();
-    const path = await makeStore(place.directory);
+    await using folder = await makeDirectory();
+    const path = await makeStore(folder.directory);
     const root = open({ path, noSubdir: true, encoding: "binary" });
     const meta = root.openDB({ name: "meta", encoding: "binary", keyEncoding: "binary" });
     const format = { name: "etask embedded store", version, id: "x" };
     await meta.put(Buffer.from("format"), Buffer.from(JSON.stringify(format)));
     await root.close();
-    await refused(place.directory, new RegExp(`format ${version}; this one supports 2`));
+    await refused(folder.directory, new RegExp(`format ${version}; this one supports 2`));
   });
 
   test("a damaged file is refused, also one that was cut off anywhere", async () => {
-    await using place = await makeDirectory();
-    const path = await makeStore(place.directory);
+    await using folder = await makeDirectory();
+    const path = await makeStore(folder.directory);
     const { byteLength } = await readFile(path);
     for (const share of [0.9, 0.5, 0.1, 0.01, 0.001]) {
       await truncate(path, Math.floor(byteLength * share));
-      await refused(place.directory, /damaged/);
+      await refused(folder.directory, /damaged/);
     }
     await writeFile(path, "This is not a database. ".repeat(1_000));
-    await refused(place.directory, /first page is not an LMDB header/);
+    await refused(folder.directory, /first page is not an LMDB header/);
     await writeFile(path, new Uint8Array(100_000));
-    await refused(place.directory, /first page is not an LMDB header/);
+    await refused(folder.directory, /first page is not an LMDB header/);
   });
 
   test("a directory that may not be written is refused", async () => {
-    await using place = await makeDirectory();
-    await makeStore(place.directory);
-    await chmod(place.directory, 0o500);
+    await using folder = await makeDirectory();
+    await makeStore(folder.directory);
+    await chmod(folder.directory, 0o500);
     // Root may write anything, so it becomes somebody else.
     const program = `
       const { openEmbeddedStore } = await import("./dist/store/embedded/index.js");
       if (process.getuid() === 0) process.setuid(65534);
-      await openEmbeddedStore({ directory: ${JSON.stringify(place.directory)} })
+      await openEmbeddedStore({ directory: ${JSON.stringify(folder.directory)} })
         .catch(({ code, message }) => console.log(code, message));`;
     const command = ["--input-type=module", "-e", program];
     const { stdout } = spawnSync(process.execPath, command, { encoding: "utf8" });
-    await chmod(place.directory, 0o700);
+    await chmod(folder.directory, 0o700);
     assert.match(stdout, /^STORE_REFUSED .*is not writable/);
   });
 
   test("options out of bounds are refused before anything is made", async () => {
-    await using place = await makeDirectory();
-    const { directory } = place;
+    await using folder = await makeDirectory();
+    const { directory } = folder;
     const invalid = { code: "INVALID_OPTIONS" };
     await assert.rejects(openEmbeddedStore({ directory, historyMs: 1 }), invalid);
     await assert.rejects(openEmbeddedStore({ directory, clock: createVirtualClock() }), invalid);
@@ -157,9 +157,9 @@ describe("embedded store, opening", () => {
   });
 
   test("one process may open it many times, and close in any order", async () => {
-    await using place = await makeDirectory();
+    await using folder = await makeDirectory();
     const stores = await Promise.all(
-      [false, true, false, true].map((inline) => openEmbeddedStore({ ...place, inline })),
+      [false, true, false, true].map((inline) => openEmbeddedStore({ ...folder, inline })),
     );
     const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
     const results = await Promise.all(
@@ -188,8 +188,8 @@ describe("embedded store, opening", () => {
 
 describe("embedded store, commits and history", () => {
   test("a commit on a lost lease fails alone among those written with it", async () => {
-    await using place = await makeDirectory();
-    await using store = await openEmbeddedStore(place);
+    await using folder = await makeDirectory();
+    await using store = await openEmbeddedStore(folder);
     const commits = ["a", "b", "c"].map((key) =>
       write(store, key === "b" ? put(key, ONE, "gone") : put(key, ONE)),
     );
@@ -280,11 +280,11 @@ describe("embedded store, commits and history", () => {
   });
 
   test("a lease of an earlier boot of the machine is over", async () => {
-    await using place = await makeDirectory();
+    await using folder = await makeDirectory();
     const open = async (upMs: number) => {
       const clock = createVirtualClock();
       await clock.advance(upMs);
-      const store = await openEmbeddedStore({ ...place, inline: true, clock });
+      const store = await openEmbeddedStore({ ...folder, inline: true, clock });
       return { store, clock };
     };
     const before = await open(1_000_000);
@@ -299,8 +299,8 @@ describe("embedded store, commits and history", () => {
   });
 
   test("a slow watch and a quick one see the same while the log runs far ahead", async () => {
-    await using place = await makeDirectory();
-    await using store = await openEmbeddedStore(place);
+    await using folder = await makeDirectory();
+    await using store = await openEmbeddedStore(folder);
     const total = 12_000;
     const read = async (prefix: string, pauseMs: number) => {
       const seen: Revision[] = [];

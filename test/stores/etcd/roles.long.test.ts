@@ -8,7 +8,7 @@ import { runCompactor } from "../../../src/beat/compactor.ts";
 import { runHeartbeat } from "../../../src/beat/heartbeat.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import { ensureLayout } from "../../../src/task/records/meta.ts";
-import { jsonLines, makePlace } from "../../features/cli/command.ts";
+import { jsonLines, makeSandbox } from "../../features/cli/command.ts";
 import { type EtcdServer, type EtcdServerOptions, startEtcd } from "../../support/etcd-server.ts";
 import { createFastClock } from "../../support/fast-clock.ts";
 
@@ -54,8 +54,8 @@ async function compactUntil(url: string, factor: number, done: () => unknown): P
 }
 
 async function doctor(url: string): Promise<Record<string, unknown>[]> {
-  await using place = await makePlace(url);
-  const { code, stdout, stderr } = await place.etask("doctor", "--json");
+  await using sandbox = await makeSandbox(url);
+  const { code, stdout, stderr } = await sandbox.etask("doctor", "--json");
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   return jsonLines(stdout);
 }

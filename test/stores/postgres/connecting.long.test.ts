@@ -13,7 +13,7 @@ import { createApp, defineTask, openStore, type StoreConfig } from "../../../src
 import { serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { postgresStore } from "../../../src/store/postgres/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
-import { makePlace } from "../../features/cli/command.ts";
+import { makeSandbox } from "../../features/cli/command.ts";
 import { ROOT } from "../../repo/tidy/files.ts";
 import { CERTIFICATES, copiesOf, STRANGERS } from "../../support/certificates.ts";
 import { HANG_MS } from "../../support/hang.ts";
@@ -113,10 +113,10 @@ describe.each(SETUPS)("$name", (setup) => {
 
   test("commands, workers and isolated handlers use the configuration of --app", async () => {
     await using db = await setup.start();
-    await using place = await makePlace();
-    await writeFile(join(place.directory, "app.mjs"), appModule(withoutPassword(db.url)));
-    const etask = (...args: string[]) => place.etaskWith({}, ...args, "--app", "app.mjs");
-    place.start("worker", "--app", "app.mjs", "--concurrency", "2");
+    await using sandbox = await makeSandbox();
+    await writeFile(join(sandbox.directory, "app.mjs"), appModule(withoutPassword(db.url)));
+    const etask = (...args: string[]) => sandbox.etaskWith({}, ...args, "--app", "app.mjs");
+    sandbox.start("worker", "--app", "app.mjs", "--concurrency", "2");
     expect((await etask("enqueue", "outer", "--wait")).stdout).toContain("from the inner task");
     expect((await etask("tasks", "list")).stdout).toContain("outer");
     const { stdout } = await etask("doctor");

@@ -1,7 +1,7 @@
 /** Findings and errors on servers that a provider or a proxy has set up. */
 import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { makePlace } from "../../features/cli/command.ts";
+import { makeSandbox } from "../../features/cli/command.ts";
 import { startPgpool } from "../../support/pgpool.ts";
 import { type Settings, startPostgres } from "../../support/postgres-server.ts";
 
@@ -10,8 +10,8 @@ test.each<[string, Settings, boolean]>([
   ["is no finding on Neon", { "neon.timeline_id": "0".repeat(32) }, false],
 ])("fsync = off %s", async (_, settings, isError) => {
   await using server = await startPostgres({ ...settings, fsync: "off" });
-  await using place = await makePlace(server.url);
-  const { code, stdout } = await place.etask("doctor");
+  await using sandbox = await makeSandbox(server.url);
+  const { code, stdout } = await sandbox.etask("doctor");
   expect([code, stdout.includes("fsync is off")]).toEqual([isError ? 1 : 0, isError]);
 });
 
@@ -26,8 +26,8 @@ test("behind Pgpool's load balancing, the error names the cause, and its advice 
     (error: Error) => error.message,
   );
   expect(refusal).toMatch(/answered from a replica.* In pgpool.conf, set: /);
-  await using place = await makePlace(balancing.url);
-  const doctor = await place.etask("doctor");
+  await using sandbox = await makeSandbox(balancing.url);
+  const doctor = await sandbox.etask("doctor");
   expect(doctor.stdout).toContain("In pgpool.conf, set: ");
   expect(doctor.stdout).not.toContain("no task can be enqueued");
 

@@ -8,7 +8,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { findPostgres } from "../../../scripts/postgres.mjs";
 import * as current from "../../../src/index.ts";
 import { installSql } from "../../../src/store/postgres/sql/install.ts";
-import { makePlace } from "../../features/cli/command.ts";
+import { makeSandbox } from "../../features/cli/command.ts";
 import { readPages } from "../../repo/docs/pages.ts";
 import { useSecondLayout } from "../../support/first-layout.ts";
 import { openDriverAt } from "../../support/postgres-harness.ts";
@@ -44,8 +44,8 @@ async function idsIn({ server }: Database, from: string) {
 }
 
 async function doctor(store: string): Promise<string> {
-  await using place = await makePlace(store);
-  return (await place.etask("doctor")).stdout;
+  await using sandbox = await makeSandbox(store);
+  return (await sandbox.etask("doctor")).stdout;
 }
 
 /** Dumps the whole database. The result restores it with the manual's commands. */

@@ -2,7 +2,7 @@ import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { startReceiver } from "../../features/alerts/receiver.ts";
-import { makePlace } from "../../features/cli/command.ts";
+import { makeSandbox } from "../../features/cli/command.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 
@@ -47,8 +47,8 @@ test("a server without a free connection is reported as that, with who holds the
 
   // From now on, not even a connection that etask gives up comes free.
   await server.sql("alter role shop connection limit 0");
-  await using place = await makePlace(`${urlOf("shop")}?connect_timeout=2`);
-  const { stdout, stderr } = await place.etaskWith({}, "doctor");
+  await using sandbox = await makeSandbox(`${urlOf("shop")}?connect_timeout=2`);
+  const { stdout, stderr } = await sandbox.etaskWith({}, "doctor");
   expect(stdout).toMatch(/^error +postgres +.* has no free connection/m);
   expect(stdout + stderr).not.toContain("ETASK_STORE");
 

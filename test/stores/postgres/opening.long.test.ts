@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { inspect } from "node:util";
 import { expect, test } from "vitest";
 import { openStore } from "../../../src/index.ts";
-import { makePlace } from "../../features/cli/command.ts";
+import { makeSandbox } from "../../features/cli/command.ts";
 import { CERTIFICATES, STRANGERS } from "../../support/certificates.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { handOver, startPostgres } from "../../support/postgres-server.ts";
@@ -49,8 +49,8 @@ test("install: a role that may not create tables uses the printed SQL", async ()
     /^STORE_DENIED: The role shop may not create.*etask postgres sql --schema printed --role shop$/,
   );
   expect(await schemas("printed")).toEqual([]);
-  await using place = await makePlace(url);
-  const { stdout } = await place.etask("postgres", "sql", "--role", "shop");
+  await using sandbox = await makeSandbox(url);
+  const { stdout } = await sandbox.etask("postgres", "sql", "--role", "shop");
   await server().sql(stdout);
   await using store = await openStore(url);
   await putText(store, "a");
@@ -65,7 +65,7 @@ test("install: a role that may not create tables uses the printed SQL", async ()
   expect(await refusalOf(url)).toMatch(
     /^STORE_DENIED: .*may not use.*permission denied for schema/,
   );
-  expect((await place.etask("postgres", "sql", "--role", 'x"; drop')).stderr).toContain(
+  expect((await sandbox.etask("postgres", "sql", "--role", 'x"; drop')).stderr).toContain(
     "--role must",
   );
 });
@@ -95,8 +95,8 @@ test("refused: a wrong or missing password, and a missing database", async () =>
   expect(await refusalOf(wrong)).toMatch(/^STORE_DENIED: .*password authentication failed/);
   expect(await refusalOf(wrong.replace(/typo:.*@/, "typo@"))).toMatch(/^STORE_DENIED: .*password/);
   expect(await refusalOf(`${server().url}_x`)).toMatch(/^STORE_REFUSED: .*"postgres_x" does not/);
-  await using place = await makePlace(wrong);
-  const { code, stdout, stderr } = await place.etask("doctor");
+  await using sandbox = await makeSandbox(wrong);
+  const { code, stdout, stderr } = await sandbox.etask("doctor");
   expect([code, stdout + stderr]).toEqual([3, expect.not.stringContaining("s3cr")]);
 });
 
@@ -116,8 +116,10 @@ test("refused: a read-only replica, with and without tables", async () => {
     expect(await refusalOf(url)).toMatch(/^STORE_REFUSED: .*read-only.*address of the primary/);
   }
   await expect.poll(() => server().sql("select from pg_stat_replication")).toHaveLength(1);
-  await using place = await makePlace(server().url);
-  expect((await place.etask("doctor")).stdout).toMatch(/warning +postgres +replication is asynchr/);
+  await using sandbox = await makeSandbox(server().url);
+  expect((await sandbox.etask("doctor")).stdout).toMatch(
+    /warning +postgres +replication is asynchr/,
+  );
 });
 
 test("a locked table is not reported as a server that cannot be reached", async () => {
@@ -167,13 +169,13 @@ test("a server without room for more connections serves on those that it has", a
 
 test("doctor: names the transaction that keeps the tables from being vacuumed", async () => {
   const url = newStoreIn(server().url);
-  await using place = await makePlace(url);
-  expect((await place.etask("doctor")).stdout).not.toContain("has been open");
+  await using sandbox = await makeSandbox(url);
+  expect((await sandbox.etask("doctor")).stdout).not.toContain("has been open");
   await using report = await begin(url, "ISOLATION LEVEL REPEATABLE READ");
   const [{ pid }] = (await report.query("select pg_backend_pid() as pid")).rows;
   await server().sql(`do $$ begin for n in 1..100000 loop
     perform pg_current_xact_id(); commit; end loop; end $$`);
-  const { stdout } = await place.etask("doctor");
+  const { stdout } = await sandbox.etask("doctor");
   expect(stdout).toMatch(/ok +postgres +PostgreSQL \d+/);
   expect(stdout).toContain(`SELECT pg_terminate_backend(${pid})`);
 });
@@ -188,8 +190,8 @@ test("doctor: names a lock and a missing replica that block the store", async ()
   const longWaits = `select from pg_stat_activity
     where wait_event = 'SyncRep' and query_start < now() - interval '3 s'`;
   await expect.poll(() => own.sql(longWaits), { interval: 500 }).not.toEqual([]);
-  await using place = await makePlace(`${own.url}?connect_timeout=4`);
-  const { stdout } = await place.etask("doctor");
+  await using sandbox = await makeSandbox(`${own.url}?connect_timeout=4`);
+  const { stdout } = await sandbox.etask("doctor");
   expect(stdout).toContain(`process ${pid} locks a table`);
   expect(stdout).toContain("the synchronous replica does not answer");
 });

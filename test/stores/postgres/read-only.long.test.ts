@@ -3,7 +3,7 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { createProbe } from "../../../src/probe/index.ts";
 import { startReceiver } from "../../features/alerts/receiver.ts";
-import { makePlace } from "../../features/cli/command.ts";
+import { makeSandbox } from "../../features/cli/command.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
@@ -41,8 +41,8 @@ test("a read-only or locked database is reported as that", async () => {
   await expect.poll(() => get("metrics"), SOON).toContain('{code="store-read-only"');
   expect(logged.join()).toContain("the database is read-only");
   // `doctor` says so long before it gives up opening the store.
-  await using place = await makePlace(`${server.url}?connect_timeout=600`);
-  const doctor = place.start("doctor");
+  await using sandbox = await makeSandbox(`${server.url}?connect_timeout=600`);
+  const doctor = sandbox.start("doctor");
   await doctor.line("stdout", (line) => /^error +postgres +the database is read-only/.test(line));
   await setReadOnly("off");
   await expect.poll(() => get("readyz"), SOON).toMatch(/^ok/);

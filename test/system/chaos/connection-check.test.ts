@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { ConnectionCheck } from "../../../chaos/places/connection-check.ts";
+import { ConnectionCheck } from "../../../chaos/targets/connection-check.ts";
 
 /** The findings for samples of a process's backends. Only `worker` has a bound, which is 2. */
 function findingsOf(process: string, ...samples: number[][]): string[] {

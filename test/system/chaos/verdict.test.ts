@@ -44,7 +44,7 @@ async function verdictOn(...told: readonly string[]): Promise<string> {
   });
   const stories = new Map([["first", storyOf("first", history, 0)]]);
   const report = { verdict, faults: [], lives: 1, acts: told.length, leftOut: ["rain"], stories };
-  return verdictText(report, { place: "a store", seed: 7 });
+  return verdictText(report, { target: "a store", seed: 7 });
 }
 
 test("a verdict counts what was judged, and says what was left out", async () => {

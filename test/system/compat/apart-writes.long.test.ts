@@ -32,8 +32,8 @@ function formOf(key: string, value: Uint8Array): string | undefined {
   const [kind = "", ...rest] = key.split("/");
   const version = /^\{"v":(\d+)/.exec(Buffer.from(value).toString())?.[1] ?? "none";
   const [queue, shard = ""] = rest;
-  const place = shard === "9" ? "a line" : `shard ${shard.replace(/\d$/, "N")}`;
-  if (kind === "ready") return `ready/${queue}, ${place} ${version}`;
+  const location = shard === "9" ? "a line" : `shard ${shard.replace(/\d$/, "N")}`;
+  if (kind === "ready") return `ready/${queue}, ${location} ${version}`;
   if (kind === "hand") return `hand ${version}`;
   const [, mark = "", task = "", step = "", part = ""] = TASK.exec(rest.join("/")) ?? [];
   return task && `${kind}/${mark}${step ? "step" : task}${part} ${version}`;

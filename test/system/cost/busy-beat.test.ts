@@ -75,9 +75,9 @@ test("a new leader checks the deadline of a task before the parked entries", asy
   s.reads.length = 0;
   s.createBeat().start();
   await s.world.clock.advance(5_000);
-  const place = s.readsOf("task/").findIndex(({ start }) => start.startsWith("task/late"));
-  expect(place).toBeGreaterThanOrEqual(0);
-  expect(place).toBeLessThan(20);
+  const index = s.readsOf("task/").findIndex(({ start }) => start.startsWith("task/late"));
+  expect(index).toBeGreaterThanOrEqual(0);
+  expect(index).toBeLessThan(20);
 });
 
 test("replacing a task does not make the Beat read the parked entries of others", async () => {

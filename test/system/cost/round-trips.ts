@@ -91,8 +91,8 @@ async function timeCalls({ world, now, starts }: Cluster, call: Call) {
 }
 
 /** The time from each end to the start that takes its place, after the first `skipped`. */
-function pauses({ starts, ends }: Cluster, places: number, skipped = 0): number[] {
-  return starts.slice(places + skipped).map((at, index) => at - Number(ends[skipped + index]));
+function pauses({ starts, ends }: Cluster, slots: number, skipped = 0): number[] {
+  return starts.slice(slots + skipped).map((at, index) => at - Number(ends[skipped + index]));
 }
 
 const OPERATIONS = {

@@ -60,23 +60,23 @@ async function openElsewhere(
 
 describe("the directory of an embedded store", () => {
   test("one that holds other files is refused and left as it is", async () => {
-    await using place = await setup();
-    await writeFile(place.path("thesis.txt"), "years of work");
-    await mkdir(place.path("photos"));
-    await writeFile(place.path("photos", "a.jpg"), "smile");
-    const before = await contentsOf(place.directory);
-    expect(await refused(place.directory)).toContain("its own directory");
-    expect(await contentsOf(place.directory)).toEqual(before);
+    await using fixture = await setup();
+    await writeFile(fixture.path("thesis.txt"), "years of work");
+    await mkdir(fixture.path("photos"));
+    await writeFile(fixture.path("photos", "a.jpg"), "smile");
+    const before = await contentsOf(fixture.directory);
+    expect(await refused(fixture.directory)).toContain("its own directory");
+    expect(await contentsOf(fixture.directory)).toEqual(before);
   });
 
   test("one with the LMDB file of another program is refused and left as it is", async () => {
-    await using place = await setup();
-    const other = openLmdb({ path: place.path(DATA_FILE), maxDbs: 4 });
+    await using fixture = await setup();
+    const other = openLmdb({ path: fixture.path(DATA_FILE), maxDbs: 4 });
     await other.openDB({ name: "accounts" }).put("balance", 7);
     await other.close();
-    const data = await readFile(place.path(DATA_FILE));
-    expect(await refused(place.directory)).toContain("another program");
-    expect((await readFile(place.path(DATA_FILE))).equals(data)).toBe(true);
+    const data = await readFile(fixture.path(DATA_FILE));
+    expect(await refused(fixture.directory)).toContain("another program");
+    expect((await readFile(fixture.path(DATA_FILE))).equals(data)).toBe(true);
   });
 
   test.each([
@@ -84,18 +84,18 @@ describe("the directory of an embedded store", () => {
     ["zeros", Buffer.alloc(32_768)],
     ["a few bytes", Buffer.from("x")],
   ])("one whose data file is %s is refused and left as it is", async (_what, bytes) => {
-    await using place = await setup();
-    await writeFile(place.path(DATA_FILE), bytes);
-    expect(await refused(place.directory)).toContain("damaged or not an etask store");
-    expect((await readFile(place.path(DATA_FILE))).equals(bytes)).toBe(true);
+    await using fixture = await setup();
+    await writeFile(fixture.path(DATA_FILE), bytes);
+    expect(await refused(fixture.directory)).toContain("damaged or not an etask store");
+    expect((await readFile(fixture.path(DATA_FILE))).equals(bytes)).toBe(true);
   });
 
   test("a file in its place is refused and left as it is", async () => {
-    await using place = await setup();
-    await writeFile(place.path("file"), "mine");
-    expect(await refused(place.path("file"))).toContain("is a file. Specify a directory");
-    expect(await refused(place.path("file", "below"))).toContain("has a file as a parent");
-    expect(await readFile(place.path("file"), "utf8")).toBe("mine");
+    await using fixture = await setup();
+    await writeFile(fixture.path("file"), "mine");
+    expect(await refused(fixture.path("file"))).toContain("is a file. Specify a directory");
+    expect(await refused(fixture.path("file", "below"))).toContain("has a file as a parent");
+    expect(await readFile(fixture.path("file"), "utf8")).toBe("mine");
   });
 
   test("one that the system does not let us make is refused", async () => {
@@ -103,11 +103,11 @@ describe("the directory of an embedded store", () => {
   });
 
   test("one that may not be written is refused and left as it is", async () => {
-    await using place = await setup();
-    const store = place.path("store");
+    await using fixture = await setup();
+    const store = fixture.path("store");
     await (await createApp({ store: `embedded:${store}` })).close();
     const before = await contentsOf(store);
-    await chmod(place.directory, 0o755);
+    await chmod(fixture.directory, 0o755);
     await chmod(store, 0o555);
     for (const name of await readdir(store)) await chmod(join(store, name), 0o444);
     // Permissions mean nothing to root.
@@ -120,21 +120,21 @@ describe("the directory of an embedded store", () => {
   });
 
   test("one of a newer format is refused and left as it is", async () => {
-    await using place = await setup();
-    await (await createApp({ store: `embedded:${place.directory}` })).close();
-    const root = openLmdb({ path: place.path(DATA_FILE), maxDbs: 16, encoding: "binary" });
+    await using fixture = await setup();
+    await (await createApp({ store: `embedded:${fixture.directory}` })).close();
+    const root = openLmdb({ path: fixture.path(DATA_FILE), maxDbs: 16, encoding: "binary" });
     const meta = root.openDB<Buffer, string>({ name: "meta", encoding: "binary" });
     const format = JSON.parse(String(meta.get("format")));
     await meta.put("format", Buffer.from(JSON.stringify({ ...format, version: 3 })));
     await root.close();
-    const data = await readFile(place.path(DATA_FILE));
-    expect(await refused(place.directory)).toContain("format 3; this one supports 2");
-    expect((await readFile(place.path(DATA_FILE))).equals(data)).toBe(true);
+    const data = await readFile(fixture.path(DATA_FILE));
+    expect(await refused(fixture.directory)).toContain("format 3; this one supports 2");
+    expect((await readFile(fixture.path(DATA_FILE))).equals(data)).toBe(true);
   });
 
   test("a store whose keys are of a newer layout is refused and left as it is", async () => {
-    await using place = await setup();
-    const url = `embedded:${place.directory}`;
+    await using fixture = await setup();
+    const url = `embedded:${fixture.directory}`;
     const app = await createApp({ store: url });
     const meta = put("meta", Buffer.from('{"v":1,"schema":4,"createdAt":0}'));
     await app.store.commit([{ guards: [], writes: [meta] }]);
@@ -158,10 +158,10 @@ describe("the directory of an embedded store", () => {
   );
 
   test("an empty one, and one that does not exist, become a store", async () => {
-    await using place = await setup();
-    await mkdir(place.path("empty"));
+    await using fixture = await setup();
+    await mkdir(fixture.path("empty"));
     const task = defineTask({ name: "ok", run: () => "ok" });
-    for (const directory of [place.path("empty"), place.path("a", "b", "c")]) {
+    for (const directory of [fixture.path("empty"), fixture.path("a", "b", "c")]) {
       await using app = await createApp({ store: `embedded:${directory}`, tasks: [task] });
       const handle = await task.delay();
       await app.createWorker().start();
@@ -172,30 +172,30 @@ describe("the directory of an embedded store", () => {
 
 describe("the store that nobody named", () => {
   test("is .etask in the working directory", async () => {
-    await using place = await setup();
-    expect((await openElsewhere(place.directory, {})).url).toMatch(/^embedded:.*\.etask$/);
-    expect(await readdir(place.directory)).toEqual([".etask"]);
-    expect((await openElsewhere(place.directory, { ETASK_STORE: "" })).code).toBeUndefined();
-    expect(await readdir(place.directory)).toEqual([".etask"]);
+    await using fixture = await setup();
+    expect((await openElsewhere(fixture.directory, {})).url).toMatch(/^embedded:.*\.etask$/);
+    expect(await readdir(fixture.directory)).toEqual([".etask"]);
+    expect((await openElsewhere(fixture.directory, { ETASK_STORE: "" })).code).toBeUndefined();
+    expect(await readdir(fixture.directory)).toEqual([".etask"]);
   });
 
   test("is the one that ETASK_STORE names", async () => {
-    await using place = await setup();
+    await using fixture = await setup();
     const env = { ETASK_STORE: "embedded:./elsewhere" };
-    expect((await openElsewhere(place.directory, env)).code).toBeUndefined();
-    expect(await readdir(place.directory)).toEqual(["elsewhere"]);
-    const named = [`embedded:${place.path("named")}`];
-    expect((await openElsewhere(place.directory, env, named)).code).toBeUndefined();
-    expect((await readdir(place.directory)).sort()).toEqual(["elsewhere", "named"]);
+    expect((await openElsewhere(fixture.directory, env)).code).toBeUndefined();
+    expect(await readdir(fixture.directory)).toEqual(["elsewhere"]);
+    const named = [`embedded:${fixture.path("named")}`];
+    expect((await openElsewhere(fixture.directory, env, named)).code).toBeUndefined();
+    expect((await readdir(fixture.directory)).sort()).toEqual(["elsewhere", "named"]);
   });
 
   test("is not made when ETASK_STORE is malformed, and the message says where it came from", async () => {
-    await using place = await setup();
+    await using fixture = await setup();
     const env = { ETASK_STORE: "redis://user:secret@host" };
-    const { code, message } = await openElsewhere(place.directory, env);
+    const { code, message } = await openElsewhere(fixture.directory, env);
     expect(code).toBe("STORE_URL");
     expect(message).toContain("ETASK_STORE");
     expect(message).not.toContain("secret");
-    expect(await readdir(place.directory)).toEqual([]);
+    expect(await readdir(fixture.directory)).toEqual([]);
   });
 });

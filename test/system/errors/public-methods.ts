@@ -43,9 +43,9 @@ export function publicMethods(): Map<string, string[]> {
       visit(checker.getReturnTypeOfSignature(signature), `${name}()`, isGiven);
     }
     for (const member of checker.getPropertiesOfType(type)) {
-      const [place] = member.declarations;
+      const [location] = member.declarations;
       if (!isOurs(member) || /^(__|#)/.test(member.name)) continue;
-      if (!isNew(`${place?.path} ${place?.index} ${isGiven}`)) continue;
+      if (!isNew(`${location?.path} ${location?.index} ${isGiven}`)) continue;
       if (member.getJsDocTags(checker).some((tag) => tag.name === "internal")) continue;
       const owner = member.getParent()?.name.replace(/^__.*/, name) ?? name;
       visit(checker.getTypeOfSymbol(member), `${owner}.${member.name}`, isGiven);

@@ -44,7 +44,7 @@ interface Item extends Timing {
   readonly action: () => void;
 }
 
-const placeOf = ({ at, order }: Entry) => ({ at, order, isRecorded: true });
+const positionOf = ({ at, order }: Entry) => ({ at, order, isRecorded: true });
 const LAST = Number.MAX_SAFE_INTEGER;
 
 /** A list of things to come. Times are milliseconds since the workflow was enqueued. */
@@ -149,14 +149,14 @@ export class Agenda {
     const entries = keys.flatMap((key) => this.find(key, { needsWorker: true }) ?? []);
     const [entry] = entries.sort((one, other) => one.order - other.order);
     if (!entry) return Promise.resolve();
-    return new Promise((action) => this.#add({ ...placeOf(entry), action }));
+    return new Promise((action) => this.#add({ ...positionOf(entry), action }));
   }
 
   /** Calls `action` at the next entry with this key, however late, if there is one. */
   when(key: Key, action: () => void): () => void {
     const entry = this.#record?.get(key)?.find(({ order }) => order > this.#order);
     return entry && !this.#isOfLaterRun(entry)
-      ? this.#add({ ...placeOf(entry), action })
+      ? this.#add({ ...positionOf(entry), action })
       : () => {};
   }
 

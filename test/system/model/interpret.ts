@@ -293,8 +293,8 @@ class Call {
       // What a replay after a manual retry shows of losers and of the time is left open.
       if (detail === "SCOPE_CLOSED" || host.round() > 0) return;
       if (!id.startsWith("n")) this.#seen += 1;
-      const place = host.timed && !id.startsWith("n") ? ` as number ${this.#seen}` : "";
-      host.note(id, "saw", `${detail}${place}`, this.#ctx.now());
+      const position = host.timed && !id.startsWith("n") ? ` as number ${this.#seen}` : "";
+      host.note(id, "saw", `${detail}${position}`, this.#ctx.now());
     };
     try {
       const text = await shown(await promise);

@@ -32,8 +32,8 @@ const isEmptyMap = ({ step }: Event) => step.kind === "map" && !Object(step.fact
 
 /** The open step that comes first in the recorded history. */
 export function nextInHistory(steps: readonly Step[]): Step | undefined {
-  const placed = steps.filter(({ open, fact }) => open && fact.place !== undefined);
-  return placed.sort((one, other) => (one.fact.place ?? 0) - (other.fact.place ?? 0))[0];
+  const placed = steps.filter(({ open, fact }) => open && fact.position !== undefined);
+  return placed.sort((one, other) => (one.fact.position ?? 0) - (other.fact.position ?? 0))[0];
 }
 
 /** The new events of which any may be next. There are several only where the rules leave a tie. */

@@ -26,14 +26,14 @@ export function runMap(
   const run = (index: number, part: readonly number[]) =>
     new Promise<Outcome | undefined>((resolve) => {
       const task = `${path}.${`${Math.floor(index / chunk)}`.padStart(5, "0")}`;
-      const place = {
+      const site = {
         ...{ id, stop, busy, label: job.label(inputs[index]) },
         work: (one: Try) => job.work(inputs[index], one),
         stored: index === part.at(-1) ? (`ended ${task}` as const) : undefined,
         mayHold: () => index === part[0] && hasStopped(),
         onHold: () => resolve(undefined),
       };
-      new Tries(agenda, place, {}, resolve);
+      new Tries(agenda, site, {}, resolve);
     });
   const loop = async () => {
     while (waiting.length > 0 && !hasStopped()) {

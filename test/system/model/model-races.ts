@@ -37,7 +37,7 @@ export class Races {
   readonly #sim: Simulation;
   readonly #flow: RacingWorkflow;
   /** The places of the ends of races, by their names and the places of the events before them. */
-  readonly #places = new Map<string, number>();
+  readonly #positions = new Map<string, number>();
 
   constructor(sim: Simulation, flow: RacingWorkflow) {
     [this.#sim, this.#flow] = [sim, flow];
@@ -48,15 +48,15 @@ export class Races {
   }
 
   /** Called before the end of a race is delivered. */
-  notePlace(race: Step, place: number): void {
-    this.#places.set(this.#placeKey(race), place);
+  notePosition(race: Step, position: number): void {
+    this.#positions.set(this.#positionKey(race), position);
   }
 
   forgetAll(): void {
-    this.#places.clear();
+    this.#positions.clear();
   }
 
-  #placeKey({ promise }: Step): string {
+  #positionKey({ promise }: Step): string {
     return `${names.get(promise)} ${this.#flow.last()}`;
   }
 
@@ -170,7 +170,7 @@ export class Races {
       return;
     race.fact.winner = winner;
     // Rule 1: a reopened race that the same event decides again keeps its place in the history.
-    race.fact.place = this.#places.get(this.#placeKey(race));
+    race.fact.position = this.#positions.get(this.#positionKey(race));
     // A winner without a step takes time, which no event has recorded.
     this.#flow.record(race, outcome, this.#flow.now());
   }

@@ -21,7 +21,7 @@ const hasSucceeded = ({ outcome, result }: Fact): boolean =>
 /** Only functions and tasks have a result before it is delivered. */
 const hasStoredSuccess = (fact: Fact): boolean =>
   hasSucceeded(fact) &&
-  (fact.place !== undefined || fact.kind === "function" || fact.kind === "task");
+  (fact.position !== undefined || fact.kind === "function" || fact.kind === "task");
 
 const hasCollectedFailures = ({ outcome }: Fact): boolean =>
   outcome !== undefined && "value" in outcome && Object(outcome.value).failed > 0;
@@ -37,11 +37,11 @@ export function inputsOfMap(fact: Fact, given: readonly unknown[]): readonly unk
 
 /** Rule 12: the steps that a retry from this one forgets, and the races that it reopens. */
 function following(facts: readonly Fact[], from: Fact): Fact[] {
-  const [end, place] = [from.stamp ?? Infinity, from.place ?? Infinity];
-  const races = facts.filter((fact) => fact.winner && (fact.place ?? 0) > place);
+  const [end, position] = [from.stamp ?? Infinity, from.position ?? Infinity];
+  const races = facts.filter((fact) => fact.winner && (fact.position ?? 0) > position);
   // A task whose input is another step is requested early, and starts without the handler.
   const isLater = ({ event, began, isChained }: Fact) =>
-    began !== undefined && (event >= place || (isChained && began > end));
+    began !== undefined && (event >= position || (isChained && began > end));
   const restarts = (loser: Fact) =>
     loser.winner === undefined &&
     !hasStoredSuccess(loser) &&
@@ -94,8 +94,8 @@ function keptFailures(facts: readonly Fact[], ending: Ending, from: string | und
     (fact) => isStepFailure(errorOf(fact)) || hasCollectedFailures(fact),
   );
   const succeeded = steps.filter(hasStoredSuccess);
-  const isBuiltUpon = ({ place }: Fact, by: readonly Fact[]) =>
-    place !== undefined && by.some(({ event }) => event >= place);
+  const isBuiltUpon = ({ position }: Fact, by: readonly Fact[]) =>
+    position !== undefined && by.some(({ event }) => event >= position);
   const kept = failures.filter(
     (fact) => isBuiltUpon(fact, succeeded) && !fatal.includes(errorOf(fact)),
   );
@@ -117,7 +117,7 @@ function rerun(facts: readonly Fact[], kept: readonly Fact[]): void {
     if (fact.winner) return reopened(fact);
     if (hasCollectedFailures(fact)) return !kept.includes(fact);
     // A deadline that was never delivered is set again, to the same time.
-    return runsAgain(errorOf(fact)) || (fact.due !== undefined && fact.place === undefined);
+    return runsAgain(errorOf(fact)) || (fact.due !== undefined && fact.position === undefined);
   });
   // An open wait gets its whole timeout again, unless rule 6 reopens its race.
   const keepsDeadlines = (race: Fact) => forgotten.includes(race);
@@ -126,7 +126,7 @@ function rerun(facts: readonly Fact[], kept: readonly Fact[]): void {
   for (const fact of forgotten) {
     Object.assign(fact, {
       outcome: undefined,
-      place: undefined,
+      position: undefined,
       winner: undefined,
       losers: undefined,
     });

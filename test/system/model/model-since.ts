@@ -23,7 +23,7 @@ export class Traces {
     this.reached = Math.max(
       0,
       ...requested,
-      ...received.map(({ echo = 0, place = echo }) => place),
+      ...received.map(({ echo = 0, position = echo }) => position),
     );
     this.#requestedAfter = new Set(requested);
   }
@@ -37,7 +37,7 @@ export class Traces {
 /** The events that nothing shows to have been received are first come, first served again. */
 export function unplace(facts: readonly Fact[]): void {
   const { reached } = new Traces(facts);
-  for (const fact of facts.filter(({ place = 0 }) => place > reached)) {
-    [fact.place, fact.wasDelivered] = [undefined, true];
+  for (const fact of facts.filter(({ position = 0 }) => position > reached)) {
+    [fact.position, fact.wasDelivered] = [undefined, true];
   }
 }

@@ -12,7 +12,7 @@ export interface Stop extends AbortController {
 }
 
 /** What runs, and where. */
-export interface Place {
+export interface Site {
   /** The id of the work in the record, and that of its step. */
   readonly label: string;
   readonly id: string;
@@ -51,7 +51,7 @@ export interface Home {
  */
 export class Tries {
   readonly #agenda: Agenda;
-  readonly #place: Place;
+  readonly #site: Site;
   readonly #options: TryOptions;
   readonly #end: (outcome: Outcome) => void;
   /** The try that is next or running. `isFurther`: it follows a failure or a snooze. */
@@ -60,11 +60,11 @@ export class Tries {
   #try = new AbortController();
   #callOffs: (() => void)[] = [];
 
-  constructor(agenda: Agenda, place: Place, options: TryOptions, end: (outcome: Outcome) => void) {
-    [this.#agenda, this.#place, this.#options, this.#end] = [agenda, place, options, end];
-    const { snoozedUntil } = place;
+  constructor(agenda: Agenda, site: Site, options: TryOptions, end: (outcome: Outcome) => void) {
+    [this.#agenda, this.#site, this.#options, this.#end] = [agenda, site, options, end];
+    const { snoozedUntil } = site;
     this.#next = { attempt: 1, due: snoozedUntil ?? 0, isFurther: snoozedUntil !== undefined };
-    place.stop.signal.addEventListener("abort", () => this.#onStop());
+    site.stop.signal.addEventListener("abort", () => this.#onStop());
     this.#schedule();
   }
 
@@ -86,7 +86,7 @@ export class Tries {
   }
 
   #enter(state: "waiting" | "running" | "storing" | "idle" | "ended"): void {
-    const { busy, home } = this.#place;
+    const { busy, home } = this.#site;
     this.#state = state;
     for (const callOff of this.#callOffs.splice(0)) callOff();
     const isRunning = state === "running" || state === "storing";
@@ -96,7 +96,7 @@ export class Tries {
 
   #schedule(isRestart = false): void {
     const agenda = this.#agenda;
-    const { label, stop, home, mayHold, onHold } = this.#place;
+    const { label, stop, home, mayHold, onHold } = this.#site;
     const ms = Math.max(0, this.#next.due - agenda.now);
     const timing = { ms, needsWorker: home !== undefined || !this.#next.isFurther };
     if (stop.signal.aborted) {
@@ -125,14 +125,14 @@ export class Tries {
     const unless = () => own.signal.aborted;
     const tell = () => own.abort();
     if (unless()) return;
-    const callOff = this.#agenda.expect(`abort ${this.#place.label}`, { ...timing, unless }, tell);
+    const callOff = this.#agenda.expect(`abort ${this.#site.label}`, { ...timing, unless }, tell);
     this.#callOffs.push(callOff);
     // A try is aborted once, so a later entry belongs to another try.
     own.signal.addEventListener("abort", callOff);
   }
 
   #start(): void {
-    const { id, work, stop, home, onStart } = this.#place;
+    const { id, work, stop, home, onStart } = this.#site;
     const { timeout } = this.#options;
     const limits =
       typeof timeout === "number" ? { soft: timeout, hard: timeout + 10_000 } : timeout;
@@ -145,7 +145,7 @@ export class Tries {
     onStart?.(this.#next.isFurther);
     if (home) this.#agenda.mortal.add(own.signal);
     else if (this.#agenda.now > (stop.heardBy ?? Number.POSITIVE_INFINITY))
-      this.#agenda.violate(`${this.#place.label} has started after it was barred`);
+      this.#agenda.violate(`${this.#site.label} has started after it was barred`);
     if (limits) {
       const giveUp = () => finish({ error: new Error("timeout") });
       this.#abort({ ms: limits.soft });
@@ -158,7 +158,7 @@ export class Tries {
 
   #store(outcome: Outcome): void {
     const agenda = this.#agenda;
-    const { stop, home, stored, deadline = Number.POSITIVE_INFINITY } = this.#place;
+    const { stop, home, stored, deadline = Number.POSITIVE_INFINITY } = this.#site;
     const { retry } = this.#options;
     const { attempt } = this.#next;
     const snooze = "value" in outcome && outcome.value instanceof Snooze && outcome.value;

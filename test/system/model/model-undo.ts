@@ -81,7 +81,7 @@ export function undoOf(
       const given = isAtOnce ? first : fact.givenUndo;
       return given?.run?.(fact.result?.value, one);
     };
-    const place = {
+    const site = {
       ...{ id: `undo ${fact.id}`, label: names.get(undo) as string, work, home, mayHold },
       ...{
         stop: new AbortController(),
@@ -92,7 +92,7 @@ export function undoOf(
         fact.resumeUndo = resume;
       },
     };
-    return new Promise((resolve) => new Tries(agenda, place, options, resolve));
+    return new Promise((resolve) => new Tries(agenda, site, options, resolve));
   };
 }
 
@@ -101,7 +101,7 @@ export async function stopped(sim: Simulation, facts: readonly Fact[]): Promise<
   const { agenda } = sim;
   const open = facts.filter((fact) => !fact.result);
   // Until its end is delivered, the record of a map does not show that its tasks have ended.
-  const isUncounted = ({ kind, result, place }: Fact) => kind === "map" && !(result && place);
+  const isUncounted = ({ kind, result, position }: Fact) => kind === "map" && !(result && position);
   const beat = facts.some(isUncounted) ? BEAT_MS : 0;
   if (open.length === 0 && beat === 0) return;
   const from = agenda.now;

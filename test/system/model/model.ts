@@ -298,7 +298,7 @@ export class Workflow {
     const { reached } = new Traces(facts);
     // The end of the handler has no record either while the undo of a loser runs.
     const hasRun = this.#isLive || this.#isLeaving;
-    const isAhead = hasRun && facts.some(({ place = 0 }) => place > reached);
+    const isAhead = hasRun && facts.some(({ position = 0 }) => position > reached);
     if (isAhead && this.#runningUndos.size > 0)
       this.#sim.agenda.giveUp("an undo begins again after an event that no record shows");
     for (const tries of [...this.#running, ...this.#runningUndos]) tries.lose();
@@ -393,9 +393,9 @@ export class Workflow {
       step.stop.abort();
     }
     if (fact.letter) this.#mail.receive(names.get(step.promise) as string, fact.letter);
-    fact.place ??= this.#sim.stamp();
-    if (step.kind === "race") this.#races.notePlace(step, fact.place);
-    this.#last = fact.place;
+    fact.position ??= this.#sim.stamp();
+    if (step.kind === "race") this.#races.notePosition(step, fact.position);
+    this.#last = fact.position;
     this.#now = Math.max(this.#now, fact.at ?? 0);
     const before =
       step.kind === "race" ? this.#reaction : step.kind === "cleanup" ? fact.after : [];
@@ -651,12 +651,12 @@ export class Workflow {
       if (known) agenda.violate(`a further try of ${fact.path} has come before "${known.key}"`);
       begins();
     };
-    const place = {
+    const position = {
       ...{ id: fact.id, label: names.get(work) as string, work, stop, busy: fact.busy, home },
       ...{ stored: `stored ${fact.path}` as const, onStart, deadline: this.#deadline },
       snoozedUntil: fact.snoozedUntil,
     };
-    step.tries = new Tries(agenda, place, options, (outcome) => this.#record(step, outcome));
+    step.tries = new Tries(agenda, position, options, (outcome) => this.#record(step, outcome));
   }
 
   #runTask(step: Step, task: Task, input: unknown, options: StepOptions): void {
@@ -666,11 +666,11 @@ export class Workflow {
     const onStart = this.#declareUndo(fact, policy);
     if (fact.isChained) fact.began = this.#sim.stamp();
     if ("work" in task) {
-      const place = {
+      const position = {
         ...{ id: fact.id, label: task.label(input), work: task.work.bind(undefined, input) },
         ...{ stop, busy: fact.busy, stored: `ended ${fact.path}` as const, onStart },
       };
-      new Tries(agenda, place, options, (outcome) => this.#record(step, outcome));
+      new Tries(agenda, position, options, (outcome) => this.#record(step, outcome));
       return;
     }
     const child = fact.child ?? new Workflow(this.#sim, fact.path);

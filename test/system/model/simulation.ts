@@ -54,7 +54,7 @@ export interface Fact {
   /** An earlier call of the handler has received its event, which no record need show. */
   wasDelivered?: true;
   /** Its place in the history, once it has been delivered. */
-  place?: number | undefined;
+  position?: number | undefined;
   /** For a map that a race has cancelled: the place of its end, if the handler was awake for it. */
   echo?: number;
   /** For a function: the end of its snooze, which outlasts a manual retry. */

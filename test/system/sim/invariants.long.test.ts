@@ -8,7 +8,7 @@ import { del, put } from "../../../src/store/part.ts";
 import { createResolvingStore } from "../../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { handKey, nameOfKey, WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
+import { inFlightKey, nameOfKey, WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
 import { readyKey } from "../../../src/task/keys/ready-keys.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
@@ -260,7 +260,7 @@ const enqueued = [putRecord("task/a#spec", spec), putRecord(ready, spec)];
 const taken = [
   del(ready),
   putRecord("task/a#state", running),
-  putRecord(handKey("w", 1), { queues: { q: ["a"] } }),
+  putRecord(inFlightKey("w", 1), { queues: { q: ["a"] } }),
 ];
 const known = {
   host: "h",
@@ -279,7 +279,7 @@ test.each([
   ["a task taken by nobody alive", [enqueued, taken]],
   ["a task that runs and no hand lists it", [alive, enqueued, taken.slice(0, 2)]],
   ["a task that runs and waits", [alive, enqueued, taken.slice(1)]],
-  ["a hand that goes too early", [alive, enqueued, taken, [del(handKey("w", 1))]]],
+  ["a hand that goes too early", [alive, enqueued, taken, [del(inFlightKey("w", 1))]]],
   [
     "an attempt that is not counted",
     [

@@ -19,7 +19,7 @@ class DisorderlyStore extends PassingStore {
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
-    const begins = (place: string) => keys.some((key) => key.endsWith(`.${place}#spec`));
+    const begins = (location: string) => keys.some((key) => key.endsWith(`.${location}#spec`));
     if (begins("00000")) await this.#laterBegan.promise;
     const results = await super.commit(parts);
     if (begins("00199")) this.#laterBegan.resolve(undefined);
@@ -28,7 +28,7 @@ class DisorderlyStore extends PassingStore {
 }
 
 /** Judges a workflow whose rows say that `asked` each of them was given by the same query. */
-async function findingsFor(asked: (place: number) => number): Promise<readonly string[]> {
+async function findingsFor(asked: (location: number) => number): Promise<readonly string[]> {
   const store: Store = new DisorderlyStore(await openStore("memory:"));
   const rows = Array.from({ length: COUNT }, (_, at) => ({ row: [asked(at), at, COUNT] }));
   const work = defineTask({ name: "work", run: (_: unknown) => undefined });
@@ -52,6 +52,6 @@ test("tasks of a query may begin in any order", async () => {
 });
 
 test("a finding about the rows of a query names the first that is wrong", async () => {
-  const [what] = await findingsFor((place) => (place < 150 ? 1 : 2));
+  const [what] = await findingsFor((location) => (location < 150 ? 1 : 2));
   assert.equal(what, "input 150 is row 150 of the query at 2, and the first is of that at 1");
 });

@@ -46,8 +46,8 @@ const TEXT = { huffman: 0x80, bits: 7 };
 export function encodeFields(fields: Fields): Buffer {
   const pieces: Buffer[] = [Buffer.of(TABLE_SIZE.flag)];
   for (const [name, value] of fields) {
-    const place = KNOWN.findIndex(([each, text]) => each === name && text === value);
-    if (place >= 0) pieces.push(encodeNumber(place + 1, INDEXED.bits, INDEXED.flag));
+    const index = KNOWN.findIndex(([each, text]) => each === name && text === value);
+    if (index >= 0) pieces.push(encodeNumber(index + 1, INDEXED.bits, INDEXED.flag));
     else pieces.push(Buffer.of(SECRET.flag), encodeText(name), encodeText(value));
   }
   return Buffer.concat(pieces);

@@ -52,7 +52,7 @@ export function lockKey(s: string): string {
 }
 
 /** The expression for the start of the server and the database. It needs no privilege. */
-export const PLACE_SQL =
+export const LOCATION_SQL =
   "extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text";
 
 /**

@@ -62,11 +62,11 @@ export function isRequestedSql(s: string, keys: string): string {
 
 /** The rows of `rows`, and the entries of requests for which `condition` holds. */
 function waitingSql(s: string, rows = `${s}.requests`, condition = "true"): string {
-  const place = `split_part(substr(encode(key, 'escape'), ${start.length + 1}), '#', 1)`;
+  const position = `split_part(substr(encode(key, 'escape'), ${start.length + 1}), '#', 1)`;
   return `select null::bytea as key, 0::bigint as modified, number, xid::text as xid, subject, value
     from ${rows}
-    union all select key, modified, split_part(${place}, '.', 2)::bigint,
-      split_part(${place}, '.', 3), split_part(encode(key, 'escape'), '#', 2), value
+    union all select key, modified, split_part(${position}, '.', 2)::bigint,
+      split_part(${position}, '.', 3), split_part(encode(key, 'escape'), '#', 2), value
     from ${s}.entries where ${IS_REQUEST} and ${condition}`;
 }
 

@@ -37,7 +37,7 @@ import {
   loggedBytes,
   requireLeasesSql,
 } from "./commit-rules.ts";
-import { lockKey, newestIn, PINNED, PLACE_SQL, packed, RAISED, SERVER_PART } from "./common.ts";
+import { LOCATION_SQL, lockKey, newestIn, PINNED, packed, RAISED, SERVER_PART } from "./common.ts";
 import {
   HINT_PART,
   hintedPayloadSql,
@@ -91,7 +91,7 @@ function revisionSql(s: string): string {
   return `
 -- Differs after a start of the server, on any other server, and after a dump was loaded.
 create or replace function ${s}.server() returns text language sql stable as $$
-  select ${PLACE_SQL}
+  select ${LOCATION_SQL}
     || '/' || pg_relation_filenode('${s}.${MARKER_TABLE}')::text $$;
 
 -- Takes the lock of writers; returns the newest revision.

@@ -68,7 +68,7 @@ export function follows({ askedAfter, receivedAt }: RecordedStep, point: Positio
 }
 
 /** Whether two points are the same, except that a manual retry has repeated the step before. */
-export function isSamePlace([, one, count]: Position, [, other, otherCount]: Position): boolean {
+export function isSamePosition([, one, count]: Position, [, other, otherCount]: Position): boolean {
   return ownKey(one) === ownKey(other) && count === otherCount;
 }
 

@@ -8,7 +8,7 @@ import { publish } from "../../../base/events/events.ts";
 import { START } from "../../../task/steps/history-position.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
 import { Approach } from "./divergence-approach.ts";
-import { isRepeated, isSamePlace, isWork, type RecordedStep } from "./divergence-records.ts";
+import { isRepeated, isSamePosition, isWork, type RecordedStep } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 
 /** In place of a step's name, if the handler has returned where the history goes on. */
@@ -61,7 +61,7 @@ function inPlaceOf(
   const nextAttempt = Math.min(...fences.filter((fence) => fence > work.created));
   const isNewer = ({ stored }: Step) => !stored || stored.created > nextAttempt;
   const skips = ({ step, approach }: Requested) =>
-    approach.skips(work) || isSamePlace(step.facts.askedAfter ?? START, work.askedAfter);
+    approach.skips(work) || isSamePosition(step.facts.askedAfter ?? START, work.askedAfter);
   const first = requested.find((each) => isNewer(each.step) && skips(each));
   if (!first) return undefined;
   const [, predecessor] = work.askedAfter;

@@ -78,10 +78,10 @@ export class SignalAnswers {
     if (ask === undefined || journal.get(key) || isClosed || undos.phase) return;
     const sent: SentRecord = { at: host.runtime.clock.now(), answer };
     const reply = put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
-    const place = { late: 0, askedAfter: START, answeredAfter: history.last };
+    const position = { late: 0, askedAfter: START, answeredAfter: history.last };
     // The sender may read the progress as soon as it has the answer.
     host.commits.flushProgress?.();
     // If this fails, the attempt has lost its task, and the next one answers.
-    journal.write(key, { kind: "function", ...place }, [reply]).catch(() => {});
+    journal.write(key, { kind: "function", ...position }, [reply]).catch(() => {});
   }
 }

@@ -25,7 +25,7 @@ import type { StepState } from "../engine/step-state.ts";
 import { parentRecord } from "./held-above.ts";
 
 /** Retry delay for starting a step's task while the store is full. */
-const NO_ROOM_MS = 10_000;
+const NO_SPACE_MS = 10_000;
 
 /** The id of a step's task. It is derived from the step's name, so retries create no duplicate. */
 export function childId(parent: string, name: string): string {
@@ -143,8 +143,8 @@ export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly
 }
 
 /** The state of a step that is paused because the store is full. */
-export function noRoom({ runtime }: StepsHost): StepState {
-  return { is: "paused", until: runtime.clock.now() + NO_ROOM_MS, reason: "room in the store" };
+export function noSpace({ runtime }: StepsHost): StepState {
+  return { is: "paused", until: runtime.clock.now() + NO_SPACE_MS, reason: "room in the store" };
 }
 
 /** The failure for an id conflict. A plain object: an `Error` costs as much as starting a task. */

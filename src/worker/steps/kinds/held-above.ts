@@ -63,7 +63,7 @@ export class PermitsAbove {
    *   limit, or the remaining ones are held by tasks that wait for these; or if `BudgetCheck`
    *   refuses it.
    */
-  async requireRoom({ name, parent, options }: EnqueueRequest): Promise<void> {
+  async requirePermits({ name, parent, options }: EnqueueRequest): Promise<void> {
     const { limits = [] } = options.settings;
     if (limits.some(isBudget)) await this.#requireBudgets(name, limits);
     if (!parent?.held) return;

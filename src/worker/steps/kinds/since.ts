@@ -15,7 +15,7 @@ import { mayLeaveOut } from "../engine/divergence-accepted.ts";
 import { hiddenSteps } from "../engine/divergence-approach.ts";
 import {
   follows,
-  isSamePlace,
+  isSamePosition,
   isWork,
   type MissingRecords,
   type RecordedStep,
@@ -152,7 +152,7 @@ export class SinceMarkers {
     const isLate = late !== 0 && !ownRead && !history.isStarting;
     // A retry that has forgotten the answer has also forgotten all that followed this point.
     const isRepeated = host.spec.forgot?.[own] !== undefined;
-    const isHere = ({ askedAfter }: RecordedStep) => isSamePlace(askedAfter, history.last);
+    const isHere = ({ askedAfter }: RecordedStep) => isSamePosition(askedAfter, history.last);
     // The retry has kept the work of the old path, which the new path would do again.
     if (!isRepeated && this.#flow.missing.keptAfterRepeated().some(isHere)) return false;
     const counts = (step: string) =>

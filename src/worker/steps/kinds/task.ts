@@ -39,7 +39,7 @@ import {
   idTaken,
   lostItsRace,
   newTask,
-  noRoom,
+  noSpace,
   surrounded,
 } from "./child.ts";
 import { PermitsAbove } from "./held-above.ts";
@@ -166,7 +166,7 @@ export class TaskWork implements StepWork {
     const { journal, host } = this.step.engine;
     if (is === "taken" || is === "no room") journal.tasks.delete(this.step.key);
     if (is === "taken") return this.#fail(idTaken(this.#id));
-    if (is === "no room") this.step.state = noRoom(host);
+    if (is === "no room") this.step.state = noSpace(host);
     else {
       journal.stored(this.#start?.mark as Draft, revision);
       this.#saw({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
@@ -259,7 +259,7 @@ export class TaskWork implements StepWork {
     if (!input && tagsFollowInput(this.#task.tags)) return;
     if (!input && (schema || wrap || limitsFollowInput(limit) || this.#request)) return;
     const draft = this.#draft?.() as EnqueueRequest;
-    await new PermitsAbove(host).requireRoom(childRequest(draft, this.#id, input ?? {}));
+    await new PermitsAbove(host).requirePermits(childRequest(draft, this.#id, input ?? {}));
     this.#request ??= await surrounded(host, draft, 1);
     if (!input) return;
     const mark = journal.draft(this.step.key, {

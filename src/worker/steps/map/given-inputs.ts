@@ -20,7 +20,7 @@ export interface Taking {
 export type GivenInputs = (first: number, signal?: AbortSignal) => AsyncGenerator<TakenInput, void>;
 
 /** Takes the input or chunk at an index. */
-type Take = (given: never, place: number) => ReturnType<typeof takeInput>;
+type Take = (given: never, index: number) => ReturnType<typeof takeInput>;
 
 /** Number of tasks for a list; `undefined` for other iterables. */
 export function countOf(inputs: unknown, chunk = 1): number | undefined {
@@ -34,11 +34,11 @@ export function takeInputs(
 ): GivenInputs {
   const take: Take =
     chunk === undefined
-      ? (given, place) => takeInput(task, given, bytesMax, `[${place}]`)
-      : (given, place) => takeChunk(task, given, bytesMax, `[${place}]`);
+      ? (given, index) => takeInput(task, given, bytesMax, `[${index}]`)
+      : (given, index) => takeChunk(task, given, bytesMax, `[${index}]`);
   if (isList(inputs)) {
     const all = chunk === undefined ? inputs : listsOf(inputs, chunk);
-    const taken = Array.from(all, (given, place) => take(given as never, place));
+    const taken = Array.from(all, (given, index) => take(given as never, index));
     return (first) => checked(taken.slice(first));
   }
   return (first, signal) => {
@@ -60,10 +60,10 @@ async function* checked(
 }
 
 async function* takenLater(source: AsyncIterable<unknown>, take: Take, first: number) {
-  let place = 0;
+  let index = 0;
   for await (const given of source) {
-    if (place >= first) yield take(given as never, place);
-    place += 1;
+    if (index >= first) yield take(given as never, index);
+    index += 1;
   }
 }
 

@@ -18,7 +18,7 @@ import { del, put } from "../../../store/part.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
-import { inputsKey, inputsRange, placeInKey } from "../../../task/keys/step-keys.ts";
+import { indexInKey, inputsKey, inputsRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { StepFacts } from "../engine/journal.ts";
@@ -118,22 +118,22 @@ export class MapInputs {
   }
 
   /**
-   * Returns up to `count` inputs from index `place` on; at least one.
+   * Returns up to `count` inputs from index `index` on; at least one.
    *
    * @throws RecordMalformedError (`RECORD_MALFORMED`) if they are missing or damaged.
    */
-  async from(place: number, count: number): Promise<readonly TakenInput[]> {
+  async from(index: number, count: number): Promise<readonly TakenInput[]> {
     if (this.#pages.length === 0) await this.#read();
     const found: TakenInput[] = [];
     for (const { first, inputs } of this.#pages) {
-      const at = place + found.length - first;
+      const at = index + found.length - first;
       if (found.length === count || at < 0) break;
       found.push(...inputs.slice(at, at + count - found.length));
     }
     if (found.length > 0) return found;
     throw new RecordMalformedError(
       `The inputs of the step ${this.#step.name} are missing or damaged, starting at input ` +
-        `${place}.`,
+        `${index}.`,
     );
   }
 
@@ -158,7 +158,7 @@ export class MapInputs {
       host.store.range(range, { limit: PAGES_MAX }),
     );
     this.#pages = entries.map((entry) => ({
-      first: placeInKey(entry.key),
+      first: indexInKey(entry.key),
       inputs: [...(readOr(entry, decodeInputs) ?? [])],
     }));
   }

@@ -34,7 +34,7 @@ import {
   idTaken,
   lostItsRace,
   newTask,
-  noRoom,
+  noSpace,
   surrounded,
 } from "../kinds/child.ts";
 import { PermitsAbove } from "../kinds/held-above.ts";
@@ -177,11 +177,11 @@ export class MapWork implements StepWork {
     this.#open = open;
     if (!tasks.isSame) this.#list = [];
     // A stopping worker starts no task, but must still see the open ones fail in time (rule 3).
-    const room = this.step.engine.host.isStopping ? 1 : this.#openMax;
+    const remaining = this.step.engine.host.isStopping ? 1 : this.#openMax;
     if (this.#isFailing && hasUnstarted) {
       const reason = `Another task of the step ${this.step.name} has failed`;
       this.#later(() => cancelUnstarted(this.step.engine, this.step.key, reason));
-    } else if (this.#hasMore && open.length < room) this.#later(() => this.#startTasks());
+    } else if (this.#hasMore && open.length < remaining) this.#later(() => this.#startTasks());
     else if (open.length > 0) this.step.state = { is: "open", seenAt, seenTime: time };
     else this.step.state = { is: "arrived", ...tasks.last };
   }
@@ -191,8 +191,8 @@ export class MapWork implements StepWork {
     const unfinished = this.#areLeft ? lostItsRace(this.step.name) : undefined;
     const error = this.#isFailing ? failure?.error : unfinished;
     const end = { inputs, failed, time: last.time, position };
-    const place = this.#isFailing && failure?.input && { failedInput: failure.input };
-    await this.#finish(error ? { ...end, failed: Math.max(1, failed), error, ...place } : end);
+    const failedAt = this.#isFailing && failure?.input && { failedInput: failure.input };
+    await this.#finish(error ? { ...end, failed: Math.max(1, failed), error, ...failedAt } : end);
   }
 
   waitsOn(waits: Waits, wakes: boolean): void {
@@ -263,9 +263,9 @@ export class MapWork implements StepWork {
       await requireNoPublishedHook(this.step.engine.host, this.#task);
     }
     this.#total ??= await this.#storeInputs();
-    const room = this.#openMax - this.#open.length;
-    if (this.#tasks.again.length > 0) return this.#startAgain(this.#tasks.takeAgain(room));
-    const end = Math.min(this.#begun + room, this.#total ?? 0);
+    const remaining = this.#openMax - this.#open.length;
+    if (this.#tasks.again.length > 0) return this.#startAgain(this.#tasks.takeAgain(remaining));
+    const end = Math.min(this.#begun + remaining, this.#total ?? 0);
     while (this.#begun < end && !this.#isStopped && !this.step.engine.isClosed) {
       const stored = await this.#inputs.from(this.#begun, Math.min(end - this.#begun, BLOCK));
       const inputs = stored.map((input, at) => this.#list[this.#begun + at] ?? input);
@@ -315,7 +315,7 @@ export class MapWork implements StepWork {
     const hasBudget = ({ limits = draft.options.settings.limits }: TakenInput) =>
       limits?.some(isBudget);
     for (const input of parent.held ? inputs : inputs.filter(hasBudget)) {
-      await above.requireRoom(childRequest(draft, this.step.key, input));
+      await above.requirePermits(childRequest(draft, this.step.key, input));
     }
     const request = await surrounded(host, draft, inputs.length);
     const idOf = (at: number) =>
@@ -329,7 +329,7 @@ export class MapWork implements StepWork {
     const taken = answers.findIndex(({ is }) => is === "taken");
     if (taken >= 0) throw new StepMisusedError(idTaken(idOf(taken)).message);
     const isFull = answers.some(({ is }) => is === "no room");
-    if (isFull) this.step.state = noRoom(host);
+    if (isFull) this.step.state = noSpace(host);
     return !isFull;
   }
 

@@ -6,7 +6,7 @@ import { secureBytes } from "../../../base/values/random.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { keyAbsent, put } from "../../../store/part.ts";
 import { hasSqlState, READ_ONLY } from "../../../store/postgres/failure.ts";
-import { PLACE_SQL } from "../../../store/postgres/sql/common.ts";
+import { LOCATION_SQL } from "../../../store/postgres/sql/common.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
 import { ERASED_RESULT, IDENTITY_KEY } from "../../../task/keys/keyspace.ts";
@@ -16,7 +16,7 @@ import type { StepsHost } from "../engine/host.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
 import { ResultErased, reasonIn } from "../kinds/refusal.ts";
-import { isProven, prove } from "./places.ts";
+import { isProven, prove } from "./locations.ts";
 import type { OwnSql } from "./role.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
@@ -28,7 +28,7 @@ const identities = new WeakMap<object, Promise<string>>();
 /** Most transactions in a row without a pause. */
 const REPEATS_MAX = 5;
 
-const PUT = `select json_build_array(${PLACE_SQL}, etask_transactions.put($1::text::uuid, $2::text,
+const PUT = `select json_build_array(${LOCATION_SQL}, etask_transactions.put($1::text::uuid, $2::text,
   $3::text, $4::text, $5::text::bigint, $6::text, $7::text))::text as answer`;
 const COUNT = "select count(*)::text as answer from etask_transactions";
 const HAS_STORE = `${COUNT}.stores where store = $1::text`;
@@ -62,8 +62,8 @@ export class StepRow implements AtomicEffect {
   readonly #step: Step;
   readonly #open: OpenTransaction;
   #store = "";
-  /** Where the last transaction ran; see `places.ts`. */
-  #place = "";
+  /** Where the last transaction ran; see `locations.ts`. */
+  #location = "";
   /** No removal up to this horizon has included the row. */
   #horizon: number;
   #sweeps = false;
@@ -150,7 +150,7 @@ export class StepRow implements AtomicEffect {
   async #ownRow(write: (id: string) => Promise<Row>): Promise<Row | undefined> {
     const { engine, key, name } = this.#step;
     for (const id of rowIdsOf(engine.host.spec, key, this.#store)) {
-      const row = await this.#atProvenPlace(() => write(id));
+      const row = await this.#atProvenLocation(() => write(id));
       if (row.is !== "done") return row;
       if (!this.#mayTrustRow(id)) return undefined;
       if (await this.#isOwnResult(row.result)) return row;
@@ -162,14 +162,14 @@ export class StepRow implements AtomicEffect {
   }
 
   /** Repeats `write` if it has met a place for which the store must be asked first. */
-  async #atProvenPlace(write: () => Promise<Row>): Promise<Row> {
+  async #atProvenLocation(write: () => Promise<Row>): Promise<Row> {
     for (;;) {
       try {
         return await write();
       } catch (error) {
         if (!(error instanceof Rollback && error.why === "new place")) throw error;
       }
-      await prove(this.#step.engine.host, this.#place).catch((error: unknown) => {
+      await prove(this.#step.engine.host, this.#location).catch((error: unknown) => {
         this.#refusal = error;
         throw error;
       });
@@ -179,7 +179,7 @@ export class StepRow implements AtomicEffect {
   /** False if the row was seen on a server that the store has left, so that it may be lost. */
   #mayTrustRow(id: string): boolean {
     const { store, commits } = this.#step.engine.host;
-    return store.upkeep?.sawStepRow?.(this.#place, id, commits.dependOnRow?.()) !== false;
+    return store.upkeep?.sawStepRow?.(this.#location, id, commits.dependOnRow?.()) !== false;
   }
 
   async #isOwnResult(result: string): Promise<boolean> {
@@ -263,9 +263,9 @@ export class StepRow implements AtomicEffect {
     const hasCreated = this.#hasCreated;
     this.#hasCreated = false;
     try {
-      const [place, row]: [string, string] = JSON.parse(await sql.run(PUT, values));
-      this.#place = place;
-      if (!isProven(this.#step.engine.host, place)) throw new Rollback("new place");
+      const [location, row]: [string, string] = JSON.parse(await sql.run(PUT, values));
+      this.#location = location;
+      if (!isProven(this.#step.engine.host, location)) throw new Rollback("new place");
       return JSON.parse(row);
     } catch (error) {
       if (error instanceof Rollback) throw error;

@@ -90,21 +90,22 @@ export class Arbiter {
     const { queue, idle = false } = task.position;
     const peers = this.candidates.peersIn(queue);
     const revision = Math.max(task.modRevision, since?.revision ?? 0);
-    const hasRoom = (worker: string) => this.#hasRoom(worker, queue, idle);
-    const hadRoom = (worker: string) =>
-      hasRoom(worker) && this.marks.of(worker).revision < revision;
+    const hasCapacity = (worker: string) => this.#hasCapacity(worker, queue, idle);
+    const hadCapacity = (worker: string) =>
+      hasCapacity(worker) && this.marks.of(worker).revision < revision;
 
     // A worker that gets room later does not pass those that may be taking the task already.
-    const isLate = !hadRoom(self);
-    const mayBeTaking = (worker: string) => hadRoom(worker) && this.candidates.canRun(worker, task);
+    const isLate = !hadCapacity(self);
+    const mayBeTaking = (worker: string) =>
+      hadCapacity(worker) && this.candidates.canRun(worker, task);
     const isOfEarlierTeam = (worker: string) =>
-      hadRoom(worker) && this.candidates.isTeamBefore(worker, task);
+      hadCapacity(worker) && this.candidates.isTeamBefore(worker, task);
     const yields = isLate ? peers.all.some(mayBeTaking) : peers.ofOtherTeams.some(isOfEarlierTeam);
 
     // A full worker may still fill a batch, or stop an idle task. So may the full ones before it.
     const earlier = candidates.slice(0, candidates.indexOf(self));
     const before = hasFreeSlot()
-      ? earlier.filter(isLate ? hasRoom : hadRoom).length
+      ? earlier.filter(isLate ? hasCapacity : hadCapacity).length
       : Math.min(earlier.length, FULL_AWAITED_MAX);
     const isFirst = isLate ? earlier.length === 0 : before === 0;
     if (isFirst && !yields) return AT_ONCE;
@@ -130,16 +131,16 @@ export class Arbiter {
   standsIn(queue: string, shard: number, takesIdle: boolean): boolean {
     const { worker: self } = this.#deps;
     // Others wait for a worker whose record shows room. It corrects that when it sees an idle task.
-    const seeksIdle = takesIdle || this.#hasRoom(self, queue, true);
+    const seeksIdle = takesIdle || this.#hasCapacity(self, queue, true);
     return this.candidates.ofShard(queue, shard).some((list) => {
       const [owner = self] = list;
       if (owner === self) return false;
-      const firstWithRoom = (idle: boolean, except?: string) =>
-        list.find((it) => it === self || (it !== except && this.#hasRoom(it, queue, idle)));
-      const first = firstWithRoom(false) ?? self;
+      const firstWithCapacity = (idle: boolean, except?: string) =>
+        list.find((it) => it === self || (it !== except && this.#hasCapacity(it, queue, idle)));
+      const first = firstWithCapacity(false) ?? self;
       if (first === self) return true;
-      if (this.#leavingRetries.has(first) && firstWithRoom(false, first) === self) return true;
-      return seeksIdle && this.marks.of(first).idle === 1 && firstWithRoom(true) === self;
+      if (this.#leavingRetries.has(first) && firstWithCapacity(false, first) === self) return true;
+      return seeksIdle && this.marks.of(first).idle === 1 && firstWithCapacity(true) === self;
     });
   }
 
@@ -150,10 +151,10 @@ export class Arbiter {
   }
 
   /** Whether another live worker could run the task now. */
-  hasPeerWithRoom(task: ReadyEntry): boolean {
+  hasPeerWithCapacity(task: ReadyEntry): boolean {
     const { queue, idle = false } = task.position;
     const { all } = this.candidates.peersIn(queue);
-    return all.some((it) => this.#hasRoom(it, queue, idle) && this.candidates.canRun(it, task));
+    return all.some((it) => this.#hasCapacity(it, queue, idle) && this.candidates.canRun(it, task));
   }
 
   /** Whether a task may have waited too long to be passed. Before `watchedFrom`, any may have. */
@@ -209,7 +210,7 @@ export class Arbiter {
     for (const cancel of this.#leavingRetries.values()) cancel();
   }
 
-  #hasRoom(worker: string, queue: string, isIdle: boolean): boolean {
+  #hasCapacity(worker: string, queue: string, isIdle: boolean): boolean {
     const mark = this.marks.of(worker);
     if (takesFrom(mark.queues, queue)) return false;
     return !isIdle || (!mark.idle && this.#deps.workers.get(worker)?.record.room?.idle === true);

@@ -19,7 +19,7 @@ import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision, Store } from "../../../store/store.ts";
 import { isIdleOrder, readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { Followers } from "../following.ts";
-import { type Here, roomIn } from "../may-start.ts";
+import { freeSlotsIn, type Here } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
 import type { TaskBatches } from "../task-batches.ts";
 import { type Arbiter, PATIENCE_MS } from "./arbiter.ts";
@@ -45,7 +45,7 @@ const NO_TASK = "~";
 export interface HelpingDeps extends Here {
   readonly store: Store;
   readonly arbiter: Arbiter;
-  readonly batches: Pick<TaskBatches, "room">;
+  readonly batches: Pick<TaskBatches, "remaining">;
   readonly following: Pick<
     Followers,
     "followers" | "others" | "areOthersQuiet" | "searchedAt" | "helped" | "help" | "stopHelping"
@@ -117,13 +117,13 @@ export class Helping {
     return true;
   }
 
-  /** Call this after taking. `hadRoom`: the worker has taken tasks, or could have. */
-  update(hadRoom: boolean): void {
+  /** Call this after taking. `hadCapacity`: the worker has taken tasks, or could have. */
+  update(hadCapacity: boolean): void {
     const { following, arbiter } = this.#deps;
     if (following.others.length === 0) return;
     const needed = this.#neededAsStandIn();
     this.#stopUnneeded(needed);
-    if (!hadRoom || this.#searchingSince !== undefined) return;
+    if (!hadCapacity || this.#searchingSince !== undefined) return;
     if (this.#dueAt <= this.#now && following.areOthersQuiet) this.#scheduleAfter(this.#now);
     let dueAt = needed.every(({ start }) => following.helped.has(start)) ? this.#dueAt : LONG_AGO;
     const own = this.#leads.length > 0 ? this.#ownFirst() : undefined;
@@ -145,7 +145,7 @@ export class Helping {
 
   /** Whether this worker may start tasks at that position when it has a slot. */
   #isOpen({ queue, order }: Omit<Lead, "at">): boolean {
-    return roomIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasRoom());
+    return freeSlotsIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasHeadroom());
   }
 
   /**
@@ -177,18 +177,19 @@ export class Helping {
 
   /** The shards for whose owners this worker stands in, if it has room and no task for it. */
   #neededAsStandIn(): ShardToRead[] {
-    const { slots, batches, arbiter, following, hasRoom, canPreempt } = this.#deps;
-    if (slots.free === 0 && batches.room === 0 && !canPreempt()) return [];
-    const version = `${arbiter.version} ${hasRoom()}`;
+    const { slots, batches, arbiter, following, hasHeadroom, canPreempt } = this.#deps;
+    if (slots.free === 0 && batches.remaining === 0 && !canPreempt()) return [];
+    const version = `${arbiter.version} ${hasHeadroom()}`;
     if (this.#standIns?.version !== version || this.#dueAt === LONG_AGO) {
-      const standsIn = ({ queue, shard }: ShardToRead) => arbiter.standsIn(queue, shard, hasRoom());
+      const standsIn = ({ queue, shard }: ShardToRead) =>
+        arbiter.standsIn(queue, shard, hasHeadroom());
       this.#standIns = { version, shards: new Set(following.others.filter(standsIn)) };
     }
     if (this.#standIns.shards.size === 0) return [];
     const own = this.#ownFirst();
     return [...this.#standIns.shards].filter(({ queue }) => {
       const first = own.get(queue);
-      return (first === undefined || isIdleOrder(first)) && roomIn(queue, this.#deps) > 0;
+      return (first === undefined || isIdleOrder(first)) && freeSlotsIn(queue, this.#deps) > 0;
     });
   }
 

@@ -65,8 +65,8 @@ export class OwnMark {
   }
 
   /** Whether others should take this worker's idle tasks. Without any, the mark need not say so. */
-  leavesIdleTasks(hasRoomForOne: boolean): boolean {
-    const seenAt = hasRoomForOne ? this.#idleRefusedAt : this.#idleSeenAt;
+  leavesIdleTasks(couldRunOne: boolean): boolean {
+    const seenAt = couldRunOne ? this.#idleRefusedAt : this.#idleSeenAt;
     return this.#deps.clock.monotonic() - seenAt < IDLE_SEEN_MS;
   }
 

@@ -42,7 +42,7 @@ interface RetryHandoffDeps {
   readonly clock: Clock;
   /** How long a workflow that waits stays in this worker's memory. */
   readonly awakeMs: number;
-  readonly arbiter: Pick<Arbiter, "hasPeerFor" | "hasPeerWithRoom" | "wakeAt">;
+  readonly arbiter: Pick<Arbiter, "hasPeerFor" | "hasPeerWithCapacity" | "wakeAt">;
   /** Tells the other workers how many retries this one has left in its shards so far. */
   announce(count: number, isUrgent: boolean): void;
 }
@@ -92,7 +92,7 @@ export class RetryHandoff {
   }
 
   /** For how long this worker leaves the task to the others before it asks again; 0: not at all. */
-  waitMs(entry: ReadyEntry, place: "shard" | "head"): number {
+  waitMs(entry: ReadyEntry, where: "shard" | "head"): number {
     const { id, attempt, pausedAt } = entry.record;
     const failure = attempt === undefined ? undefined : this.#failures.get(id);
     if (!failure || failure.attempt !== attempt || !this.#deps.arbiter.hasPeerFor(entry)) return 0;
@@ -102,21 +102,21 @@ export class RetryHandoff {
     const now = clock.monotonic();
     const { modRevision: revision } = entry;
     if (!failure.wait || (failure.wait.repeats && revision !== failure.wait.revision)) {
-      if (place === "head" && now < this.#peersFullUntil) return 0;
+      if (where === "head" && now < this.#peersFullUntil) return 0;
       const repeats = failure.isPause || clock.now() < failure.dueAt;
       failure.wait = { revision, since: now, repeats };
-      if (place === "shard") this.#announce(now);
+      if (where === "shard") this.#announce(now);
     }
-    const hasRoom = arbiter.hasPeerWithRoom(entry);
-    const leftMs = failure.wait.since + (hasRoom ? WAIT_MS[place] : FULL_PEERS_MS) - now;
+    const hasCapacity = arbiter.hasPeerWithCapacity(entry);
+    const leftMs = failure.wait.since + (hasCapacity ? WAIT_MS[where] : FULL_PEERS_MS) - now;
     if (leftMs > 0) {
       const askMs = Math.max(failure.wait.since + FULL_PEERS_MS - now, ASK_AGAIN_MS);
       const ms = Math.ceil(Math.min(leftMs, askMs));
-      if (place === "head") arbiter.wakeAt(now + ms);
+      if (where === "head") arbiter.wakeAt(now + ms);
       return ms;
     }
     if (!failure.wait.repeats) this.#failures.delete(id);
-    if (place === "head") this.#peersFullUntil = now + FULL_MS;
+    if (where === "head") this.#peersFullUntil = now + FULL_MS;
     return 0;
   }
 

@@ -104,10 +104,10 @@ test("search: no shard hides what can be run in another, whatever else waits the
   await fc.assert(
     fc.asyncProperty(fc.array(some, { maxLength: 6 }), async (all) => {
       const { find, known } = setup(all);
-      const places = new Map(known.map(({ id, queue }) => [id, `${queue}/${shardOf(id)}`]));
+      const positions = new Map(known.map(({ id, queue }) => [id, `${queue}/${shardOf(id)}`]));
       const found = await find(shardsOf("a", "a-b", "b", "c"));
-      const seen = new Set(found.map((id) => places.get(id)));
-      expect(seen).toEqual(new Set(places.values()));
+      const seen = new Set(found.map((id) => positions.get(id)));
+      expect(seen).toEqual(new Set(positions.values()));
     }),
     { numRuns: extent(10, 40) },
   );

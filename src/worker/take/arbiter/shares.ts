@@ -35,8 +35,8 @@ export function partOf(id: string, count: number): number {
 /** For each shard, the owners of its shares. */
 export function ownersOf(workers: readonly string[], queue: string): readonly string[][] {
   const links = Math.max(workers.length, QUEUE_SHARDS);
-  const ofWorkers = new Places<string>(links, workers.length);
-  const ofShards = new Places<number>(links, QUEUE_SHARDS);
+  const ofWorkers = new Quotas<string>(links, workers.length);
+  const ofShards = new Quotas<number>(links, QUEUE_SHARDS);
   const owners = Array.from({ length: QUEUE_SHARDS }, (): string[] => []);
   for (const pair of pairsByWeight(workers, queue)) {
     if (!ofWorkers.free(pair.worker) || !ofShards.free(pair.shard)) continue;
@@ -80,7 +80,7 @@ function pairsByWeight(workers: readonly string[], queue: string): readonly Pair
 }
 
 /** Divides `links` among `owners`, so that none has two more than another. */
-class Places<Owner> {
+class Quotas<Owner> {
   readonly #each: number;
   /** How many owners may have one more. */
   #extra: number;

@@ -37,7 +37,7 @@ export interface SubqueueChoiceDeps {
   readonly runtime: Runtime;
   readonly arbiter: Arbiter;
   readonly retries: Pick<RetryHandoff, "waitMs">;
-  readonly permits: Pick<PermitView, "room" | "hasSpare" | "obstacle" | "revision">;
+  readonly permits: Pick<PermitView, "available" | "hasSpare" | "obstacle" | "revision">;
   /** Whether every worker takes the first task of the queue. */
   isStrict(): boolean;
 }
@@ -116,10 +116,10 @@ export class SubqueueChoice {
   usedUpByLeft(limits: readonly LimitRecord[]): string | undefined {
     for (const limit of limits) {
       if (limit.key !== undefined || this.#left.size === 0) continue;
-      let room = this.#deps.permits.room([limit]);
+      let available = this.#deps.permits.available([limit]);
       for (const { entry } of this.#left.values()) {
-        if (entry.record.limits?.some(({ name }) => name === limit.name)) room -= 1;
-        if (room <= 0) return semaphoreOf(limit);
+        if (entry.record.limits?.some(({ name }) => name === limit.name)) available -= 1;
+        if (available <= 0) return semaphoreOf(limit);
       }
     }
     return undefined;
@@ -130,7 +130,7 @@ export class SubqueueChoice {
     const limits = lacked === undefined ? [] : limitsNeeded(head);
     if (limits.length < 2) return undefined;
     const limit = limits.find((each) => semaphoreOf(each) === lacked);
-    return limit && this.#deps.permits.room([limit]) <= LAST_PERMITS ? limit : undefined;
+    return limit && this.#deps.permits.available([limit]) <= LAST_PERMITS ? limit : undefined;
   }
 
   /** Notes that another worker has taken a task of the line at `revision`. */
@@ -195,7 +195,7 @@ export class SubqueueChoice {
     const limits = limitsNeeded(head);
     const { since, claimed } = subqueue;
     const semaphore = this.contestedSemaphore(subqueue, head);
-    subqueue.isScarce = semaphore !== undefined || permits.room(limits) < entries.length;
+    subqueue.isScarce = semaphore !== undefined || permits.available(limits) < entries.length;
     if (claimed && entries.includes(claimed)) {
       const mayPassHead = !subqueue.isScarce && this.#mayStartBeside(head, claimed);
       return { entry: mayPassHead ? claimed : head, eligible: AT_ONCE };

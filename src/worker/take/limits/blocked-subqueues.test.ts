@@ -10,14 +10,14 @@ test("aside: what waits for many pools is let go in several turns of the event l
   const blocked = new BlockedSubqueues<number>(clock, () => {
     told += 1;
   });
-  const place = (semaphore: number) => String(semaphore).padStart(5, "0");
+  const position = (semaphore: number) => String(semaphore).padStart(5, "0");
   for (let semaphore = 0; semaphore < SEMAPHORES; semaphore += 1)
-    blocked.put(`pool/${semaphore}`, place(semaphore), semaphore);
-  expect(blocked.room(undefined)).toBe(true);
-  expect(blocked.first).toEqual([place(0), 0]);
+    blocked.put(`pool/${semaphore}`, position(semaphore), semaphore);
+  expect(blocked.unblock(undefined)).toBe(true);
+  expect(blocked.first).toEqual([position(0), 0]);
   expect(blocked.freed).toBeLessThan(SEMAPHORES / 2);
   // One that is asked for by name need not wait for the others.
-  blocked.room(`pool/${SEMAPHORES - 1}`);
+  blocked.unblock(`pool/${SEMAPHORES - 1}`);
   expect(blocked.waitsFor(`pool/${SEMAPHORES - 1}`)).toBe(false);
   await clock.settle();
   expect(blocked.freed).toBe(SEMAPHORES);
@@ -54,7 +54,7 @@ test("aside: it is short while something waits for a pool without a permit", () 
   expect(blocked.isShort).toBe(false);
   blocked.put("pool/a", "3", 3);
   expect(blocked.isShort).toBe(true);
-  blocked.room("pool/a");
+  blocked.unblock("pool/a");
   expect(blocked.isShort).toBe(false);
   expect(blocked.first).toEqual(["3", 3]);
 });
@@ -63,10 +63,10 @@ test("aside: an item that moves to another pool does not hide those behind it", 
   const blocked = new BlockedSubqueues<number>(createVirtualClock(), () => {});
   blocked.put("pool/a", "1", 1);
   blocked.put("pool/a", "2", 2);
-  blocked.room("pool/a");
+  blocked.unblock("pool/a");
   blocked.delete("pool/a", "1");
   blocked.put("pool/b", "1", 1);
-  blocked.room("pool/b");
+  blocked.unblock("pool/b");
   blocked.delete("pool/b", "1");
   expect(blocked.first).toEqual(["2", 2]);
 });

@@ -97,7 +97,7 @@ export class BlockedSubqueues<Waiting> {
   /**
    * Notes that a pool may have a permit again; `undefined`: any pool. Returns whether items wait.
    */
-  room(semaphore: string | undefined): boolean {
+  unblock(semaphore: string | undefined): boolean {
     if (semaphore !== undefined) {
       const waits = this.#itemsOf(semaphore) !== undefined;
       if (waits) this.#open(semaphore);

@@ -22,7 +22,7 @@ import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 const RANKS_MAX = 100_000;
 
 /** The name under which lines wait until a budget has room for them. */
-export function waitForRoom(semaphore: string): string {
+export function waitForCapacity(semaphore: string): string {
   return `${semaphore}#room`;
 }
 
@@ -75,8 +75,8 @@ export class BudgetRanks {
       this.#change(limit, (budget) => {
         // The task may have left its line while this change waited for an earlier write.
         if (!this.#ranks.has(entry.key)) return;
-        if (limit.name === lack.budget?.name) keepRoom(budget, waiter, limit.cost);
-        else extendKeptRoom(budget, waiter, limit.cost, lack.until);
+        if (limit.name === lack.budget?.name) keepCapacity(budget, waiter, limit.cost);
+        else extendKeptCapacity(budget, waiter, limit.cost, lack.until);
       });
     }
   }
@@ -97,7 +97,7 @@ export class BudgetRanks {
     if (fitsAt <= budget.now) return undefined;
     const semaphore = semaphoreOf(limit);
     const ahead = budget.ahead(waiter);
-    if (!ahead) return { semaphore: waitForRoom(semaphore), until: fitsAt, budget: limit };
+    if (!ahead) return { semaphore: waitForCapacity(semaphore), until: fitsAt, budget: limit };
     // If the task ahead lets its time pass, this one may be next.
     return {
       semaphore: waitForRank(semaphore),
@@ -125,12 +125,12 @@ export class BudgetRanks {
 }
 
 /** Keeps room for a task until it fits, unless it does by now. */
-function keepRoom(budget: Budget, waiter: Waiter, cost: number): void {
+function keepCapacity(budget: Budget, waiter: Waiter, cost: number): void {
   const fitsAt = budget.fitsAt(cost);
   if (fitsAt > budget.now) budget.keepFor(waiter, cost, fitsAt);
 }
 
 /** If the budget keeps room for a task, it goes on while the task waits for another budget. */
-function extendKeptRoom(budget: Budget, waiter: Waiter, cost: number, until: number): void {
+function extendKeptCapacity(budget: Budget, waiter: Waiter, cost: number, until: number): void {
   if (budget.next?.id === waiter.id) budget.keepFor(waiter, cost, until);
 }

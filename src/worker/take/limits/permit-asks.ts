@@ -78,13 +78,13 @@ export class PermitAsks {
     });
   }
 
-  /** Requests the permits that `places` more tasks from the open windows need, and no others. */
-  update(places: number, openWindows: () => readonly TakingWindow[]): void {
+  /** Requests the permits that `slots` more tasks from the open windows need, and no others. */
+  update(slots: number, openWindows: () => readonly TakingWindow[]): void {
     const { preemptible, wants } = this.#deps.permits;
     if (this.#needed.size > 0) this.#needed.clear();
-    if (this.#own.size === 0 && (preemptible.size === 0 || places === 0)) return;
-    const windows = places === 0 ? [] : openWindows();
-    for (const [semaphore, demand] of this.#demands(places, windows)) {
+    if (this.#own.size === 0 && (preemptible.size === 0 || slots === 0)) return;
+    const windows = slots === 0 ? [] : openWindows();
+    for (const [semaphore, demand] of this.#demands(slots, windows)) {
       if (demand.tasks === 0) continue;
       this.#needed.add(semaphore);
       for (const given of this.#lacking(demand)) {
@@ -103,7 +103,7 @@ export class PermitAsks {
   }
 
   /** By pool. Only tasks count that could start once idle tasks have given their permits back. */
-  #demands(places: number, windows: readonly TakingWindow[]): ReadonlyMap<string, Demand> {
+  #demands(slots: number, windows: readonly TakingWindow[]): ReadonlyMap<string, Demand> {
     const { permits } = this.#deps;
     const supplies = new Map<string, Demand>();
     const supplyOf = (limit: LimitRecord) => {
@@ -112,7 +112,7 @@ export class PermitAsks {
       supplies.set(semaphore, supply);
       return supply;
     };
-    let left = places;
+    let left = slots;
     for (const semaphore of permits.preemptible) {
       let looked = 0;
       for (const limits of waitingFor(semaphore, windows)) {

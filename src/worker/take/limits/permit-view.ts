@@ -35,13 +35,13 @@ import {
 } from "../../../task/keys/limit-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
-import { BudgetRanks, waitForRank, waitForRoom } from "./budget-ranks.ts";
+import { BudgetRanks, waitForCapacity, waitForRank } from "./budget-ranks.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
 import { StartLeads } from "./start-leads.ts";
 
 /** Called when a pool may have a permit again; `undefined`: any pool. */
-export type RoomListener = (semaphore: string | undefined) => void;
+export type PermitListener = (semaphore: string | undefined) => void;
 
 /** Knows the free permits, and reserves them for takes. */
 export class PermitView {
@@ -55,7 +55,7 @@ export class PermitView {
   readonly #clock: Clock;
   readonly #lent: LentPermits;
   readonly #callsAgent: (name: string) => boolean;
-  readonly #listeners = new Set<RoomListener>();
+  readonly #listeners = new Set<PermitListener>();
   /** Writes under way that free unused starts and costs. */
   readonly #refunds = new Set<Promise<unknown>>();
   /** The revisions up to which limits and permits are in the view. */
@@ -86,7 +86,7 @@ export class PermitView {
   }
 
   /** Calls `listener` when there may be room. Returns a function that ends this. */
-  listen(listener: RoomListener): () => void {
+  listen(listener: PermitListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -233,8 +233,8 @@ export class PermitView {
   }
 
   /** How many more tasks with these limits could start. */
-  room(limits: readonly LimitRecord[]): number {
-    return this.#book.room(limits, this.#clock.now());
+  available(limits: readonly LimitRecord[]): number {
+    return this.#book.available(limits, this.#clock.now());
   }
 
   /** Reserves the permits that a task needs; `undefined` if they are not available. */
@@ -329,7 +329,7 @@ export class PermitView {
 
   #notifyBudgets(semaphores: readonly string[]): void {
     for (const semaphore of semaphores) {
-      this.#notify(waitForRoom(semaphore));
+      this.#notify(waitForCapacity(semaphore));
       this.#notify(waitForRank(semaphore));
     }
   }

@@ -68,10 +68,10 @@ export class SubqueueFollower implements TakingSource {
     const unlisten = permits.listen((semaphore) => {
       if (semaphore === undefined && permits.known) this.#permitsKnown.resolve();
       if (semaphore === undefined && this.window.selector.missesTasks) this.rescan();
-      if (this.window.room(semaphore) || semaphore === undefined) changed();
+      if (this.window.unblock(semaphore) || semaphore === undefined) changed();
     });
     // After an error, nobody has listened for permits.
-    if (this.window.room(undefined)) changed();
+    if (this.window.unblock(undefined)) changed();
     try {
       await this.#follower.run(this.#range, signal, (ends) => this.#readAndWatch(ends));
     } finally {

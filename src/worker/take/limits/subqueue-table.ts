@@ -68,7 +68,7 @@ export class SubqueueTable {
     const createIndex = <Item extends Subqueue>(rival?: () => SubqueueIndex<CachedSubqueue>) => {
       const blocked = new BlockedSubqueues<Item>(deps.clock, (due = []) => {
         // Otherwise the index whose timer fires first would get every start of a shared rate.
-        if (rival) for (const semaphore of due) rival().blocked.room(semaphore);
+        if (rival) for (const semaphore of due) rival().blocked.unblock(semaphore);
         this.reconsider();
         deps.changed();
       });
@@ -179,7 +179,7 @@ export class SubqueueTable {
     const { blocked } = this.evictedIndex;
     const wasUnblocked = state.name === "blocked" && !blocked.waitsFor(state.semaphore);
     this.evictedIndex.move(subqueue, { ...state, position });
-    if (wasUnblocked) blocked.room(state.semaphore);
+    if (wasUnblocked) blocked.unblock(state.semaphore);
     return true;
   }
 

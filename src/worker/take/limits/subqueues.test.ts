@@ -217,7 +217,7 @@ test("lines: the next task is the first with permits when all tasks are sorted",
           if (first) await start(first);
         } else {
           const semaphore = semaphoreOf(limits[0] as LimitRecord);
-          if (taken.delete(semaphore)) subqueues.room(semaphore);
+          if (taken.delete(semaphore)) subqueues.unblock(semaphore);
           else taken.add(semaphore);
         }
       }

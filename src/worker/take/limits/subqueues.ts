@@ -219,8 +219,10 @@ export class Subqueues implements TakingWindow {
   }
 
   /** Notes that a pool may have a permit again; `undefined`: any pool. */
-  room(semaphore: string | undefined): boolean {
-    const waited = this.#table.indexes.map(({ blocked }) => blocked.room(semaphore)).includes(true);
+  unblock(semaphore: string | undefined): boolean {
+    const waited = this.#table.indexes
+      .map(({ blocked }) => blocked.unblock(semaphore))
+      .includes(true);
     if (waited || semaphore === undefined) this.#table.reconsider();
     return waited;
   }
@@ -228,7 +230,7 @@ export class Subqueues implements TakingWindow {
   /** Checks all blocked lines again, which sets their timers by the current time. */
   resetTimers(): void {
     this.end();
-    if (this.room(undefined)) this.#deps.changed();
+    if (this.unblock(undefined)) this.#deps.changed();
   }
 
   /** Cancels all pending work. */

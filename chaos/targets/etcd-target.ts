@@ -25,8 +25,8 @@ import { memberReplaced, rollingUpgrade } from "./membership-faults.ts";
 import { command } from "./operator.ts";
 import { operatorFaults } from "./operator-faults.ts";
 import { peerFaults } from "./peer-faults.ts";
-import type { FaultWorld, Place } from "./place.ts";
 import { endAlarms, quotaReached } from "./quota-fault.ts";
+import type { FaultWorld, Target } from "./target.ts";
 import { makeUser, tokensLost, USER } from "./users.ts";
 
 const NOWHERE = "http://127.0.0.1:1";
@@ -61,7 +61,7 @@ export function planEtcd(
 }
 
 /** Starts the cluster with its proxies. */
-export async function etcdPlace({ size, lines, users, stormMs, logs }: EtcdPlan): Promise<Place> {
+export async function etcdTarget({ size, lines, users, stormMs, logs }: EtcdPlan): Promise<Target> {
   const peers = new PeerLinks();
   const cluster = await startEtcdCluster(size, {
     ...{ line: lines[0], auth: users, logs },
@@ -100,7 +100,7 @@ export async function etcdPlace({ size, lines, users, stormMs, logs }: EtcdPlan)
       return () => link?.hold(false);
     },
     openDirect: () => openStore(`${cluster.url.replace("//", `//${user}`)}/${NAMESPACE}`),
-    hands: [
+    injectors: [
       [
         ...memberFaults(members),
         ...(size > 1 ? [...peerFaults(members, peers), memberReplaced(members, joined)] : []),

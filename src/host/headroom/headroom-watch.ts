@@ -1,8 +1,8 @@
 /**
  * Monitors whether this host has spare capacity ("room") for idle tasks.
  *
- * Once a second it samples the host and calls the user's probe; `room.ts` evaluates both. The host
- * counts as busy until the first sample. A probe that throws or takes over a second counts as
+ * Once a second it samples the host and calls the user's probe; `headroom.ts` evaluates both. The
+ * host counts as busy until the first sample. A probe that throws or takes over a second counts as
  * false, and is not called again while it is pending. Only the first failure in a row is published.
  *
  * The cool-down after a busy period has jitter, so that processes on one host do not start and stop
@@ -16,27 +16,27 @@ import { pause, type Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { shown } from "../../base/values/options.ts";
-import type { RoomRecord } from "../../task/records/member-records.ts";
+import type { HeadroomRecord } from "../../task/records/member-records.ts";
 import { type HostMeter, type HostSample, openHostMeter } from "../meter/host-meter.ts";
-import type { ResolvedIdleOptions } from "./idle-options.ts";
-import type { IdleWork } from "./idle-work.ts";
 import {
-  judgeRoom,
+  type HeadroomState,
+  judgeHeadroom,
   lowerLimits,
-  nextRoom,
+  nextHeadroom,
   type Obstacle,
   obstaclesOf,
   type ProbeAnswer,
-  type RoomState,
-} from "./room.ts";
+} from "./headroom.ts";
+import type { ResolvedIdleOptions } from "./idle-options.ts";
+import type { IdleWork } from "./idle-work.ts";
 
 const SAMPLE_MS = 1_000;
 const CALM_MS_MIN = 5_000;
 const CALM_MS_SPREAD = 4_000;
 const FAILURE_LENGTH_MAX = 200;
 
-/** Options of a {@link RoomWatch}. */
-export interface RoomWatchOptions {
+/** Options of a {@link HeadroomWatch}. */
+export interface HeadroomWatchOptions {
   readonly runtime: Runtime;
   /** The conditions for idle tasks; `undefined`: only measure the host. */
   readonly limits: ResolvedIdleOptions | undefined;
@@ -48,10 +48,10 @@ export interface RoomWatchOptions {
   readonly openMeter?: (() => HostMeter) | undefined;
 }
 
-/** Samples the host once a second while {@link RoomWatch.run} is running. */
-export class RoomWatch {
-  readonly #options: RoomWatchOptions;
-  #state: RoomState | undefined;
+/** Samples the host once a second while {@link HeadroomWatch.run} is running. */
+export class HeadroomWatch {
+  readonly #options: HeadroomWatchOptions;
+  #state: HeadroomState | undefined;
   #sample: HostSample | undefined;
   #sampledAt = 0;
   #asking = false;
@@ -59,7 +59,7 @@ export class RoomWatch {
   readonly #texts = new Map<Obstacle, string>();
   #failure: string | undefined;
 
-  constructor(options: RoomWatchOptions) {
+  constructor(options: HeadroomWatchOptions) {
     this.#options = options;
   }
 
@@ -79,7 +79,7 @@ export class RoomWatch {
   }
 
   /** The state as it is published; `undefined` without limits, or until something is known. */
-  get record(): RoomRecord | undefined {
+  get record(): HeadroomRecord | undefined {
     const sample = this.#sample;
     if (!sample || !this.#state) return undefined;
     return {
@@ -116,11 +116,11 @@ export class RoomWatch {
     this.#sampledAt = runtime.clock.now();
     if (limits) {
       const calmMs = CALM_MS_MIN + CALM_MS_SPREAD * runtime.random.next();
-      const judgement = judgeRoom(sample, limits, probe);
+      const judgement = judgeHeadroom(sample, limits, probe);
       for (const obstacle of judgement.high) {
         this.#texts.set(obstacle, this.#text(obstacle, sample, limits));
       }
-      this.#state = nextRoom(this.#state, judgement, runtime.clock.monotonic(), calmMs);
+      this.#state = nextHeadroom(this.#state, judgement, runtime.clock.monotonic(), calmMs);
     }
     this.#options.sampled();
   }

@@ -1,6 +1,6 @@
 import type { Direction, Flow } from "../network/link-proxy.ts";
 import type { ClientLinks } from "../network/links.ts";
-import type { Fault, FaultWorld } from "./place.ts";
+import type { Fault, FaultWorld } from "./target.ts";
 
 const SLOW: Flow = { bytesPerSecond: 4_000 };
 /** As between two sites: large answers take longer than small ones. */

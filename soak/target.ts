@@ -10,7 +10,7 @@ import { startEtcd } from "../test/support/etcd-server.ts";
 import { startPostgres } from "../test/support/postgres-server.ts";
 
 /** The store of a run. */
-export interface Place extends AsyncDisposable {
+export interface Target extends AsyncDisposable {
   readonly title: string;
   readonly url: string;
   readonly store: Store;
@@ -23,34 +23,34 @@ export interface Place extends AsyncDisposable {
 const SHORT_LOG = ["--snapshot-count=1000", "--experimental-snapshot-catchup-entries=500"];
 
 /** Opens a store for one run: a new one of the named kind, or an empty one at a URL. */
-export async function openPlace(given: string): Promise<Place> {
+export async function openTarget(given: string): Promise<Target> {
   switch (given) {
     case "etcd": {
       const server = await startEtcd({ flags: SHORT_LOG });
       const title = `etcd ${server.version}`;
-      return placeAt(title, server.url, { compaction: "1m" }, () => server.stop());
+      return targetAt(title, server.url, { compaction: "1m" }, () => server.stop());
     }
     case "postgres": {
       const server = await startPostgres();
       const stop = () => server[Symbol.asyncDispose]();
-      return placeAt("PostgreSQL", server.url, { compaction: "1m" }, stop);
+      return targetAt("PostgreSQL", server.url, { compaction: "1m" }, stop);
     }
     case "embedded": {
       const directory = await mkdtemp(join(tmpdir(), "etask-soak-store-"));
       const remove = () => rm(directory, { recursive: true, force: true });
-      return placeAt("an embedded store", `embedded:${directory}`, {}, remove);
+      return targetAt("an embedded store", `embedded:${directory}`, {}, remove);
     }
     default:
-      return placeAt(redactStoreUrl(given), given, {}, async () => {});
+      return targetAt(redactStoreUrl(given), given, {}, async () => {});
   }
 }
 
-async function placeAt(
+async function targetAt(
   title: string,
   url: string,
   beat: BeatOptions,
   remove: () => Promise<void>,
-): Promise<Place> {
+): Promise<Target> {
   const store = await openStore(url);
   const { entries } = await store.range(prefixRange(""), { limit: 1 });
   if (entries.length > 0) {

@@ -25,7 +25,7 @@ export interface Fault {
 }
 
 /** The store of a run, with everything around it. */
-export interface Place extends AsyncDisposable {
+export interface Target extends AsyncDisposable {
   /** Its parts with their current versions. */
   readonly title: string;
   /** The store URL for a process with this name, requested before the process starts. */
@@ -33,7 +33,7 @@ export interface Place extends AsyncDisposable {
   /** Opens the store without any faults in between. */
   openDirect(): Promise<Store>;
   /** Faults of the store and of the connections to it; at most one of each list at a time. */
-  readonly hands: readonly (readonly Fault[])[];
+  readonly injectors: readonly (readonly Fault[])[];
   /**
    * Cuts a process off from the store, if there is a network between them; returns a function that
    * ends this.

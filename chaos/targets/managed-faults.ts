@@ -2,9 +2,9 @@ import pg from "pg";
 import { systemClock } from "../../src/base/time/clock.ts";
 import type { Store } from "../../src/store/store.ts";
 import { insist } from "./operator.ts";
-import type { Fault } from "./place.ts";
 import type { PostgresCluster } from "./postgres-cluster.ts";
 import { requireWorking } from "./postgres-faults.ts";
+import type { Fault } from "./target.ts";
 
 /** Long enough for a statement to time out or be given up several times. */
 const OUTAGE_MS = 10_000;

@@ -35,7 +35,7 @@ const MARGIN_MS_MAX = 10_000;
 const SUSPECT_FROM = 2;
 
 /** The waits and takes of a journal, and what was in the way of each wait. */
-export class Room {
+export class Capacity {
   readonly journal: Journal;
   /** The pending phases of tasks that are not idle work. */
   readonly waits: readonly Phase[];

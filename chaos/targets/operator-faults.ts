@@ -1,6 +1,6 @@
 import type { EtcdServer } from "../../test/support/etcd-server.ts";
 import { tell } from "./operator.ts";
-import type { Fault } from "./place.ts";
+import type { Fault } from "./target.ts";
 
 /** Compactions keep at most this many revisions, so that some watches must list again. */
 const KEPT_REVISIONS_MAX = 60;

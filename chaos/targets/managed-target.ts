@@ -11,8 +11,8 @@ import type { Row } from "../oracle/judge.ts";
 import { ConfirmationCheck } from "./confirmation-check.ts";
 import { ConnectionCheck } from "./connection-check.ts";
 import { managedFaults } from "./managed-faults.ts";
-import type { Place } from "./place.ts";
 import { PostgresCluster } from "./postgres-cluster.ts";
+import type { Target } from "./target.ts";
 
 const PASSWORD = "secret";
 /**
@@ -34,7 +34,7 @@ const CONNECTIONS = 8;
 const LEASE_CONNECTIONS = 2;
 
 /** Starts both servers. @throws MissingProgram if there is no PostgreSQL. */
-export async function managedPlace(): Promise<Place> {
+export async function managedTarget(): Promise<Target> {
   const cluster = await PostgresCluster.start(newestVersion());
   await cluster.primary.sql(cluster.primary.version === 18 ? ROLES_18 : ROLES);
   await cluster.addReplica();
@@ -50,7 +50,7 @@ export async function managedPlace(): Promise<Place> {
       return urlOf(cluster, user, { application_name: actor });
     },
     openDirect: () => openStore(direct),
-    hands: [managedFaults(cluster, own, checks.requireNothingLost)],
+    injectors: [managedFaults(cluster, own, checks.requireNothingLost)],
     leftOut: [],
     maintain: async () => {},
     leases: () => cluster.leases(),

@@ -1,15 +1,15 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { HostSample } from "../meter/host-meter.ts";
-import { resolveIdleOptions } from "./idle-options.ts";
 import {
+  type HeadroomState,
   type Judgement,
-  judgeRoom,
-  nextRoom,
+  judgeHeadroom,
+  nextHeadroom,
   type Obstacle,
   obstaclesOf,
-  type RoomState,
-} from "./room.ts";
+} from "./headroom.ts";
+import { resolveIdleOptions } from "./idle-options.ts";
 
 const CALM_MS = 5_000;
 const AT_REST: HostSample = {
@@ -25,10 +25,10 @@ const CPU: Judgement = { over: ["cpu"], high: ["cpu"] };
 const NEARLY: Judgement = { over: [], high: ["cpu"] };
 
 /** The states after each sample, taken a second apart. */
-function after(...judgements: readonly Judgement[]): RoomState[] {
-  const states: RoomState[] = [];
+function after(...judgements: readonly Judgement[]): HeadroomState[] {
+  const states: HeadroomState[] = [];
   for (const [second, judgement] of judgements.entries()) {
-    states.push(nextRoom(states.at(-1), judgement, second * 1_000, CALM_MS));
+    states.push(nextHeadroom(states.at(-1), judgement, second * 1_000, CALM_MS));
   }
   return states;
 }
@@ -64,7 +64,7 @@ test("room: the obstacles are those seen within that time", () => {
 test("room: samples are held against two limits", () => {
   const limits = resolveIdleOptions({ cpu: 0.5, memoryFree: 0.08, eventLoopDelay: 50 });
   const judged = (sample: Partial<HostSample>, probe?: "yes" | "no" | "failed") =>
-    judgeRoom({ ...AT_REST, ...sample }, limits, probe);
+    judgeHeadroom({ ...AT_REST, ...sample }, limits, probe);
   expect(judged({})).toEqual(NOTHING);
   expect(judged({}, "yes")).toEqual(NOTHING);
   expect(judged({ cpuUsed: 1, cpuOthers: 0.4 })).toEqual(NOTHING);
@@ -90,7 +90,7 @@ test("room: extreme limits turn conditions off", () => {
     eventLoopDelayMs: 1_000,
     diskWait: 1,
   };
-  expect(judgeRoom(worst, limits, undefined)).toEqual(NOTHING);
+  expect(judgeHeadroom(worst, limits, undefined)).toEqual(NOTHING);
 });
 
 const obstacle = fc.constantFrom<Obstacle>("cpu", "memory", "disks", "event-loop", "probe");
@@ -112,7 +112,7 @@ test("property: room ends only after two samples over, and comes back only after
         if (!idle && before?.idle === true) {
           expect(lately.slice(-2).every(({ over }) => over.length > 0)).toBe(true);
         }
-        expect(obstaclesOf(states[index] as RoomState).length > 0).toBe(!idle);
+        expect(obstaclesOf(states[index] as HeadroomState).length > 0).toBe(!idle);
       }
     }),
   );

@@ -9,33 +9,33 @@
 import { remember } from "../../../base/collections/remember.ts";
 import type { StepsHost } from "../engine/host.ts";
 
-const PLACES_MAX = 1_000;
+const LOCATIONS_MAX = 1_000;
 
 /** By the end of an epoch: the places that were seen in it before a proof. */
 const proven = new WeakMap<AbortSignal, Map<string, true>>();
 
 /**
- * Whether a transaction at `place` may go on.
+ * Whether a transaction at `location` may go on.
  *
  * @throws HistoryLostError (`HISTORY_LOST`) when the epoch of the attempt has ended.
  */
-export function isProven({ store, epochEnded }: StepsHost, place: string): boolean {
+export function isProven({ store, epochEnded }: StepsHost, location: string): boolean {
   if (!store.epochs || !epochEnded) return true;
   epochEnded.throwIfAborted();
-  return proven.get(epochEnded)?.has(place) === true;
+  return proven.get(epochEnded)?.has(location) === true;
 }
 
 /**
- * Asks the store, after a transaction has seen `place`. That transaction must have ended: behind a
- * pooler, it may hold the connection that the store needs.
+ * Asks the store, after a transaction has seen `location`. That transaction must have ended: behind
+ * a pooler, it may hold the connection that the store needs.
  *
  * @throws StoreError when the store does not answer, or the epoch of the attempt has ended.
  */
-export async function prove({ store, epochEnded }: StepsHost, place: string): Promise<void> {
+export async function prove({ store, epochEnded }: StepsHost, location: string): Promise<void> {
   if (!store.epochs || !epochEnded) return;
   await store.epochs.prove();
   epochEnded.throwIfAborted();
-  const places = proven.get(epochEnded) ?? new Map<string, true>();
-  proven.set(epochEnded, places);
-  remember(places, place, true, PLACES_MAX);
+  const locations = proven.get(epochEnded) ?? new Map<string, true>();
+  proven.set(epochEnded, locations);
+  remember(locations, location, true, LOCATIONS_MAX);
 }

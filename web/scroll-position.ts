@@ -15,7 +15,7 @@ export function cameBack(): boolean {
   return isBack;
 }
 
-function keepPlace(): void {
+function keepPosition(): void {
   history.replaceState({ ...history.state, top: scrollY }, "");
 }
 
@@ -39,7 +39,7 @@ function arrive(): void {
     wanted = stay ?? (Number(history.state?.top) || 0);
     stay = undefined;
     returnTo(wanted, Date.now() + PATIENCE_MS);
-  } else keepPlace();
+  } else keepPosition();
 }
 
 history.scrollRestoration = "manual";
@@ -52,7 +52,7 @@ addEventListener("popstate", () => {
 addEventListener("hashchange", arrive);
 addEventListener("scroll", () => {
   clearTimeout(scrolled);
-  if (wanted === undefined) scrolled = setTimeout(keepPlace, SCROLLED_MS);
+  if (wanted === undefined) scrolled = setTimeout(keepPosition, SCROLLED_MS);
 });
 for (const moved of ["wheel", "pointerdown", "keydown"]) {
   addEventListener(moved, () => {

@@ -1,7 +1,7 @@
 /** Users and passwords of a cluster, as recommended in `docs/operating/etcd.md`. */
 import type { EtcdServer } from "../../test/support/etcd-server.ts";
 import { command } from "./operator.ts";
-import type { Fault } from "./place.ts";
+import type { Fault } from "./target.ts";
 
 /** The credentials in a store URL, if the cluster has users. */
 export const USER = "etask:s3cret@";

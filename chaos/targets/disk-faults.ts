@@ -5,7 +5,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { promisify } from "node:util";
-import type { Fault, FaultWorld } from "./place.ts";
+import type { Fault, FaultWorld } from "./target.ts";
 
 const run = promisify(execFile);
 const DELAYS_MS = [50, 300, 1_500];

@@ -5,8 +5,8 @@ import type { PartResult, Store } from "../../src/store/store.ts";
 import { damagedKey } from "../record-faults.ts";
 import type { Recorder } from "../recorder.ts";
 import { insist } from "./operator.ts";
-import type { Fault } from "./place.ts";
 import type { PostgresCluster } from "./postgres-cluster.ts";
+import type { Fault } from "./target.ts";
 
 /** Longer than the leases of a run, and than a statement is tried. */
 const FOREIGN_MS_MIN = 10_000;

@@ -10,9 +10,9 @@ import { StoreError } from "../../src/store/store-errors.ts";
 import { ClientLinks } from "../network/links.ts";
 import { clientFaults } from "./client-faults.ts";
 import { compacted } from "./operator-faults.ts";
-import type { Fault, Place } from "./place.ts";
 import { PostgresCluster } from "./postgres-cluster.ts";
 import { postgresFaults } from "./postgres-faults.ts";
+import type { Fault, Target } from "./target.ts";
 
 /**
  * Starts the server. The version of the `older` program creates the schema, so that the current
@@ -20,7 +20,7 @@ import { postgresFaults } from "./postgres-faults.ts";
  *
  * @throws MissingProgram if there is no PostgreSQL.
  */
-export async function postgresPlace(older?: URL): Promise<Place> {
+export async function postgresTarget(older?: URL): Promise<Target> {
   const cluster = await PostgresCluster.start();
   if (older) await createSchemaWith(older, cluster.primary.url);
   const direct = await cluster.urlThrough(new ClientLinks());
@@ -39,7 +39,7 @@ export async function postgresPlace(older?: URL): Promise<Place> {
       return () => link?.hold(false);
     },
     openDirect: () => openStore(direct),
-    hands: [postgresFaults(cluster, own), [...clientFaults(links, 1), compactionOf(own)]],
+    injectors: [postgresFaults(cluster, own), [...clientFaults(links, 1), compactionOf(own)]],
     leftOut: [],
     maintain: async () => {},
     leases: () => cluster.leases(),

@@ -1,6 +1,6 @@
 import type { EtcdLine, EtcdServer } from "../../test/support/etcd-server.ts";
 import { insist } from "./operator.ts";
-import type { Fault } from "./place.ts";
+import type { Fault } from "./target.ts";
 
 /** A member is removed from its cluster and replaced by a new, empty one. */
 export function memberReplaced(members: readonly EtcdServer[], joined: () => Promise<void>): Fault {

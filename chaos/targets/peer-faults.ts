@@ -1,6 +1,6 @@
 import type { EtcdServer } from "../../test/support/etcd-server.ts";
 import type { PeerLinks } from "../network/links.ts";
-import type { Fault } from "./place.ts";
+import type { Fault } from "./target.ts";
 
 type Pair = readonly [from: number, to: number];
 

@@ -4,12 +4,12 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { openStore } from "../../src/store/open-store.ts";
 import { canMeddle, type DiskUser, diskFaults } from "./disk-faults.ts";
-import type { Fault, FaultWorld, Place } from "./place.ts";
+import type { Fault, FaultWorld, Target } from "./target.ts";
 
 const run = promisify(execFile);
 
 /** A store in a directory that all processes of a run share. */
-export async function embeddedPlace(directory: string): Promise<Place> {
+export async function embeddedTarget(directory: string): Promise<Target> {
   const home = join(directory, "store");
   const file = join(home, "etask.mdb");
   const url = `embedded:${home}`;
@@ -23,7 +23,7 @@ export async function embeddedPlace(directory: string): Promise<Place> {
     title: "embedded store",
     urlFor: async () => url,
     openDirect: () => openStore(url),
-    hands: [[...(meddling ? diskFaults(pick) : []), ...(limiting ? [noRoom(file)] : [])]],
+    injectors: [[...(meddling ? diskFaults(pick) : []), ...(limiting ? [noSpace(file)] : [])]],
     leftOut: [
       ...(meddling ? [] : ["slow and failing disks (no strace, or no permission to trace)"]),
       ...(limiting ? [] : ["a full disk (no prlimit)"]),
@@ -35,7 +35,7 @@ export async function embeddedPlace(directory: string): Promise<Place> {
 }
 
 /** The store's file cannot grow any more, for all processes running now. */
-function noRoom(file: string): Fault {
+function noSpace(file: string): Fault {
   return {
     kind: "no room left",
     begin: async ({ actors }) => {

@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { threadId } from "node:worker_threads";
 
 /** Prefix of temporary files; one may be left over by a process that died. */
-export const ROOM_FILE = "etask.room-";
+export const SPACE_FILE = "etask.room-";
 
 /** What a new store needs immediately: the lock file and a few pages. */
-const ROOM_BYTES = 131_072;
+const SPACE_BYTES = 131_072;
 
 /**
  * Tests for free space by writing a few bytes at `position` of a temporary file, as if a file of
@@ -14,13 +14,13 @@ const ROOM_BYTES = 131_072;
  *
  * @throws the system's error when there is no room.
  */
-export function requireRoom(directory: string, position: number): void {
-  const path = join(directory, `${ROOM_FILE}${process.pid}-${threadId}`);
+export function requireSpace(directory: string, position: number): void {
+  const path = join(directory, `${SPACE_FILE}${process.pid}-${threadId}`);
   const file = openSync(path, "wx", 0o600);
   try {
     unlinkSync(path);
-    for (let written = 0; written < ROOM_BYTES; ) {
-      const rest = Buffer.alloc(ROOM_BYTES - written);
+    for (let written = 0; written < SPACE_BYTES; ) {
+      const rest = Buffer.alloc(SPACE_BYTES - written);
       written += writeSync(file, rest, 0, rest.byteLength, position + written);
     }
   } finally {

@@ -6,7 +6,7 @@ import type { EtcdServer } from "../../test/support/etcd-server.ts";
 import { damagedKey } from "../record-faults.ts";
 import type { Recorder } from "../recorder.ts";
 import { command, insist, tell } from "./operator.ts";
-import type { Fault } from "./place.ts";
+import type { Fault } from "./target.ts";
 
 const FILLING = Buffer.alloc(1_000_000);
 const FILLER = "filler/";
@@ -32,14 +32,14 @@ export function quotaReached(
         }
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
-        const heal = () => makeRoom(members, `${namespace}/${FILLER}`, recorder);
+        const heal = () => makeSpace(members, `${namespace}/${FILLER}`, recorder);
         return { what: `${count} MB more, then ${error.code}`, heal };
       }
     },
   };
 }
 
-async function makeRoom(
+async function makeSpace(
   members: readonly EtcdServer[],
   prefix: string,
   recorder: Recorder,

@@ -1,16 +1,16 @@
 import type { Runtime } from "../../base/async/loop.ts";
-import type { RoomRecord } from "../../task/records/member-records.ts";
+import type { HeadroomRecord } from "../../task/records/member-records.ts";
+import { HeadroomWatch } from "./headroom-watch.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";
 import { IdleWork } from "./idle-work.ts";
-import { RoomWatch } from "./room-watch.ts";
 
 export { type IdleOptions, type ResolvedIdleOptions, resolveIdleOptions } from "./idle-options.ts";
 
 /** Whether an agent's node has room for idle calls, decided as for workers. */
-export class IdleRoom {
+export class NodeHeadroom {
   readonly work: IdleWork = new IdleWork();
-  readonly #watch: RoomWatch;
-  readonly #none: RoomRecord;
+  readonly #watch: HeadroomWatch;
+  readonly #none: HeadroomRecord;
   #idle: boolean | undefined;
 
   /** Without `limits` there is never room. Calls `changed` whenever that changes. */
@@ -26,11 +26,11 @@ export class IdleRoom {
     ];
     const nothing = { cpu: 0, memoryFree: 1, eventLoopDelayMs: 0, at: runtime.clock.now() };
     this.#none = { idle: false, why, ...nothing };
-    this.#watch = new RoomWatch({ runtime, limits, work: this.work, sampled });
+    this.#watch = new HeadroomWatch({ runtime, limits, work: this.work, sampled });
   }
 
   /** The room while this many ordinary calls are running. */
-  recordWith(others: number): RoomRecord {
+  recordWith(others: number): HeadroomRecord {
     const { record = this.#none } = this.#watch;
     if (others === 0) return record;
     const calls = others === 1 ? "another call is running" : `${others} other calls are running`;

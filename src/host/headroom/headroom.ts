@@ -24,7 +24,7 @@ export interface Judgement {
 }
 
 /** The decision after a sample. */
-export type RoomState =
+export type HeadroomState =
   | { readonly idle: true; readonly overs: number }
   /** `met`: when each obstacle was last seen. */
   | { readonly idle: false; readonly met: ReadonlyMap<Obstacle, number>; readonly calmMs: number };
@@ -44,7 +44,7 @@ export function lowerLimits(limits: ResolvedIdleOptions): Omit<ResolvedIdleOptio
 }
 
 /** Compares a sample with both limits. */
-export function judgeRoom(
+export function judgeHeadroom(
   sample: HostSample,
   limits: ResolvedIdleOptions,
   probe: ProbeAnswer,
@@ -73,12 +73,12 @@ function beyond(
  * The state after the next sample, taken at `now`. For the first one `before` is `undefined`, and
  * that sample decides alone. `calmMs`: how long it has to be calm if there is no room from now on.
  */
-export function nextRoom(
-  before: RoomState | undefined,
+export function nextHeadroom(
+  before: HeadroomState | undefined,
   { over, high }: Judgement,
   now: number,
   calmMs: number,
-): RoomState {
+): HeadroomState {
   if (before === undefined || before.idle) {
     const overs = over.length === 0 ? 0 : (before?.overs ?? OVERS_MAX - 1) + 1;
     if (overs < OVERS_MAX) return { idle: true, overs };
@@ -99,6 +99,6 @@ function metAt(
 }
 
 /** What currently keeps idle tasks from running; empty if they may run. */
-export function obstaclesOf(state: RoomState): readonly Obstacle[] {
+export function obstaclesOf(state: HeadroomState): readonly Obstacle[] {
   return state.idle ? [] : [...state.met.keys()];
 }

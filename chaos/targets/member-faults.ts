@@ -1,5 +1,5 @@
 import type { EtcdServer } from "../../test/support/etcd-server.ts";
-import type { Fault, FaultWorld } from "./place.ts";
+import type { Fault, FaultWorld } from "./target.ts";
 
 /** Faults of a member's process. */
 export function memberFaults(members: readonly EtcdServer[]): Fault[] {
