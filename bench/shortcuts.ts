@@ -8,7 +8,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type App, createApp } from "../src/app/app.ts";
-import { PermitBook } from "../src/broker/limits/permit-book.ts";
+import { PermitCache } from "../src/broker/limits/permit-cache.ts";
 import { defineTask, type RegisteredTask } from "../src/task/define/task.ts";
 import { NextTaker } from "../src/worker/take/next-taker.ts";
 import { readOptions } from "../test/support/program-options.ts";
@@ -77,14 +77,18 @@ function median(values: readonly number[]): number {
   return values.toSorted((one, other) => one - other)[values.length >> 1] as number;
 }
 
-const { reserve } = PermitBook.prototype;
+const { reserve } = PermitCache.prototype;
 const SHORTCUTS: Readonly<Record<string, Shortcut>> = {
   /** A backlog under `running: 1000`, 100 tasks at once. */
   "lent-permits": {
     switchOff: () =>
-      replace(PermitBook.prototype, "reserve", function (this: PermitBook, limits, now, leadMs) {
-        return reserve.call(this, limits, now, leadMs);
-      }),
+      replace(
+        PermitCache.prototype,
+        "reserve",
+        function (this: PermitCache, limits, now, marginMs) {
+          return reserve.call(this, limits, now, marginMs);
+        },
+      ),
     measure: (store, handlerMs) => drain(store, handlerMs, 1_000, 100),
   },
   /** The backlog of one key under `running: 1`. */

@@ -24,7 +24,7 @@ const PROGRAM = fileURLToPath(new URL("./steady/program.ts", import.meta.url));
 const NAMES = ["etask-postgres", "etask-etcd"];
 const ANSWER_MS_MAX = 300_000;
 /** The first minute begins this long after each worker has started a task. */
-const LEAD_MS = 5_000;
+const WARM_UP_MS = 5_000;
 
 type Host = ProgramProcess<SteadyCommands, SteadyReplies>;
 
@@ -66,7 +66,7 @@ async function measureSteady(system: System, signal: AbortSignal): Promise<strin
 }
 
 async function recordMinutes(title: string, count: () => Promise<Minute>, signal: AbortSignal) {
-  await sleep(LEAD_MS, undefined, { signal });
+  await sleep(WARM_UP_MS, undefined, { signal });
   const startedAt = performance.now();
   await count();
   if (!hasHead) say(MINUTES_HEAD);

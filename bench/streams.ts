@@ -24,7 +24,7 @@ import type { Requests } from "./streams/program.ts";
 
 const NAMES = ["etask-embedded", "etask-etcd", "etask-postgres", "dbos"];
 /** Time for all tasks and readers to start before the first chunk. */
-const LEAD_MS = { one: 500, many: 2_500 };
+const WARM_UP_MS = { one: 500, many: 2_500 };
 const PROGRAM_MS_MAX = 600_000;
 
 const { values, number, oneOf } = readOptions(import.meta.url, {
@@ -72,9 +72,9 @@ async function measure(contender: Contender): Promise<void> {
   const args = [contender.name, String(servers.connection.url)];
   await using worker = await startProgram("worker", ...args);
   await using reader = await startProgram("reader", ...args);
-  const one = await reader.ask("read", { streams: 1, from: now() + LEAD_MS.one, ms: ms / 4 });
+  const one = await reader.ask("read", { streams: 1, from: now() + WARM_UP_MS.one, ms: ms / 4 });
   print("1 stream", one.latency);
-  const load = { streams, from: now() + LEAD_MS.many, ms };
+  const load = { streams, from: now() + WARM_UP_MS.many, ms };
   const [many, memory] = await Promise.all([reader.ask("read", load), worker.ask("memory", load)]);
   const offered = streams * CHUNKS_PER_SECOND;
   print(`${streams} streams`, `${many.latency} (offered: ${offered} chunks/s)`);

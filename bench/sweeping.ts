@@ -8,8 +8,8 @@ import { type Part, put } from "../src/store/part.ts";
 import { prefixRange } from "../src/store/range.ts";
 import type { Entry } from "../src/store/store.ts";
 import { expireKey } from "../src/task/keys/keyspace.ts";
-import { WITH_STEPS } from "../src/task/records/form.ts";
 import { encodeRecord } from "../src/task/records/records.ts";
+import { WITH_STEPS } from "../src/task/records/task-format.ts";
 import { empty, input } from "./tasks.ts";
 
 const OTHERS = 1_000;

@@ -2,7 +2,7 @@
 
 const SCROLLED_MS = 100;
 /** How long a page may take to become long enough. */
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 
 /** The place to return to, until the page reaches it. */
 let wanted: number | undefined;
@@ -38,7 +38,7 @@ function arrive(): void {
   if (isBack) {
     wanted = stay ?? (Number(history.state?.top) || 0);
     stay = undefined;
-    returnTo(wanted, Date.now() + PATIENCE_MS);
+    returnTo(wanted, Date.now() + TIMEOUT_MS);
   } else keepPosition();
 }
 

@@ -10,7 +10,7 @@ export interface Load {
   /** How long handlers take; each duration is equally frequent. */
   readonly durationsMs: readonly number[];
   /** How long it runs before it is measured. */
-  readonly leadSeconds: number;
+  readonly warmUpSeconds: number;
   /** The share of all slots that it uses. Without it, the rate is that of `--rate`. */
   readonly utilization?: number;
   /** The most tasks of one customer that may run at once. */
@@ -24,7 +24,7 @@ export const PLAIN: Load = {
   producers: 1,
   concurrency: 10,
   durationsMs: [50],
-  leadSeconds: 2,
+  warmUpSeconds: 2,
 };
 
 /** All loads, in the order of their tables. */
@@ -38,10 +38,10 @@ export const LOADS: readonly Load[] = [
     producers: 1,
     concurrency: 3,
     durationsMs: [200, 500, 1_300, 2_000, 6_000],
-    leadSeconds: 6,
+    warmUpSeconds: 6,
     utilization: 0.7,
   },
-  { ...PLAIN, name: "idle", title: "Idle workers", producers: 0, leadSeconds: 6, utilization: 0 },
+  { ...PLAIN, name: "idle", title: "Idle workers", producers: 0, warmUpSeconds: 6, utilization: 0 },
 ];
 
 /** The tasks a second that give a load its utilization, if it has one. */

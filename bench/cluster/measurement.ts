@@ -11,7 +11,7 @@ export async function measure(
   servers: CountedServers,
   flow: Omit<Commands["send"], "timed">,
 ): Promise<Figures> {
-  await hosts.send({ ...flow, seconds: flow.load.leadSeconds, timed: false });
+  await hosts.send({ ...flow, seconds: flow.load.warmUpSeconds, timed: false });
   const before = await readCounters(hosts, servers);
   await hosts.send({ ...flow, timed: true });
   const after = await readCounters(hosts, servers);

@@ -9,7 +9,7 @@ import type { Load } from "./loads.ts";
 const SLICE_SECONDS = 1;
 
 /** Slices at the start of each rate that are not counted. */
-const LEAD_SLICES = 1;
+const WARM_UP_SLICES = 1;
 
 /** Tasks of one command of the warm-up. */
 const WARM_CHUNK = 500;
@@ -81,7 +81,7 @@ export async function alternate(
   { slices, signal }: Pick<Plan, "slices" | "signal">,
 ): Promise<readonly Series[]> {
   const contenders = deployments.map((deployment) => ({ deployment, measured: [] as Slice[] }));
-  for (let round = 0; round < LEAD_SLICES + slices; round += 1) {
+  for (let round = 0; round < WARM_UP_SLICES + slices; round += 1) {
     const atMs = arrivalsOf(PLAIN, rate, SLICE_SECONDS, round + 1).map((each) => each.atMs);
     for (const { deployment, measured } of round % 2 === 0 ? contenders : contenders.toReversed()) {
       signal.throwIfAborted();
@@ -91,6 +91,6 @@ export async function alternate(
   return contenders.map(({ deployment: { contender }, measured }) => ({
     name: contender.name,
     title: contender.title,
-    slices: measured.slice(LEAD_SLICES),
+    slices: measured.slice(WARM_UP_SLICES),
   }));
 }

@@ -122,9 +122,11 @@ export class Deployment implements AsyncDisposable {
         throw new Error(`${this.contender.name}: ${missing} ${load.title} have not ended.`);
       }
       await sleep(TALLY_MS);
-      const news = await Promise.all(workers.map((worker) => worker.ask("tally", {}, SLACK_MS)));
-      tallies.push(...news);
-      missing -= news.reduce((sum, { finished }) => sum + finished, 0);
+      const reported = await Promise.all(
+        workers.map((worker) => worker.ask("tally", {}, SLACK_MS)),
+      );
+      tallies.push(...reported);
+      missing -= reported.reduce((sum, { finished }) => sum + finished, 0);
     }
     return { begunAt, tallies };
   }

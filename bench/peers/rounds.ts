@@ -73,7 +73,7 @@ async function runContender(
       const outcome = await runVariant(plan, { contender, crew, rates }, variant);
       const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
       const [failure] = outcome.absent?.why.split("\n") ?? [];
-      const shown = failure ?? brief(outcome.figures ?? {});
+      const shown = failure ?? summary(outcome.figures ?? {});
       say(`  ${variant.key.padEnd(22)} ${seconds.padStart(4)} s  ${shown}`);
       outcomes.push({ ...common, ...outcome });
     }
@@ -169,7 +169,7 @@ async function within<T>(ms: number, signal: AbortSignal, promise: Promise<T>): 
   return Promise.race([promise, ended]).finally(() => end());
 }
 
-function brief(figures: Figures): string {
+function summary(figures: Figures): string {
   const { rate, updates, startP50, startP99, resultP50, load, workflows, took, share } = figures;
   const texts = [
     figures.wal === undefined ? "" : `${figures.wal.toFixed(1)} kB of WAL`,

@@ -7,8 +7,8 @@ const FLAGS = ["--command-timeout=2s", "--dial-timeout=1s"];
  * On a busy machine, checking a password may take seconds when all clients have to log in again.
  * etcdctl logs in while it dials.
  */
-const PATIENT_FLAGS = ["--command-timeout=10s", "--dial-timeout=10s"];
-const PATIENCE_MS_MAX = 60_000;
+const TIMEOUT_FLAGS = ["--command-timeout=10s", "--dial-timeout=10s"];
+const TIMEOUT_MS_MAX = 60_000;
 const PAUSE_MS = 200;
 
 /**
@@ -22,7 +22,7 @@ export async function tell(members: readonly EtcdServer[], ...args: string[]): P
 
 /** Repeats an act until it succeeds. @throws its last error if it never does. */
 export async function insist<T>(act: () => Promise<T>): Promise<T> {
-  const until = systemClock.monotonic() + PATIENCE_MS_MAX;
+  const until = systemClock.monotonic() + TIMEOUT_MS_MAX;
   for (;;) {
     try {
       return await act();
@@ -35,6 +35,6 @@ export async function insist<T>(act: () => Promise<T>): Promise<T> {
 
 /** Sends a command to one member after the other until one accepts it; returns the output. */
 export function command(members: readonly EtcdServer[], ...args: string[]): Promise<string> {
-  const tellOne = (member: EtcdServer) => member.ctl(...PATIENT_FLAGS, ...args);
+  const tellOne = (member: EtcdServer) => member.ctl(...TIMEOUT_FLAGS, ...args);
   return insist(() => Promise.any(members.map(tellOne)));
 }

@@ -110,8 +110,8 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take.ts",
-        find: "form.encode(inFlightOf(entries))",
-        replace: "form.encode(inFlightOf([]))",
+        find: "format.encode(inFlightOf(entries))",
+        replace: "format.encode(inFlightOf([]))",
       },
     ],
     caughtBy: ["I2"],

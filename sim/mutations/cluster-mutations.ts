@@ -16,7 +16,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.5.0",
     edits: [
       {
-        file: "src/worker/take/arbiter/own-mark.ts",
+        file: "src/worker/take/arbiter/own-busy-flag.ts",
         find: "if (this.#hasEnded || session",
         replace: "if (!this.#hasEnded || session",
       },
@@ -63,7 +63,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/worker/take/arbiter/helping.ts",
-        find: "else this.#leads.push(...leads);",
+        find: "else this.#hints.push(...hints);",
         replace: "",
       },
     ],
@@ -87,8 +87,8 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/arbiter/own-first.ts",
-        find: "const LEAD_MS = 2_000;",
-        replace: "const LEAD_MS = 3_600_000;",
+        find: "const HEAD_START_MS = 2_000;",
+        replace: "const HEAD_START_MS = 3_600_000;",
       },
     ],
     caughtBy: ["order"],

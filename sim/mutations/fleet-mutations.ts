@@ -105,8 +105,8 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/kinds/rpc/choose-agent.ts",
-        find: "const PATIENCE_MS = 3_600_000;",
-        replace: "const PATIENCE_MS = 10_000;",
+        find: "const BUSY_NODE_WAIT_MS = 3_600_000;",
+        replace: "const BUSY_NODE_WAIT_MS = 10_000;",
       },
     ],
     caughtBy: ["A22"],

@@ -22,7 +22,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "Celery #4207, #3363 (the header of a chord has ended, and its body never runs)",
     edits: [
       {
-        file: "src/broker/moves/parent-news.ts",
+        file: "src/broker/moves/parent-update.ts",
         find: "writes: wakes ? wakeWrites(state, state.asleep, to.at) : [] };",
         replace: "writes: [] };",
       },
@@ -85,7 +85,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "Hatchet #4969 (what was meant for an older attempt meets the one that runs)",
     edits: [
       {
-        file: "src/broker/moves/parent-news.ts",
+        file: "src/broker/moves/parent-update.ts",
         find: '  const guards = [keyUnchanged(taskKey(parent.id, "state"), revision)];',
         replace: "  const guards = revision === -1 ? [keyUnchanged(parent.id, revision)] : [];",
       },
@@ -110,7 +110,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "BullMQ #3122, #3362 (a child fails, and its parent waits for ever)",
     edits: [
       {
-        file: "src/broker/moves/parent-news.ts",
+        file: "src/broker/moves/parent-update.ts",
         find: '  const guards = [keyUnchanged(taskKey(parent.id, "state"), revision)];',
         replace:
           '  const guards = state?.asleep ? [keyUnchanged(taskKey(parent.id, "state"), revision)] : [];',

@@ -140,7 +140,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/outcome-recorder.ts",
-        find: "if (left.length > 0 || mayHaveMark) this.#freeLater(run, left);",
+        find: "if (left.length > 0 || mayHaveMarker) this.#freeLater(run, left);",
         replace: "if (left.length > 99) this.#freeLater(run, left);",
       },
     ],
@@ -265,7 +265,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "considered when this simulation was written",
     edits: [
       {
-        file: "src/broker/limits/permit-book.ts",
+        file: "src/broker/limits/permit-cache.ts",
         find: "if (revision > this.#permitsSeen) {",
         replace: "if (revision < 0) {",
       },
@@ -301,7 +301,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "queues that tell their workers of a pause by a message",
     edits: [
       {
-        file: "src/broker/limits/permit-book.ts",
+        file: "src/broker/limits/permit-cache.ts",
         find: "guards.push(this.#settings.of(limit.name).guard, ...above);",
         replace: "guards.push(...above);",
       },

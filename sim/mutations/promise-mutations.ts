@@ -77,9 +77,9 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.7.0",
     edits: [
       {
-        file: "src/worker/take/limits/start-leads.ts",
-        find: "this.#leads.get(name)?.ms ?? LEAD_MS_MIN",
-        replace: "Math.max(LEAD_MS_MIN, ...[...this.#leads.values()].map(({ ms }) => ms))",
+        file: "src/worker/take/limits/start-margins.ts",
+        find: "this.#margins.get(name)?.ms ?? MARGIN_MS_MIN",
+        replace: "Math.max(MARGIN_MS_MIN, ...[...this.#margins.values()].map(({ ms }) => ms))",
       },
     ],
     caughtBy: ["free slot"],
@@ -120,7 +120,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/arbiter/helping.ts",
-        find: "return amongOwn(lead.order) < aheadOfOwn(order);",
+        find: "return amongOwn(hint.order) < aheadOfOwn(order);",
         replace: "return false;",
       },
     ],

@@ -132,8 +132,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/removal/remove-tree.ts",
-        find: "[mark, del(failedEntry(task.spec, state).key)]",
-        replace: "[mark]",
+        find: "[progress, del(failedEntry(task.spec, state).key)]",
+        replace: "[progress]",
       },
     ],
     caughtBy: ["R3"],

@@ -6,7 +6,7 @@ import type { Mutation } from "./mutations.ts";
 import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 const SUCCESSOR = "src/worker/take/limits/successor.ts";
-const PERMIT_BOOK = "src/broker/limits/permit-book.ts";
+const PERMIT_CACHE = "src/broker/limits/permit-cache.ts";
 const source = "considered during development";
 
 const TWO_SUBQUEUES: readonly Arrival[] = [
@@ -71,7 +71,7 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     name: "passed on during a pause",
     bug: "A success passes its permit to the next task, although their limit is paused.",
     source,
-    edits: [{ file: PERMIT_BOOK, find: " || this.supply(limit, now).free !== 0", replace: "" }],
+    edits: [{ file: PERMIT_CACHE, find: " || this.supply(limit, now).free !== 0", replace: "" }],
     caughtBy: ["W8"],
     when: "No fault: a limit is paused while one task runs and another one waits.",
     plan: definePlan({ steps: PAUSED }),
@@ -80,7 +80,7 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     name: "passed on by old settings",
     bug: "A success passes its permit on, because its worker does not know of a pause yet.",
     source,
-    edits: [{ file: PERMIT_BOOK, find: "[this.#settings.of(limit.name).guard]", replace: "[]" }],
+    edits: [{ file: PERMIT_CACHE, find: "[this.#settings.of(limit.name).guard]", replace: "[]" }],
     caughtBy: ["W8"],
     when: "A limit is paused while one task runs and another one waits, and the worker's watch lags.",
     plan: definePlan({

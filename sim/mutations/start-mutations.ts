@@ -10,7 +10,7 @@ export const START_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/shard-follower.ts",
-        find: "    if (isNews) changed();\n",
+        find: "    if (isNew) changed();\n",
         replace: "",
       },
     ],

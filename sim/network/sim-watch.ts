@@ -53,8 +53,8 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
     }
     if (this.#ended) return Promise.resolve({ done: true, value: undefined });
     this.#asked = createDeferred();
-    const hasNews = this.#network.storage.revision > this.#position;
-    if (hasNews || this.#process.link?.isBehind) this.#deliverSoon();
+    const isDirty = this.#network.storage.revision > this.#position;
+    if (isDirty || this.#process.link?.isBehind) this.#deliverSoon();
     return this.#asked.promise;
   }
 

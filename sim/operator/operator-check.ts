@@ -4,7 +4,7 @@ import type { TaskContext } from "../../src/task/define/context.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import { isNoted } from "../oracle/task-step.ts";
 import { HandlerCheck } from "./handler-check.ts";
-import { MarkCheck } from "./mark-check.ts";
+import { MarkerCheck } from "./marker-check.ts";
 import { RepairCheck } from "./repair-check.ts";
 import type { Scene } from "./scene.ts";
 import type { Observer, Work } from "./tasks.ts";
@@ -13,7 +13,7 @@ import { UndoCheck } from "./undo-check.ts";
 /** O1 to O7, besides the invariants of every history. */
 export class OperatorCheck implements Observer {
   readonly scene: Scene;
-  readonly marks: MarkCheck;
+  readonly markers: MarkerCheck;
   readonly undos: UndoCheck;
   readonly repairs: RepairCheck;
   readonly broken: Set<string> = new Set();
@@ -24,8 +24,8 @@ export class OperatorCheck implements Observer {
 
   constructor(scene: Scene) {
     this.scene = scene;
-    this.marks = new MarkCheck(scene);
-    this.undos = new UndoCheck(scene, this.marks);
+    this.markers = new MarkerCheck(scene);
+    this.undos = new UndoCheck(scene, this.markers);
     this.repairs = new RepairCheck(scene);
     this.#handlers = new HandlerCheck(scene);
   }
@@ -40,7 +40,7 @@ export class OperatorCheck implements Observer {
       if (next?.state === "running") this.takes += 1;
       if (next && isFinal(next.state)) this.ends += 1;
     }
-    this.marks.step(batch, moves);
+    this.markers.step(batch, moves);
     this.undos.step(batch, moves);
     this.repairs.step(moves);
     this.#handlers.step(moves);
@@ -56,6 +56,6 @@ export class OperatorCheck implements Observer {
   }
 
   receives(ctx: TaskContext, step: string, error?: unknown): void {
-    this.marks.receives(ctx, step, error);
+    this.markers.receives(ctx, step, error);
   }
 }

@@ -10,7 +10,7 @@ import { EXTRAS, REVIEW } from "./tasks.ts";
 const ORDERS = 2;
 const CALLS = 5;
 /** The situations that pass too soon for a call at a random time. */
-const BRIEF = ["being undone", "ended above others", "paused"];
+const SHORT = ["being undone", "ended above others", "paused"];
 
 /** Makes the calls of one world. */
 export class Operator {
@@ -51,8 +51,8 @@ export class Operator {
     const chance = this.#chance;
     if (this.#scene.network.scheduler.now >= this.#until) return;
     if (id === this.#diesAfter) this.#die();
-    const isBrief = BRIEF.includes(this.#scene.situationOf(id));
-    if (chance.happens(this.#scene.isFailedChild(id) ? 0.5 : isBrief ? 0.15 : 0.015)) {
+    const isShort = SHORT.includes(this.#scene.situationOf(id));
+    if (chance.happens(this.#scene.isFailedChild(id) ? 0.5 : isShort ? 0.15 : 0.015)) {
       const [root = id] = this.#scene.ownerOf(id).split("/");
       this.#within(chance.pick([2, 20, 100]), (app) =>
         this.#end(app, chance.pick([id, root, root])),
@@ -114,7 +114,7 @@ export class Operator {
     const soon = chance.pick([60, 60, 600]);
     if (chance.happens(0.35)) this.#within(soon, (app) => this.#retry(app, root));
     else if (chance.happens(0.3)) this.#within(soon, (app) => app.tasks.remove(root));
-    await this.#check.marks.ends(id, () => tasks.cancel(id, { undo: false }));
+    await this.#check.markers.ends(id, () => tasks.cancel(id, { undo: false }));
   }
 
   async #cancel({ tasks }: App, id: string): Promise<void> {

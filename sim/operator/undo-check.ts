@@ -10,7 +10,7 @@ import {
   isUndoKey,
 } from "../../src/task/steps/forgotten-steps.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
-import type { MarkCheck } from "./mark-check.ts";
+import type { MarkerCheck } from "./marker-check.ts";
 import type { Scene } from "./scene.ts";
 import { UNDONE_STEPS, type Work } from "./tasks.ts";
 
@@ -21,7 +21,7 @@ const IN_DOUBT = "UndoInDoubt";
 /** O2 and O3. */
 export class UndoCheck {
   readonly #scene: Scene;
-  readonly #marks: MarkCheck;
+  readonly #markers: MarkerCheck;
   /** The revisions at which undos were recorded as done, by the keys of their records. */
   readonly #finished = new Map<string, Revision>();
   /** The undos that have begun and have no recorded outcome, by the same keys. */
@@ -29,9 +29,9 @@ export class UndoCheck {
   /** The attempts that have begun an undo or a hook after a mark. */
   readonly #late = new Set<string>();
 
-  constructor(scene: Scene, marks: MarkCheck) {
+  constructor(scene: Scene, markers: MarkerCheck) {
     this.#scene = scene;
-    this.#marks = marks;
+    this.#markers = markers;
   }
 
   step({ revision, events }: WatchBatch, moves: readonly TaskStep[]): void {
@@ -48,26 +48,26 @@ export class UndoCheck {
 
   begins(work: Work): void {
     const { is, step = "", ctx } = work;
-    if (is === "undo" || is === "hook") this.#checkMark(work);
+    if (is === "undo" || is === "hook") this.#checkMarker(work);
     const key = is === "undo" && this.#keyOf(ctx.id, step);
     if (!key) return;
     if ((this.#finished.get(key) ?? Infinity) < ctx.fence) {
       this.#scene.fail("O3", ctx.id, `the undo of ${step} runs again after it has finished`);
     }
     if (!this.#finished.has(key)) this.#begun.set(key, work);
-    if (this.#marks.markOf(ctx)) this.#checkTreeSoon(ctx.id);
+    if (this.#markers.markerOf(ctx)) this.#checkTreeSoon(ctx.id);
   }
 
   /** Only what a worker had cleared before the mark may begin after it. */
-  #checkMark({ is, ctx }: Work): void {
+  #checkMarker({ is, ctx }: Work): void {
     const scene = this.#scene;
-    const mark = this.#marks.markOf(ctx);
-    if (!mark) return;
+    const marker = this.#markers.markerOf(ctx);
+    if (!marker) return;
     const attempt = `${ctx.id} ${ctx.fence}`;
-    const ms = scene.network.scheduler.now - mark.at;
-    const isTooLate = ms > UNDER_WAY_MS && !scene.isExcused("O2", mark.at);
-    if (ctx.fence > mark.revision || this.#late.has(attempt) || isTooLate) {
-      const what = `its ${is} begins ${ms.toFixed(0)} ms after the mark on ${mark.top}`;
+    const ms = scene.network.scheduler.now - marker.at;
+    const isTooLate = ms > UNDER_WAY_MS && !scene.isExcused("O2", marker.at);
+    if (ctx.fence > marker.revision || this.#late.has(attempt) || isTooLate) {
+      const what = `its ${is} begins ${ms.toFixed(0)} ms after the mark on ${marker.top}`;
       scene.fail("O2", scene.ownerOf(ctx.id), what);
     }
     this.#late.add(attempt);

@@ -8,10 +8,10 @@
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parsePermitKey, semaphoreOf } from "../../src/task/keys/limit-keys.ts";
 import { decodePermit } from "../../src/task/records/decode-limit.ts";
-import { formOf } from "../../src/task/records/form.ts";
 import type { LimitRecord, PermitRecord } from "../../src/task/records/limit-record.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
+import { formatOf } from "../../src/task/records/task-format.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { SAGAS } from "../sagas/program.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
@@ -365,7 +365,7 @@ export class LimitCheck {
     const { spec, state } = this.#history.tasks.get(id) ?? {};
     const keys = state ? permitsOf(state) : [];
     if (keys.length === 0) return;
-    const hiddenIn = spec ? versionOf(formOf(spec, state).encode({ id })) : 0;
+    const hiddenIn = spec ? versionOf(formatOf(spec, state).encode({ id })) : 0;
     for (const key of keys) {
       const { id: owner, version = 0 } = this.#permits.get(key) ?? {};
       if (owner !== id) {

@@ -13,7 +13,7 @@ const AFTER_FAULT_MS = 750;
 /** These faults concern one request or watch, and leave the others alone. */
 const LOCAL_FAULTS = ["slow", "stale", "watchLag", "watchSilent"];
 /** The watch and the reads by which a worker learns of a cancel. */
-const NEWS = /(watch|read) signal\/|read .*#cancel/;
+const NOTIFICATION = /(watch|read) signal\/|read .*#cancel/;
 
 /** Judges each handler that was running at a cancel. */
 export function checkAborts(journal: Journal, verdicts: Verdicts): void {
@@ -55,7 +55,7 @@ function expectAbort(journal: Journal, run: Run, cancelledAt: number, verdicts: 
 
 function hindrances(journal: Journal, worker: Process): Span[] {
   const faults = journal.faults.filter(
-    ({ kind, request = "" }) => !LOCAL_FAULTS.includes(kind) || NEWS.test(request),
+    ({ kind, request = "" }) => !LOCAL_FAULTS.includes(kind) || NOTIFICATION.test(request),
   );
   const spans = disturbances({ ...journal, faults }, [worker], "watch");
   return spans.map((span) => extended(span, AFTER_FAULT_MS));

@@ -227,11 +227,11 @@ function checkRoundRobin(
       verdicts.expect(rule, left.task.id, wasServed, () => {
         const lastServed = Math.max(waited.from, ...ownStarts.filter((at) => at < from));
         const firstPass = its.find((each) => each.taken.from >= lastServed)?.taken.from ?? from;
-        const isBrief = from - firstPass <= APPROXIMATE_MS;
+        const isShort = from - firstPass <= APPROXIMATE_MS;
         return [
           `it has waited from ${timeText(from)} to ${timeText(taken.from)}, while ` +
             `${keysOf(taken).join() || "tasks without a key"} had two turns, up to ${taken.task.id}`,
-          (isBrief && hasPeers(capacity, pass) && "several workers") ||
+          (isShort && hasPeers(capacity, pass) && "several workers") ||
             (rule === "turns: keys" && hasWaitedForBudget(capacity, taken) && "reserved budget") ||
             excuseFor(capacity, pass, from) ||
             (isPlain(taken) && ageExcuse(capacity, pass)),

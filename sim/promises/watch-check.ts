@@ -7,15 +7,15 @@ import { isEnd } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** A change reaches its watchers within this time. */
-const NEWS_MS = 1_000;
+const NOTIFICATION_MS = 1_000;
 
 /** Judges each watch and each wait for an end. */
 export function checkWatches(journal: Journal, verdicts: Verdicts): void {
   const expectSoon = (rule: Rule, id: string, process: Process, { from, until }: Span) => {
     const wait = { from, until: Math.min(until, process.stopsAt, journal.endedAt) };
-    verdicts.expect(rule, id, wait.until - from <= NEWS_MS, () => [
+    verdicts.expect(rule, id, wait.until - from <= NOTIFICATION_MS, () => [
       `by ${timeText(wait.until)}, ${process.name} had not heard of its change at ${timeText(from)}`,
-      lateExcuse(wait, NEWS_MS, disturbances(journal, [process], "watch")),
+      lateExcuse(wait, NOTIFICATION_MS, disturbances(journal, [process], "watch")),
     ]);
   };
   for (const watch of journal.watches) {

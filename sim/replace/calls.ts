@@ -14,7 +14,7 @@ const POSTS = 9;
 const BURST_MS = 500;
 /** Longer than any world lasts. */
 const FOREVER_MS = 3_600_000;
-const BRIEF: Post = { n: 0, ms: 20, work: "obeys" };
+const SHORT: Post = { n: 0, ms: 20, work: "obeys" };
 
 /** Makes a call after `ms`, in one of the producers. */
 type Later = (ms: number, call: (app: App) => Promise<unknown>) => void;
@@ -45,7 +45,7 @@ export function planCalls(
     const options = { id, unique: { key, replace }, in: chance.pick([0, 0, 0, 2_000]) };
     const enqueue = (app: App) => app.tasks.enqueue("post", input, options);
     later(at, enqueue);
-    replacements.set(id, (app) => app.tasks.enqueue("post", BRIEF, { unique: options.unique }));
+    replacements.set(id, (app) => app.tasks.enqueue("post", SHORT, { unique: options.unique }));
     if (chance.happens(0.2)) later(at + 900, enqueue);
     for (let count = chance.pick([0, 0, 1, 2]); count > 0; count -= 1) {
       later(at + chance.pick([200, 1_000, 2_000]), changeOf(chance, id));
@@ -80,7 +80,7 @@ function planUploads(chance: Chance, later: Later): void {
   later(0, (app) => app.tasks.enqueue("post", upload, options));
   for (let count = 1 + chance.below(2); count > 0; count -= 1) {
     const at = chance.between(300, CALLS_MS);
-    later(at, (app) => app.tasks.enqueue("post", BRIEF, options));
+    later(at, (app) => app.tasks.enqueue("post", SHORT, options));
   }
 }
 
@@ -89,7 +89,7 @@ function planUnkept(chance: Chance, later: Later): void {
   const options = { unique: { key: "unkept", replace: true }, retention: 0 };
   const input: Post = { n: 0, ms: 1_000, stages: [chance.pick(["sends", "nests"] as const)] };
   later(0, (app) => app.tasks.enqueue("post", input, options));
-  later(chance.between(300, 2_000), (app) => app.tasks.enqueue("post", BRIEF, options));
+  later(chance.between(300, 2_000), (app) => app.tasks.enqueue("post", SHORT, options));
 }
 
 /** Resets a timer while its task runs, and then several times before the next one is due. */

@@ -117,8 +117,8 @@ interface CastBounds {
   readonly leases: readonly (typeof LEASES)[number][];
 }
 
-/** `patience` decides how long handlers stay awake, from not at all to the end. */
-function planCast(chance: Chance, { queues, leases }: CastBounds, patience: Chance): Cast[] {
+/** `timing` decides how long handlers stay awake, from not at all to the end. */
+function planCast(chance: Chance, { queues, leases }: CastBounds, timing: Chance): Cast[] {
   const workers = chance.pick([1, 2, 2, 2, 3, 3, 4]);
   const beats = chance.below(3);
   const producers = 1 + chance.below(2);
@@ -131,7 +131,7 @@ function planCast(chance: Chance, { queues, leases }: CastBounds, patience: Chan
         queues,
         leaseTtl: chance.pick(leases),
         drain: chance.pick(["500ms", "3s"]),
-        awake: patience.pick([0, 0, "200ms", "2s", "5s", "1h"]),
+        awake: timing.pick([0, 0, "200ms", "2s", "5s", "1h"]),
       };
       return { kind: "worker", options, beat: beatInWorkers };
     }),

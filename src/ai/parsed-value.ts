@@ -4,7 +4,7 @@ import { digestOf } from "../base/values/digest.ts";
 import { jsonCopy } from "./sdk.ts";
 
 /** A value that JSON does not preserve: its path, and `"Date"` or a digest of its content. */
-type Instance = readonly [path: readonly string[], mark: string];
+type Instance = readonly [path: readonly string[], stamp: string];
 
 /** A parsed value as it is stored beside its text. */
 export interface ValueRecord {
@@ -25,10 +25,10 @@ export function recordValue(value: unknown, text: string): ValueRecord {
 
 /** The record of a value that was shown as `json`, if its types are those of `like`. */
 export function recordShown(json: unknown, like: ValueRecord, text: string): ValueRecord {
-  const instances = like.instances?.map(([path, mark]): Instance => {
+  const instances = like.instances?.map(([path, stamp]): Instance => {
     const shown = valueAt(json, path);
-    if (digestOf(shown) === digestOf(valueAt(jsonOf(like, text), path))) return [path, mark];
-    return [path, mark === "Date" && typeof shown === "string" ? mark : digestOf(shown)];
+    if (digestOf(shown) === digestOf(valueAt(jsonOf(like, text), path))) return [path, stamp];
+    return [path, stamp === "Date" && typeof shown === "string" ? stamp : digestOf(shown)];
   });
   return { json, ...(instances && { instances }) };
 }
@@ -49,13 +49,13 @@ export async function restoreValue(
 ): Promise<{ value: unknown } | undefined> {
   const root = { value: jsonOf(record, text) };
   let parsed: PromiseLike<unknown> | undefined;
-  for (const [path, mark] of record.instances ?? []) {
+  for (const [path, stamp] of record.instances ?? []) {
     let instance: unknown;
-    if (mark === "Date") instance = new Date(valueAt(root.value, path) as string);
+    if (stamp === "Date") instance = new Date(valueAt(root.value, path) as string);
     else {
       parsed ??= parse().then(undefined, () => undefined);
       instance = valueAt(await parsed, path);
-      if (markOf(instance) !== mark) return undefined;
+      if (stampOf(instance) !== stamp) return undefined;
     }
     const keys = ["value", ...path];
     const key = keys.pop() as string;
@@ -86,17 +86,17 @@ function instancesIn(value: unknown, path: readonly string[]): Instance[] {
   const isList = Array.isArray(value);
   const isPlain = [Object.prototype, null].includes(Object.getPrototypeOf(value ?? 0));
   if (!isList && (!isPlain || typeof Object(value).toJSON === "function")) {
-    return [[path, markOf(value)]];
+    return [[path, stampOf(value)]];
   }
   return Object.entries(value as object).flatMap(([key, each]) =>
     each === undefined && !isList ? [] : instancesIn(each, [...path, key]),
   );
 }
 
-function markOf(value: unknown): string {
+function stampOf(value: unknown): string {
   if (value instanceof Date && value.constructor === Date && value.toJSON()) return "Date";
   // JSON shows these as {} or null.
-  if (value instanceof Map || value instanceof Set) return digestOf([...value].map(markOf));
+  if (value instanceof Map || value instanceof Set) return digestOf([...value].map(stampOf));
   if (typeof value === "number" || value instanceof RegExp) return digestOf(String(value));
   return digestOf(jsonCopy(value));
 }

@@ -103,7 +103,7 @@ const OBSERVED_MS_MAX = 5_000;
 /** How long `close` waits for enqueues in progress. */
 const DRAIN_MS_MAX = 10_000;
 /** How long a call waits for a codec that fails, as it would for a store that is away. */
-const CODEC_PATIENCE_MS = 9_000;
+const CODEC_TIMEOUT_MS = 9_000;
 
 const NO_WORKER_IN_REPLAY =
   "A worker cannot start during a replay. Start it in another module than the one that exports " +
@@ -618,8 +618,8 @@ function alerterFor(store: Store, plan: AppPlan, isWorking: () => boolean): Aler
 }
 
 function withCodec(store: Store, { coder, clock, random }: AppPlan): PlainStore {
-  const patience = { ms: CODEC_PATIENCE_MS, runtime: { clock, random } };
-  return decodingStore(encodingStore(store, coder, { patience }), coder);
+  const retry = { ms: CODEC_TIMEOUT_MS, runtime: { clock, random } };
+  return decodingStore(encodingStore(store, coder, { retry }), coder);
 }
 
 function openStoreAt(

@@ -38,7 +38,7 @@ import {
   type Located,
   locateTask,
   notFound,
-  type Patience,
+  type RequestWait,
 } from "../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
@@ -405,9 +405,9 @@ export class BackendHandle implements TaskHandle {
   async #find<T>(
     backend: BackendHandleDeps,
     read: Read<T>,
-    patience: Patience,
+    wait: RequestWait,
   ): Promise<Located<T>> {
-    const found = await locateTask(backend, this.id, read, patience);
+    const found = await locateTask(backend, this.id, read, wait);
     if (found.id !== this.id) this.#deposited = undefined;
     this.id = found.id;
     if (!found.isRequested) this.#fromRequest = "no";

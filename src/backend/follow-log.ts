@@ -21,8 +21,8 @@ export async function* followLog(
   { after, signal }: { readonly after: number; readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<LogLine, void> {
   const { store, waiters } = deps;
-  const patience = signal ?? new AbortController().signal;
-  const found = await locateTask(deps, given, logRevision, patience).catch((error: unknown) => {
+  const wait = signal ?? new AbortController().signal;
+  const found = await locateTask(deps, given, logRevision, wait).catch((error: unknown) => {
     if (error !== signal?.reason) throw error;
   });
   if (!found) return;

@@ -18,7 +18,7 @@ import {
   taskOfStreamKey,
 } from "../task/keys/stream-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
-import { type PatientRead, ShownTask } from "../task/steps/shown-tasks.ts";
+import { type RetryingRead, ShownTask } from "../task/steps/shown-tasks.ts";
 import { readStreamHead } from "../task/steps/stream-records.ts";
 import { eventsAt, type Gap, type Hiding, type ShownLog, type ShownReset } from "./shown-log.ts";
 import { ShownLogs } from "./shown-logs.ts";
@@ -32,7 +32,7 @@ type Events = AsyncGenerator<StreamEvent, void>;
 
 /** Dependencies of a {@link ShownReading}. */
 export interface ShownDeps {
-  readonly patiently: PatientRead;
+  readonly withRetry: RetryingRead;
   readonly cursor: StreamCursor;
   valuesIn(entry: Entry): Promise<readonly unknown[]>;
 }
@@ -122,10 +122,10 @@ export class ShownReading {
   }
 
   async #refresh(): Promise<void> {
-    const { cursor, patiently } = this.#deps;
+    const { cursor, withRetry } = this.#deps;
     const root = this.#root.of;
     const read = new Set<ShownTask>();
-    await root.refresh(patiently, read);
+    await root.refresh(withRetry, read);
     if (root.settle(this.#known)) read.add(root);
     if (root.isRemoved(this.#known)) throw new TaskNotFoundError(root.id);
     this.#follow(read);
@@ -175,7 +175,7 @@ export class ShownReading {
     const { task, streams } = logs.find((log) => log.digest === digest)?.of ?? {};
     if (!task) return logs.some((log) => log.hadPartsIn(digest));
     const known = { task, name: this.#name, streams };
-    return this.#deps.patiently((store) => wasStored(store, known, offset));
+    return this.#deps.withRetry((store) => wasStored(store, known, offset));
   }
 
   /** The place of the newest reset for which a reader at this place has skipped chunks. */
@@ -190,13 +190,13 @@ export class ShownReading {
   }
 
   async #readPage(log: ShownLog): Promise<void> {
-    const { patiently } = this.#deps;
+    const { withRetry } = this.#deps;
     const { prefix = "", streams } = log.of;
     const range = streamEntriesRange(prefix, this.#name, log.offset);
     const limit = Math.ceil(PAGES_MAX / (4 + this.#logs.filled));
-    const page = await patiently((store) => store.range(range, { limit }));
+    const page = await withRetry((store) => store.range(range, { limit }));
     // Entries may have been deleted under the page.
-    const head = await patiently((store) => readStreamHead(store, prefix));
+    const head = await withRetry((store) => readStreamHead(store, prefix));
     if (digestOf(head?.floors) !== digestOf(streams?.head?.floors)) {
       log.of.markStale();
       return;

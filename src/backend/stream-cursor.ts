@@ -8,7 +8,7 @@ import type { StreamEvent } from "../task/define/stream.ts";
 import { isStreamOffset, parseStreamEntryKey, shiftedOffset } from "../task/keys/stream-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 
-const FORM = /^([^_]+)(?:_([0-9a-z]+)_([0-9a-f]*)(?:_([0-9a-z]+))?)?$/;
+const PATTERN = /^([^_]+)(?:_([0-9a-z]+)_([0-9a-f]*)(?:_([0-9a-z]+))?)?$/;
 
 /** The parts that no longer count, each with the offset of its reset; "" if none is stored. */
 export type HiddenParts = ReadonlyMap<string, string>;
@@ -51,7 +51,7 @@ export class StreamCursor {
     this.#task = id;
     this.#what = `the stream ${name} of task ${id}`;
     this.#stream = digestOf([id, createRevision, name]).slice(0, 12);
-    const fields = (typeof after === "string" && FORM.exec(after)) || [];
+    const fields = (typeof after === "string" && PATTERN.exec(after)) || [];
     const [, own, position = "", gaps = "", positionAhead = ""] = fields;
     const [stream, ...offsets] = own?.split("-", 5) ?? [];
     const mayBeEmpty = [position !== "", offsets.length === 3];

@@ -130,7 +130,7 @@ export async function* streamEvents(
     const forget = [signal, ended].map((each) => each && onAbort(each, () => over.abort()));
     try {
       const find = () => locateTask(from, id, readTask, over.signal);
-      const found = await patiently(deps, over.signal, find);
+      const found = await withRetry(deps, over.signal, find);
       const task = found.value;
       if (!task) throw new TaskNotFoundError(id);
       const isAnother = task.createRevision !== (created ?? task.createRevision);
@@ -173,7 +173,7 @@ export async function readStreamNames(deps: LocateDeps, id: string): Promise<str
   return task.names.sort();
 }
 
-async function patiently<T>(deps: StreamReaderDeps, signal: AbortSignal, read: () => Promise<T>) {
+async function withRetry<T>(deps: StreamReaderDeps, signal: AbortSignal, read: () => Promise<T>) {
   const answer = untilAnswered(read, deps.streams.runtime, signal);
   const value = await within(answer, { signals: [signal] });
   signal.throwIfAborted();
@@ -187,7 +187,7 @@ class StreamReading {
   readonly #prefix: string;
   readonly #cursor: StreamCursor;
   readonly #signal: AbortSignal;
-  readonly #news = new StreamSubscription();
+  readonly #updates = new StreamSubscription();
   /** As it was last read. */
   #task: StoredTask;
   /** Set once the task has shown a child. */
@@ -210,7 +210,7 @@ class StreamReading {
     this.#prefix = streamsPrefix(task.id, task.createRevision);
     this.#cursor = cursor;
     this.#signal = signal;
-    this.#news.since = task.readRevision;
+    this.#updates.since = task.readRevision;
   }
 
   /** Finds out which parts no longer count, and proves the offset of a reader that resumes. */
@@ -225,7 +225,7 @@ class StreamReading {
       if (reset || round < (head?.firstRound ?? 1)) hidden.set(id, reset);
     }
     const floor = streamFloor(head, this.#name) ?? "";
-    this.#news.skipTo(revision);
+    this.#updates.skipTo(revision);
     if (head?.shows) this.#showChildren();
     this.#cursor.begin(floor, hidden);
     if (!this.#cursor.isAbove(floor)) throw this.#cursor.tooOld();
@@ -233,7 +233,7 @@ class StreamReading {
 
   /** Notes in `last` the cursor of each event that it yields. */
   async *events(follows: boolean, last: { cursor: string | undefined }): StreamEvents {
-    const news = this.#news;
+    const updates = this.#updates;
     try {
       for (;;) {
         if (follows && !this.#end) this.#subscribed ??= this.#subscribe();
@@ -242,9 +242,9 @@ class StreamReading {
           last.cursor = event.cursor;
           yield event;
         }
-        if (news.isBehind) continue;
+        if (updates.isBehind) continue;
         if (this.#end || !follows) break;
-        if (this.#subscribed) await this.#untilNews();
+        if (this.#subscribed) await this.#untilUpdate();
       }
     } finally {
       this.#subscribed?.[Symbol.dispose]();
@@ -267,14 +267,17 @@ class StreamReading {
   #subscribe(): Disposable {
     const { id } = this.#task;
     const own = [this.#name, LINKS].map((name) => streamEntriesRange(this.#prefix, name).start);
-    return this.#deps.streams.subscribe(this.#shown ? { id } : { id, prefixes: own }, this.#news);
+    return this.#deps.streams.subscribe(
+      this.#shown ? { id } : { id, prefixes: own },
+      this.#updates,
+    );
   }
 
   /** From now on it also reads the children, and first from the store. */
   #showChildren(): void {
     if (this.#shown) return;
     const deps: ShownDeps = {
-      patiently: (read) => this.#read(read),
+      withRetry: (read) => this.#read(read),
       cursor: this.#cursor,
       valuesIn: (entry) => this.#valuesIn(entry),
     };
@@ -285,37 +288,37 @@ class StreamReading {
   }
 
   async *#nextEvents(): AsyncGenerator<StreamEvent, void> {
-    const news = this.#news;
-    const entries = news.isBehind ? await this.#nextPage() : this.#nextNews();
-    const { since } = news;
+    const updates = this.#updates;
+    const entries = updates.isBehind ? await this.#nextPage() : this.#nextUpdates();
+    const { since } = updates;
     for (const entry of entries) {
       if (this.#shown) yield* this.#shown.before(entry, Math.max(since, entry.modRevision));
       yield* this.#cursor.eventsOf(entry, await this.#valuesIn(entry));
     }
     // A child may outlive its parent, but the stream ends with the parent.
     const last = this.#end && this.#task.stateRevision;
-    if (this.#shown && !news.isBehind) yield* this.#shown.rest(since, last);
+    if (this.#shown && !updates.isBehind) yield* this.#shown.rest(since, last);
   }
 
   /** The entries of its own stream that the watch has brought. */
-  #nextNews(): readonly Entry[] {
+  #nextUpdates(): readonly Entry[] {
     const { start } = streamEntriesRange(this.#prefix, this.#name);
-    const entries = this.#news.take();
+    const entries = this.#updates.take();
     const own = entries.filter(({ key }) => key.startsWith(start));
-    this.#shown?.add(entries, this.#news.since);
+    this.#shown?.add(entries, this.#updates.since);
     if (this.#shown || own.length === entries.length) return own;
-    this.#news.skipTo(Math.max(...entries.map(({ modRevision }) => modRevision)));
+    this.#updates.skipTo(Math.max(...entries.map(({ modRevision }) => modRevision)));
     this.#showChildren();
     return [];
   }
 
   async #nextPage(): Promise<readonly Entry[]> {
-    const [news, cursor] = [this.#news, this.#cursor];
+    const [updates, cursor] = [this.#updates, this.#cursor];
     const { id, createRevision } = this.#task;
     const range = streamEntriesRange(this.#prefix, this.#name, cursor.offset);
-    news.isBehind = false;
+    updates.isBehind = false;
     const page = await this.#read((store) => store.range(range, { limit: this.#limit }));
-    news.since = Math.max(news.since, page.revision);
+    updates.since = Math.max(updates.since, page.revision);
     const head = await this.#read((store) => readStreamHead(store, this.#prefix));
     const task = await this.#read((store) => readTask(store, id));
     if (task?.createRevision !== createRevision) throw new TaskNotFoundError(id);
@@ -328,14 +331,14 @@ class StreamReading {
     const bytes = page.entries.reduce((sum, { value }) => sum + value.length, 0);
     this.#limit = bytes < PAGE_BYTES && page.more ? Math.min(PAGE_MAX, 4 * this.#limit) : PAGE_MIN;
     if (page.more || (this.#end && task.stateRevision > page.revision)) {
-      news.skipTo(task.readRevision);
+      updates.skipTo(task.readRevision);
     }
     return page.entries;
   }
 
-  async #untilNews(): Promise<void> {
+  async #untilUpdate(): Promise<void> {
     if (!this.#awaitsEnd) void this.#awaitEnd();
-    await this.#news.wakeup.wait(this.#signal);
+    await this.#updates.wakeup.wait(this.#signal);
     this.#signal.throwIfAborted();
     if (this.#failure) throw this.#failure;
   }
@@ -346,11 +349,11 @@ class StreamReading {
     try {
       await this.#deps.waiters.wait(id, readRevision, this.#signal);
       this.#awaitsEnd = false;
-      this.#news.isBehind = true;
+      this.#updates.isBehind = true;
     } catch (error) {
       this.#failure = error;
     }
-    this.#news.wakeup.wake();
+    this.#updates.wakeup.wake();
   }
 
   /**
@@ -385,6 +388,6 @@ class StreamReading {
 
   #read<T>(read: (store: Store) => Promise<T>): Promise<T> {
     const { store } = this.#deps.streams;
-    return patiently(this.#deps, this.#signal, () => read(store));
+    return withRetry(this.#deps, this.#signal, () => read(store));
   }
 }

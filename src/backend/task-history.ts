@@ -67,12 +67,12 @@ export async function endOfRemoved(
   const changes = async (key: string) =>
     (await replay(present, clock, keyRange(key), asked)).events;
   try {
-    const [specs, marks] = await Promise.all([changes(taskKey(id, "spec")), changes(ERASED_KEY)]);
+    const [specs, markers] = await Promise.all([changes(taskKey(id, "spec")), changes(ERASED_KEY)]);
     const removal = specs.findLast(({ type }) => type === "delete");
     if (!removal) return undefined;
     const last = await readTask(at(removal.modRevision - 1), id);
     if (!last?.state || !isFinal(last.state.state)) return undefined;
-    if (wasErased(marks, last.spec.tags ?? [], removal.modRevision)) return undefined;
+    if (wasErased(markers, last.spec.tags ?? [], removal.modRevision)) return undefined;
     // A removal may take several commits, and the first ones delete what belongs to the task.
     const store = at(last.stateRevision);
     const task = await readTask(store, id);

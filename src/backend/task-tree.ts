@@ -118,7 +118,7 @@ interface Node {
   passed: PassedSteps["steps"];
   unread: readonly string[];
   /** The records of its races and undos. */
-  marked?: ReadonlyMap<string, StoredStep>;
+  special?: ReadonlyMap<string, StoredStep>;
 }
 
 /** Reads a task with its steps; `undefined` if it does not exist. */
@@ -148,13 +148,13 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
       unreadOf(store, node.stored.spec, revision),
       readRaces(store, id, revision),
     ]);
-    const [own, marked] = [new Map(steps), new Map(raced.steps)];
+    const [own, special] = [new Map(steps), new Map(raced.steps)];
     const forgotten = new Map(takeForgotten(node.stored.spec, own));
-    takeForgotten(node.stored.spec, marked);
+    takeForgotten(node.stored.spec, special);
     const isKept = ({ stored }: Node) =>
       !forgotten.has(stepOfTask(stored.id.slice(id.length + 1), steps));
     const below = node.below.filter(isKept);
-    Object.assign(node, { steps: own, passed: passed.steps, unread, marked, below });
+    Object.assign(node, { steps: own, passed: passed.steps, unread, special, below });
   });
   const tree = await withLargeValues(store, treeOf(root), large, revision);
   return { ...tree, ...(nodes.size > TASKS_MAX && { partial: true }) };
@@ -203,8 +203,8 @@ async function unreadOf(
 
 function withoutPayloads({ spec, state, ...task }: StoredTask): StoredTask {
   const { input: _input, ...restOfSpec } = spec;
-  const brief = state?.state === "succeeded" ? amendedEnd(state, { result: undefined }) : state;
-  return { ...task, spec: restOfSpec, state: brief };
+  const summary = state?.state === "succeeded" ? amendedEnd(state, { result: undefined }) : state;
+  return { ...task, spec: restOfSpec, state: summary };
 }
 
 async function withPayloads(
@@ -237,8 +237,8 @@ function parentOf({ spec }: TaskBelow["task"]): string {
 }
 
 function treeOf(node: Node): TaskTree {
-  const { stored, below, steps, marked = new Map() } = node;
-  const races = racesIn(marked);
+  const { stored, below, steps, special = new Map() } = node;
+  const races = racesIn(special);
   const lost = new Set(races.flatMap((race) => race.lost));
   const byName = new Map<string, Node[]>();
   for (const each of below) {
@@ -303,9 +303,9 @@ const IN_DOUBT: TaskFailure = {
 };
 
 /** The undos that have something to do, or have had; the next one of them first. */
-function undoViews({ stored: { spec, state }, marked = new Map(), steps }: Node): StepView[] {
+function undoViews({ stored: { spec, state }, special = new Map(), steps }: Node): StepView[] {
   const isSkipped = hasSkippedUndos(state);
-  const undos = [...undosIn(marked)]
+  const undos = [...undosIn(special)]
     .filter(
       ([key, { record }]) =>
         !isSkipped || record.done || isUndoOwed(record, steps.get(key)?.record),

@@ -44,9 +44,9 @@ import {
 } from "../task/nodes/node-selector.ts";
 import { mustKeepEntries, readOr, readRecords } from "../task/read/task-reader.ts";
 import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.ts";
-import { formOf } from "../task/records/form.ts";
 import type { AgentRecord } from "../task/records/member-records.ts";
 import { positionOf } from "../task/records/position.ts";
+import { formatOf } from "../task/records/task-format.ts";
 import { DrainedWaitlist } from "./drained-waitlist.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import { handoverOf } from "./handover.ts";
@@ -277,7 +277,7 @@ async function partOf(
   }
   const isIts =
     calleeOf(state.calls) === callee &&
-    formOf(task.spec, state).callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
+    formatOf(task.spec, state).callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
   if (!isIts) return dropDuePart(entry, read);
   // compat(data): labels that were stored beside a worker of 0.4.0 have no method, and reserve no
   // slot.

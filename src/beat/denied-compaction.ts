@@ -7,7 +7,7 @@
  * exists.
  *
  * So `beat/compaction` names one: the history that the Beat would have compacted. As long as it
- * exists, nobody else has compacted either, and after {@link PATIENCE_MS}, or soon in a store that
+ * exists, nobody else has compacted either, and after {@link WAIT_MS}, or soon in a store that
  * is half full, a warning is published. If it is gone, others take care of it, and the record names
  * the next piece with a longer deadline: they may compact once a day, or somebody did it once by
  * hand. This record is the only state: a new leader continues where the last one stopped, and each
@@ -25,9 +25,9 @@ import { readOr } from "../task/read/task-reader.ts";
 import { encodeRecord } from "../task/records/records.ts";
 
 /** An etcd that is set to keep 5 minutes compacts history that is up to 10 minutes old. */
-const PATIENCE_MS = 15 * 60_000;
+const WAIT_MS = 15 * 60_000;
 /** The longest interval at which others can be expected to compact. */
-const OTHERS_PATIENCE_MS = 86_400_000;
+const OTHERS_WAIT_MS = 86_400_000;
 
 /** A piece of history, named by its revision. */
 export interface Milestone {
@@ -73,8 +73,8 @@ export async function noteDenied(
 /** Whether somebody should have compacted a piece of history that still exists. */
 export function isOverdue({ by, at }: CompactionRecord, { now, hurried }: Situation): boolean {
   const age = now - at;
-  if (by === "others") return age >= (hurried ? PATIENCE_MS : OTHERS_PATIENCE_MS);
-  return hurried || age >= PATIENCE_MS;
+  if (by === "others") return age >= (hurried ? WAIT_MS : OTHERS_WAIT_MS);
+  return hurried || age >= WAIT_MS;
 }
 
 /** Removes the record, because the Beat may compact. */

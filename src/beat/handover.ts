@@ -22,9 +22,9 @@ import { LeaderWaits } from "./leader-waits.ts";
 
 const HANDOVER_KEY = heartbeatKey(PREFIX.beat);
 /** A shorter leadership may end before each loop has had its first round. */
-const BRIEF_MS = 30_000;
+const SHORT_TERM_MS = 30_000;
 /** One brief leadership is an accident. This many in a row are likely to go on. */
-const BRIEF_IN_A_ROW = 2;
+const SHORT_IN_A_ROW = 2;
 
 type Fields = Readonly<Record<string, unknown>>;
 type NotingDuty = "compactor" | "scan" | "promptScan" | "cleaner";
@@ -37,7 +37,7 @@ export class Handover {
   readonly #clock: Clock;
   readonly #electedAt: number;
   readonly #ledBeforeMs: number;
-  readonly #briefBefore: number;
+  readonly #shortBefore: number;
   readonly #waits = new Map<string, LeaderWaits>();
   #created: Revision | undefined;
 
@@ -50,7 +50,7 @@ export class Handover {
     this.#clock = clock;
     this.#electedAt = clock.monotonic();
     this.#ledBeforeMs = Number(record.ledMs ?? 0);
-    this.#briefBefore = typeof stored.brief === "number" ? stored.brief : 0;
+    this.#shortBefore = typeof stored.brief === "number" ? stored.brief : 0;
     this.#created = entry?.createRevision;
     for (const [duty, waits] of Object.entries(keepsWaits ? Object(record.waits) : {})) {
       this.#waits.set(duty, new LeaderWaits(clock, waits));
@@ -68,8 +68,8 @@ export class Handover {
   }
 
   /** Whether this leadership may be as brief as the last ones, so that loops must start at once. */
-  get mayBeBrief(): boolean {
-    return this.#briefBefore >= BRIEF_IN_A_ROW && this.ownMs < BRIEF_MS;
+  get mayBeShort(): boolean {
+    return this.#shortBefore >= SHORT_IN_A_ROW && this.ownMs < SHORT_TERM_MS;
   }
 
   waitsOf(duty: WaitingDuty): LeaderWaits {
@@ -86,7 +86,7 @@ export class Handover {
     const record = {
       created: this.#created,
       ledMs: this.ledMs,
-      brief: this.ownMs < BRIEF_MS ? this.#briefBefore + 1 : undefined,
+      brief: this.ownMs < SHORT_TERM_MS ? this.#shortBefore + 1 : undefined,
       notes: this.notes,
       waits: waits.length > 0 ? Object.fromEntries(waits) : undefined,
     };

@@ -65,7 +65,7 @@ export async function runHeartbeat(
     const [result] = await store.commit([{ guards: [], writes }]);
     if (result) handover?.written(result.revision);
     // Growing intervals record at least two thirds of a brief leadership.
-    const ms = handover?.mayBeBrief ? Math.max(EARLY_MS, handover.ownMs / 2) : HEARTBEAT_MS;
+    const ms = handover?.mayBeShort ? Math.max(EARLY_MS, handover.ownMs / 2) : HEARTBEAT_MS;
     await pause(beat, Math.min(ms, HEARTBEAT_MS), signal);
   }
 }

@@ -128,7 +128,7 @@ async function remove(
 ): Promise<Next | undefined> {
   if (state.is !== "removing") {
     const commits = removingTree(store, removalOf(task));
-    return { state: { is: "removing", commits }, pauseMs: handover.mayBeBrief ? 0 : REMOVAL_MS };
+    return { state: { is: "removing", commits }, pauseMs: handover.mayBeShort ? 0 : REMOVAL_MS };
   }
   const { done, value } = await state.commits.next();
   if (!done) return { state, pauseMs: 0 };

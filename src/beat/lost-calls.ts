@@ -52,7 +52,7 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
   const { store, clock } = beat;
   const handover = await handoverOf(beat);
   const waits = handover.waitsOf("agents");
-  let ms = handover.mayBeBrief ? 0 : QUIET_MS;
+  let ms = handover.mayBeShort ? 0 : QUIET_MS;
   const check = async () => {
     const all = await listAcceptances(store);
     ms = all.length > 0 ? POLL_MS : QUIET_MS;

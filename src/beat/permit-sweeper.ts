@@ -12,13 +12,13 @@
 import { pause } from "../base/async/loop.ts";
 import { isFromAhead } from "../base/time/clock.ts";
 import { readLimit, type StoredLimit } from "../broker/limits/limit-settings.ts";
-import { zombieOf } from "../broker/moves/zombie-marks.ts";
+import { zombieOf } from "../broker/moves/zombie-markers.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { listAll } from "../coordination/follower.ts";
 import { untilKeys } from "../coordination/until-keys.ts";
 import { del, keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Entry, WatchBatch, WatchEvent } from "../store/store.ts";
-import { ZOMBIE_MARKS } from "../task/keys/claim-keys.ts";
+import { ZOMBIE_MARKERS } from "../task/keys/claim-keys.ts";
 import { isHeartbeatKey } from "../task/keys/keyspace.ts";
 import { budgetSemaphore, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
@@ -111,7 +111,7 @@ async function sweepPermits(
     for (const entry of left.splice(0, PERMITS_AT_ONCE)) {
       const budget = budgetSemaphore(entry.key);
       if (budget) parts.push(...sweepBudget(entry, await periodOf(budget), ageMs));
-      const isStale = entry.key.startsWith(ZOMBIE_MARKS) && !(await zombieOf(store, entry));
+      const isStale = entry.key.startsWith(ZOMBIE_MARKERS) && !(await zombieOf(store, entry));
       if (isStale) parts.push({ guards: [], writes: [del(entry.key)] });
       const { semaphore } = parsePermitKey(entry.key) ?? {};
       const { at, perMs = 0 } = (semaphore && readOr(entry, decodePermit)) || {};

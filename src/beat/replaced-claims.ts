@@ -11,7 +11,7 @@ import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.t
 import {
   endOfDoubt,
   refuses,
-  staleMarkDeletes,
+  staleMarkerDeletes,
   standingsOf,
   tooLate,
 } from "../broker/moves/earlier-holders.ts";
@@ -47,7 +47,7 @@ export async function judgeReplaced(
   if (next === "parked") return true;
   const writes = [
     del(entry.key),
-    ...(await staleMarkDeletes(store, claim, next)),
+    ...(await staleMarkerDeletes(store, claim, next)),
     ...(isDue ? (next ? claimWrites(claim, next) : [del(claim)]) : []),
   ];
   const guards = [

@@ -48,7 +48,7 @@ export async function runRescueAudit(
     return restMs;
   };
   // Brief leaders share the pause below. Only workers can tell an outage from a crash.
-  if (handover.mayBeBrief && !signal.aborted) await audit(AUDIT_MS);
+  if (handover.mayBeShort && !signal.aborted) await audit(AUDIT_MS);
   const ranges = [WORKERS_RANGE, inFlightRange(), signalRange()];
   const audits = new AuditWhenChanged(store, beat.clock, ranges);
   while (!signal.aborted) {

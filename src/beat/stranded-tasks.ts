@@ -23,9 +23,9 @@ import { readTasks } from "../task/read/read-tasks.ts";
 import { joinRecords, readOr, readRecords, type TaskRecords } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { decodeReady } from "../task/records/decode.ts";
-import { formOf } from "../task/records/form.ts";
 import { entriesOf } from "../task/records/index-entries.ts";
 import { NEVER_TAKEN, toScheduled } from "../task/records/next-state.ts";
+import { formatOf } from "../task/records/task-format.ts";
 import { type OrphanedTask, orphansIn, searchRanges } from "./orphaned-tasks.ts";
 
 const PAGE_KEYS = 200;
@@ -93,7 +93,7 @@ async function checkReadable(
   if (!task) return [];
   const state = currentState(task.spec, task.state);
   if (state.state !== "scheduled" || state.dueAt === undefined || state.dueAt > now) return [];
-  const due = formOf(task.spec, state).dueKey(state.dueAt, id);
+  const due = formatOf(task.spec, state).dueKey(state.dueAt, id);
   if ((await store.get(due)) || (await hasChanged(store, read))) return [];
   // Claims and permits are left out, because another task may have them by now.
   const entries = entriesOf(task.spec, state).filter(({ stays }) => !stays);

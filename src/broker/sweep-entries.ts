@@ -9,8 +9,8 @@ import { isId } from "../task/keys/names.ts";
 import { startKey } from "../task/keys/signal-keys.ts";
 import { isBeingRemoved, readOr, readRecords, readTask } from "../task/read/task-reader.ts";
 import { decodeState } from "../task/records/decode.ts";
-import { formOf } from "../task/records/form.ts";
 import { isFinal } from "../task/records/state.ts";
+import { formatOf } from "../task/records/task-format.ts";
 import { readBelongings, withBelongings } from "../task/removal/belongings.ts";
 import { DELETIONS_MAX, hidingWrites, removeTree } from "../task/removal/remove-tree.ts";
 import { readStartSignals, startsAgain } from "../task/steps/unread-signals.ts";
@@ -102,7 +102,7 @@ export async function sweepUnkept(
   const { spec, state } = task;
   if (spec.parent) return sweepUnkept(store, runtime, spec.parent.id, signal);
   if (state.expireAt !== state.at) return;
-  const entry = await store.get(formOf(spec, state, true).expireKey(state.at, id));
+  const entry = await store.get(formatOf(spec, state, true).expireKey(state.at, id));
   if (entry) await sweepEntries(store, runtime, [entry], signal);
 }
 

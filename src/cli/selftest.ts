@@ -37,7 +37,7 @@ import { SELFTEST_RANGE, selftestKey } from "../task/keys/diagnosis-keys.ts";
 const CASE_MS_MAX = 30_000;
 const SELFTEST_MS_MAX = 300_000;
 /** Longer than a case and its cleanup take. */
-const MARK_MS = 120_000;
+const MARKER_MS = 120_000;
 
 const ADVICE =
   "Do not use this store: etask requires every case to pass. If it is a standard etcd or a " +
@@ -63,24 +63,24 @@ export async function* selftest(options: SelftestOptions): AsyncGenerator<Findin
   const cases = Object.entries(storeCases).filter(([, each]) => !each.alone);
   const startedAt = clock.monotonic();
   const store = await options.open();
-  const mark = selftestKey(random.hex(8));
+  const marker = selftestKey(random.hex(8));
   let passed = 0;
   let failed = 0;
   try {
     await removeAbandoned(store);
-    const lease = await store.grant(MARK_MS);
-    await store.commit([{ guards: [], writes: [put(mark, new Uint8Array(), lease.id)] }]);
+    const lease = await store.grant(MARKER_MS);
+    await store.commit([{ guards: [], writes: [put(marker, new Uint8Array(), lease.id)] }]);
     for (const [index, [name, run]] of cases.entries()) {
       if (signal.aborted || clock.monotonic() - startedAt > SELFTEST_MS_MAX) break;
       await store.keepAlive(lease.id);
-      const wrong = await tryCase(run, `${mark}/${index}/`, store, options);
+      const wrong = await tryCase(run, `${marker}/${index}/`, store, options);
       if (signal.aborted) break;
       if (wrong === undefined) passed += 1;
       else failed += 1;
       yield caseFinding(name, wrong);
     }
     // A write whose response was lost may have been applied late.
-    await deleteRange(store, prefixRange(`${mark}/`));
+    await deleteRange(store, prefixRange(`${marker}/`));
     await store.revoke(lease.id);
   } finally {
     await store.close();
@@ -149,8 +149,8 @@ async function removeAbandoned(store: Store): Promise<void> {
     const { entries } = await store.range({ start, end }, { limit: 1 });
     const nonce = entries[0]?.key.split("/")[1];
     if (nonce === undefined) return;
-    const mark = selftestKey(nonce);
-    if (entries[0]?.key !== mark) await deleteRange(store, prefixRange(`${mark}/`));
-    start = prefixRange(`${mark}/`).end;
+    const marker = selftestKey(nonce);
+    if (entries[0]?.key !== marker) await deleteRange(store, prefixRange(`${marker}/`));
+    start = prefixRange(`${marker}/`).end;
   }
 }

@@ -254,17 +254,17 @@ export class DurableChatTransport {
   }
 
   async #whileBusy<Result>(activity: ChatActivity, work: () => Promise<Result>): Promise<Result> {
-    const mark = {};
-    activity.busy.add(mark);
+    const token = {};
+    activity.busy.add(token);
     try {
       return await work();
     } finally {
-      this.#release(activity, mark);
+      this.#release(activity, token);
     }
   }
 
-  #release(activity: ChatActivity, mark: object): void {
-    if (activity.busy.delete(mark)) void activity.follower?.update();
+  #release(activity: ChatActivity, token: object): void {
+    if (activity.busy.delete(token)) void activity.follower?.update();
   }
 
   #activity(chatId: string): ChatActivity {

@@ -29,13 +29,13 @@ export async function checkBeat(store: Store, now: () => number): Promise<readon
   const { at, leader: of } = fieldsIn((await store.get(heartbeatKey(PREFIX.task)))?.value);
   // What an earlier leader wrote says nothing of this one.
   const isOwn = typeof at === "number" && of === fieldsIn(leader?.value).id;
-  const leads = leaderFinding(leader, isOwn ? now() - at : 0);
+  const ofLeader = leaderFinding(leader, isOwn ? now() - at : 0);
   const doubted = await store.get(DOUBT_KEY);
-  if (!doubted) return [leads];
+  if (!doubted) return [ofLeader];
   const effect = leader ? "" : ". Delayed tasks, schedules and retries wait meanwhile";
   const doubt = warning("beat-clock", `${doubtText(doubted)}${effect}`, `${DOUBT_ADVICE}.`);
   const keyed = { ...doubt, key: "doubted Beat" };
-  return leader ? [leads, keyed] : [{ ...keyed, [FACTS]: { explains: UNTIMED } }];
+  return leader ? [ofLeader, keyed] : [{ ...keyed, [FACTS]: { explains: UNTIMED } }];
 }
 
 /** An old heartbeat may be that of a clock that is behind, or of a leader that is stuck. */

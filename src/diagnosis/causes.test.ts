@@ -4,7 +4,7 @@ import type { TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { NO_WRITES, nodesAway, withCauses } from "./causes.ts";
 import { advise, error, FACTS, warning } from "./finding.ts";
-import { gistOf, leadOf, nodeOf, withoutRepeat } from "./gist.ts";
+import { failurePrefix, gistOf, nodeOf, withoutRepeat } from "./gist.ts";
 import { failingFacts } from "./group-facts.ts";
 
 function failedTask(name: string, error: TaskFailure, agent?: string): TaskView {
@@ -85,7 +85,11 @@ test("causes: tasks that expired for another cause are not said to need more slo
 test("gist: an error is repeated only if the start of the sentence left something out", () => {
   const rest = (message: string) => {
     const failure = { name: "TypeError", message };
-    return withoutRepeat(`It failed: TypeError: ${message}`, failure, leadOf(failure, undefined));
+    return withoutRepeat(
+      `It failed: TypeError: ${message}`,
+      failure,
+      failurePrefix(failure, undefined),
+    );
   };
   expect(rest("The mailbox is full.")).toBe("It failed");
   expect(rest("status 503")).toBe("It failed");
@@ -130,7 +134,7 @@ test.each([
 
 test("gist: a sentence starts with what the end of a long message says", () => {
   const message = "TLS connection failed: check both sides. Last error: certificate has expired.";
-  expect(leadOf({ name: "RpcDeniedError", code: "RPC_DENIED", message }, "n1")).toBe(
+  expect(failurePrefix({ name: "RpcDeniedError", code: "RPC_DENIED", message }, "n1")).toBe(
     "RpcDeniedError (RPC_DENIED, certificate has expired) on node n1: ",
   );
 });

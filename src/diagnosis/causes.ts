@@ -7,7 +7,7 @@
 import { groupBy } from "../base/collections/group-by.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { CHANGES } from "../broker/why/changes.ts";
-import { briefFailure, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
+import { failureSummary, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { FindingCode } from "./codes.ts";
 import { advise, FACTS, type Finding, type FindingFacts, withKeys } from "./finding.ts";
@@ -105,7 +105,7 @@ export function withCauses(given: readonly Finding[]): Finding[] {
 
 /** The same for an error as a task keeps it, and as its attempts do. */
 export function errorTrait(error: TaskFailure): string {
-  return `error ${gistOf(briefFailure(error))}`;
+  return `error ${gistOf(failureSummary(error))}`;
 }
 
 /** Where a task is. */

@@ -28,9 +28,9 @@ import { slowdowns } from "./slowdowns.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
 
 /** Most scheduled tasks that are read, and most waiting ones. */
-const READS_MAX = { full: 200, brief: 40 };
+const READS_MAX = { full: 200, small: 40 };
 /** Scheduled tasks in each page of their sample. */
-const PAGE = { full: 200, brief: 20 };
+const PAGE = { full: 200, small: 20 };
 /** Most tasks that one command cancels. */
 const CANCELS_MAX = 10;
 /** The shortest `warnAfter`. */

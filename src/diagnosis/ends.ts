@@ -26,7 +26,7 @@ import { isRoutineEntry, readAlerting } from "./routine-failures.ts";
 const QUEUES_MAX = 200;
 /** How far back the beginning of an incident is sought, and the ends that each step reads. */
 const BACK_MS_MAX = 256 * LATELY_MS;
-const BACK_PAGE = { full: 100, brief: 20 };
+const BACK_PAGE = { full: 100, small: 20 };
 
 /** The end of one task. */
 export interface End {

@@ -28,7 +28,7 @@ export interface FindingFacts {
   /** Replaces its statement while the store accepts no writes. */
   readonly ifUnwritten?: string;
   /** The start of the message that names an error, and the error that the message quotes later. */
-  readonly quotes?: { readonly lead: string; readonly error: TaskFailure };
+  readonly quotes?: { readonly prefix: string; readonly error: TaskFailure };
   /** The error behind it as it is stored, whatever the reader may see. */
   readonly failure?: TaskFailure | undefined;
   readonly incident?: Incident | undefined;

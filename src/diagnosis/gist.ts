@@ -35,21 +35,21 @@ export function codesOf(failure: TaskFailure): string[] {
 }
 
 /** What a sentence about tasks with this failure starts with; empty if nothing is known. */
-export function leadOf(failure: TaskFailure, node: string | undefined): string {
+export function failurePrefix(failure: TaskFailure, node: string | undefined): string {
   const [start = ""] = codesOf(failure).length > 0 ? [] : failure.message.split(/\.?\n|\. |\.$/);
   const what = `${gistOf(failure)}${start && ` "${shortened(start, QUOTED_MAX)}"`}`;
   if (node !== undefined) return `${what} on node ${node}: `;
   return what === "Error" ? "" : `${what}: `;
 }
 
-/** Removes a failure from a text if the `lead` before that text already says all of it. */
-export function withoutRepeat(text: string, failure: TaskFailure, lead: string): string {
+/** Removes a failure from a text if the `prefix` before that text already says all of it. */
+export function withoutRepeat(text: string, failure: TaskFailure, prefix: string): string {
   const { message } = failure;
   const codes = codesOf(failure);
-  const isQuoted = lead.includes(`"${message.replace(/\.$/, "")}"`);
+  const isQuoted = prefix.includes(`"${message.replace(/\.$/, "")}"`);
   const isOnlyCodes = message === "" || message.split(", ").every((part) => codes.includes(part));
   const hasOwnCode = failure.code !== plainCode(failure);
-  const isSaid = lead.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasOwnCode;
+  const isSaid = prefix.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasOwnCode;
   return isSaid ? text.replace(`: ${failureText(failure)}`, "") : text;
 }
 

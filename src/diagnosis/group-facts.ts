@@ -12,7 +12,7 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { errorTrait, failureTraits, nodesAway } from "./causes.ts";
 import type { FindingFacts } from "./finding.ts";
-import { codesOf, failedStepIn, isGeneric, leadOf, nodeOf } from "./gist.ts";
+import { codesOf, failedStepIn, failurePrefix, isGeneric, nodeOf } from "./gist.ts";
 
 /** Most failed tasks of a group that are compared, and most levels of steps that are followed. */
 const COMPARED_MAX = 5;
@@ -39,7 +39,7 @@ async function originOf(store: Store, id: string, depth = 0): Promise<TaskView |
 }
 
 /** The error that most of the tasks have, and their node if they all have the same. */
-export function errorLead(failing: readonly TaskView[], see: See): string {
+export function errorPrefix(failing: readonly TaskView[], see: See): string {
   const alike = groupBy(failing, ({ error }) => (error ? errorTrait(error) : ""));
   const [task] = [...alike.values()].find(({ length }) => 2 * length > failing.length) ?? [];
   const isOneNode = new Set(failing.map(nodeOf)).size === 1;
@@ -48,7 +48,7 @@ export function errorLead(failing: readonly TaskView[], see: See): string {
     return node ? `Different errors on node ${node}: ` : "";
   }
   const seen = see(task);
-  return seen.error ? leadOf(seen.error, isOneNode ? nodeOf(seen) : undefined) : "";
+  return seen.error ? failurePrefix(seen.error, isOneNode ? nodeOf(seen) : undefined) : "";
 }
 
 /** The facts of tasks that fail. `workflow` is the type of the one that they are steps of. */

@@ -1,5 +1,5 @@
 /** Bounds a brief sample by its records: a task that has failed often costs as much as ten. */
-import { isBrief } from "../store/sampling.ts";
+import { usesSmallSamples } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -19,7 +19,7 @@ export async function readFirst(
   ids: readonly string[],
   read: readonly StoredTask[] = [],
 ): Promise<StoredTask[]> {
-  if (!isBrief(store)) return readExisting(store, ids);
+  if (!usesSmallSamples(store)) return readExisting(store, ids);
   const tasks: StoredTask[] = [];
   const records = () =>
     [...read, ...tasks].reduce((sum, task) => sum + 2 + task.attempts.length, 0);

@@ -17,7 +17,7 @@ import { leadsHere } from "../beat/beat-view.ts";
 import type { BeatDeps } from "../beat/leadership.ts";
 import type { See } from "../broker/why/reason.ts";
 import { RepeatedReads } from "../store/repeated-reads.ts";
-import { sampleBriefly } from "../store/sampling.ts";
+import { useSmallSamples } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { readFollowed } from "../task/read/followed.ts";
 import { whileAvailable } from "./availability.ts";
@@ -149,7 +149,7 @@ export class PeriodicDiagnosis {
     const ofServers = keysOf([...servers, ...space]).join();
     const isDue = this.#paidAt <= clock.monotonic() || this.#work.size < this.#readers.size;
     this.#mustCheck ||= isDue || this.#mustConfirm || ofServers !== this.#keys.ofServers;
-    this.#mustCheck ||= await this.#hasNews(now);
+    this.#mustCheck ||= await this.#isDirty(now);
     if (this.#mustCheck) await this.#checkWork();
     this.#mustCheck = false;
     this.#lookedAt = now;
@@ -168,7 +168,7 @@ export class PeriodicDiagnosis {
     const now = () => this.#clock.now();
     const at = now();
     this.#view.beginRound();
-    sampleBriefly(this.#view);
+    useSmallSamples(this.#view);
     const [found = []] = this.#work.values();
     await readFollowed(this.#view, [...found.flatMap(taskToFollow), ...this.#alerted]);
     // The readers make the same reads at the same moments, so the view makes each only once.
@@ -184,7 +184,7 @@ export class PeriodicDiagnosis {
   }
 
   /** Whether the Beat's state has changed, or tasks have failed in a new way. */
-  async #hasNews(now: number): Promise<boolean> {
+  async #isDirty(now: number): Promise<boolean> {
     // A failure is stored a little after its time, which is that of another clock.
     const from = Math.min(now, this.#lookedAt) - ROUND_MS;
     const [beat, ends] = await Promise.all([
@@ -194,11 +194,11 @@ export class PeriodicDiagnosis {
     const failures = this.#failures;
     for (const [subject, at] of failures) if (now - at >= LATELY_MS) failures.delete(subject);
     const [reported = []] = this.#work.values();
-    const hasNews =
+    const isDirty =
       beatStateIn(beat) !== beatStateIn(reported) ||
       ends.some(({ subject }) => !failures.has(subject));
     for (const { subject } of ends) failures.set(subject, now);
-    return hasNews;
+    return isDirty;
   }
 }
 
@@ -220,7 +220,7 @@ export async function logFindings(
   let known = new Map<string | undefined, Finding>();
   const handover = await beat.handover?.();
   // Brief leaders share one period. If each began with a round, each would repeat all findings.
-  const passedMs = handover?.mayBeBrief ? handover.ledMs % LOG_EVERY_MS : 0;
+  const passedMs = handover?.mayBeShort ? handover.ledMs % LOG_EVERY_MS : 0;
   for (await pause(beat, LOG_EVERY_MS - passedMs, signal); !signal.aborted; ) {
     if (hasListeners("etask:beat:finding")) {
       const findings = await diagnosis.findings();

@@ -13,7 +13,7 @@ import { decodeDue } from "../task/records/decode.ts";
 
 const RANGES: Readonly<Record<Index, KeyRange>> = { retry: RETRY_RANGE, paused: PAUSED_RANGE };
 /** Entries that a survey reads in a row, in pages, and at each of the later times. */
-const SURVEYED_MAX = { full: 2_000, brief: 1_250 };
+const SURVEYED_MAX = { full: 2_000, small: 1_250 };
 const PAGE = 250;
 const PROBE = 20;
 /** A survey is repeated after this time for each of its entries, which costs half of the budget. */

@@ -13,7 +13,7 @@ import { readOr } from "../task/read/task-reader.ts";
 import { decodeFailed } from "../task/records/decode.ts";
 
 /** Most routine failures that one sample reads; the next one continues. Most stretches counted. */
-const READ_MAX = { full: 10_000, brief: 1_000 };
+const READ_MAX = { full: 10_000, small: 1_000 };
 const STRETCHES_MAX = 100;
 /** A shorter stretch is cheaper to read than to count, and a longer one costly to reread. */
 const STRETCH = { min: 20, max: 1_000 };

@@ -14,8 +14,8 @@ import type { Scene } from "./finding.ts";
 import { readExisting } from "./light-reads.ts";
 
 /** Most tasks that are read: the oldest, and others. Brief samples reach those in later checks. */
-const OLDEST_MAX = { full: 200, brief: 40 };
-const OTHERS_MAX = { full: 100, brief: 0 };
+const OLDEST_MAX = { full: 200, small: 40 };
+const OTHERS_MAX = { full: 100, small: 0 };
 
 const KNOWN = new SampleNote<ReadonlyMap<string, StoredTask>>();
 

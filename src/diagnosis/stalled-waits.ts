@@ -1,5 +1,5 @@
 /** Looks for stalled waits that the first reason of a group's first task does not show. */
-import { awaitedZombie } from "../broker/moves/zombie-marks.ts";
+import { awaitedZombie } from "../broker/moves/zombie-markers.ts";
 import { HoldUpSearch } from "../broker/why/hold-up.ts";
 import { type HeldTasks, SUSPECTS, type WhyReason } from "../broker/why/reason.ts";
 import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";

@@ -42,8 +42,8 @@ import { ended } from "./ended.ts";
 import { errorGroups } from "./error-groups.ts";
 import { advise, FACTS, type Finding, problem, type Scene } from "./finding.ts";
 import { gistOf, withoutRepeat } from "./gist.ts";
-import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
-import { hasWaitedTooLong } from "./patience.ts";
+import { errorPrefix, failingFacts, waitingFacts } from "./group-facts.ts";
+import { hasWaitedTooLong } from "./long-waits.ts";
 import {
   type Retrying,
   type RetryingPage,
@@ -99,9 +99,9 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
   const workflow = top === undefined ? undefined : (await readTask(store, top))?.spec.name;
   const late = workflow ? `, so ${workflow} is late` : "";
-  const lead = errorLead(failing ?? [], scene.see);
+  const prefix = errorPrefix(failing ?? [], scene.see);
   const error = task && failing && scene.see(viewOf(task)).error;
-  const text = error ? withoutRepeat(reason.text, error, lead) : reason.text;
+  const text = error ? withoutRepeat(reason.text, error, prefix) : reason.text;
   const headline = `${groupText(group, shownWait, now)}${late}`;
   const level = rule.isError || group.isError ? "error" : "warning";
   const kind = { level, check: rule.check, code: reason.code } as const;
@@ -118,13 +118,13 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const facts = failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow);
   return [
     {
-      ...problem(kind, statementOf(group, headline, lead, error), group.advice ?? ofRule),
+      ...problem(kind, statementOf(group, headline, prefix, error), group.advice ?? ofRule),
       // An alert may show only the start of a message, so that starts with the error.
-      message: `${lead}${headline}. ${aboutTask(first, text)}`,
+      message: `${prefix}${headline}. ${aboutTask(first, text)}`,
       [FACTS]: {
         ...facts,
         ...(group.traits && { traits: [...(facts.traits ?? []), ...group.traits] }),
-        ...(error && { quotes: { lead, error } }),
+        ...(error && { quotes: { prefix, error } }),
         incident: group.incident,
         types: group.names.length > 0 ? group.names : task && [task.spec.name],
         formerKey: group.formerSubject && keyOf(group.formerSubject),
@@ -138,11 +138,11 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   ];
 }
 
-/** `lead` names the error that most of the tasks have. Their reason is that of only one. */
+/** `prefix` names the error that most of the tasks have. Their reason is that of only one. */
 function statementOf(
   group: Group,
   headline: string,
-  lead: string,
+  prefix: string,
   error?: TaskFailure,
 ): ProblemStatement {
   const { reason, first, count, atLeast, names, failing } = group;
@@ -158,13 +158,13 @@ function statementOf(
     const cause = node === undefined ? reason.cause : `On node ${node}: ${reason.cause}`;
     return { headline, cause, details: [what, ...details], subject };
   }
-  if (error && reason.cause && lead.startsWith(gistOf(error))) {
+  if (error && reason.cause && prefix.startsWith(gistOf(error))) {
     const where = node === undefined ? "" : ` on node ${node}`;
     return { headline, cause: `Task ${first}${where}: ${reason.cause}`, details, subject };
   }
   const ofFirst = reason.cause ? `${what}: ${reason.cause}` : what;
   if (!failing) return { headline, cause: ofFirst, details, subject };
-  const cause = lead.slice(0, -": ".length);
+  const cause = prefix.slice(0, -": ".length);
   return { headline, ...(cause && { cause }), details: [ofFirst, ...details], subject };
 }
 

@@ -17,7 +17,7 @@ import type { DueRecord } from "../task/records/records.ts";
 import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 
 /** Most tasks that are read because no worker lists their type. */
-const READS_MAX = { full: 200, brief: 20 };
+const READS_MAX = { full: 200, small: 20 };
 /** A worker that stops wakes the workflows that fell asleep within this time. */
 const WOKEN_MS = 60_000;
 

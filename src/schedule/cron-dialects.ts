@@ -48,11 +48,11 @@ export function withoutWildcard(text: string, name: FieldName): string {
  * Whether these are AWS's fields: minute to year, with `?` for one of the two days. Read with
  * seconds first, a daily schedule would run every hour.
  */
-export function isAwsForm(texts: readonly string[]): boolean {
+export function isAwsSyntax(texts: readonly string[]): boolean {
   const [, , day, , weekday, year = ""] = texts;
-  const marks = texts.filter((text) => text === "?");
+  const questionMarks = texts.filter((text) => text === "?");
   const hasYear = texts.length === 6 && /^(\*|\d{4})/.test(year);
-  return hasYear && marks.length === 1 && (day === "?" || weekday === "?");
+  return hasYear && questionMarks.length === 1 && (day === "?" || weekday === "?");
 }
 
 /** The five fields with the meaning of AWS's six, or `undefined` if that is not certain. */

@@ -5,7 +5,7 @@ import {
   FIELD_NAMES,
   type FieldName,
   fromAws,
-  isAwsForm,
+  isAwsSyntax,
   standardField,
   withoutWildcard,
 } from "./cron-dialects.ts";
@@ -79,7 +79,7 @@ function readPattern(expression: string): CronPattern {
     );
   }
   const fields = fieldsOf(expression);
-  refuseAwsForm(expression, fields);
+  refuseAwsSyntax(expression, fields);
   for (const field of fields) checkField(expression, field);
   const joined = fields.map(({ standard }) => standard).join(" ");
   const isStandard = fields.every(({ text, standard }) => text === standard);
@@ -130,9 +130,9 @@ function daysOf(fields: readonly Field[]): Field[] {
   return fields.filter(({ name }) => name.startsWith("day"));
 }
 
-function refuseAwsForm(expression: string, fields: readonly Field[]): void {
+function refuseAwsSyntax(expression: string, fields: readonly Field[]): void {
   const texts = fields.map(({ text }) => text);
-  if (!isAwsForm(texts)) return;
+  if (!isAwsSyntax(texts)) return;
   const same = fromAws(texts);
   const advice =
     same !== undefined && isValid(same)

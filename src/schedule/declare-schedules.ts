@@ -31,7 +31,7 @@ import {
   historyWith,
   isSameHistory,
   obstacleAtOpening,
-  withMarks,
+  withFlags,
 } from "../broker/declarations/rule.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import type { Store } from "../store/store.ts";
@@ -39,7 +39,7 @@ import type { PlainStore } from "../store/views.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { scheduleKey } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
-import type { DeclaredHistory, DefinitionMarks } from "../task/records/declarations.ts";
+import type { DeclaredHistory, DefinitionFlags } from "../task/records/declarations.ts";
 import {
   amendDeclared,
   changeSchedule,
@@ -107,27 +107,27 @@ export async function declareSchedules(
   await Promise.all(
     declarations.map(async (each) => {
       const declared = await declare(store, runtime, each, isNewest);
-      const marks = { refused: Number(declared?.hash !== each.hash) };
-      if (!declared || !withMarks(declared, marks)) return;
-      await mark(undecoded, each.name, declared, marks).catch(reportDeclarationFailure);
+      const flags = { refused: Number(declared?.hash !== each.hash) };
+      if (!declared || !withFlags(declared, flags)) return;
+      await setFlags(undecoded, each.name, declared, flags).catch(reportDeclarationFailure);
     }),
   );
   return () =>
     mapConcurrent(declarations, async (each) => ({
       ...comparisonOf(store, runtime, each, await readDeclared(undecoded, each.name)),
-      markRun: (judged: DeclaredHistory) => mark(undecoded, each.name, judged, { ran: 1 }),
+      markRun: (judged: DeclaredHistory) => setFlags(undecoded, each.name, judged, { ran: 1 }),
     }));
 }
 
 /** Changes the marks of the stored definition, unless its history is no longer `judged`. */
-function mark(
+function setFlags(
   store: Store,
   name: string,
   judged: DeclaredHistory,
-  marks: DefinitionMarks,
+  flags: DefinitionFlags,
 ): Promise<void> {
   return amendDeclared(store, name, (declared) =>
-    isSameHistory(judged, declared) ? withMarks(declared, marks) : undefined,
+    isSameHistory(judged, declared) ? withFlags(declared, flags) : undefined,
   );
 }
 

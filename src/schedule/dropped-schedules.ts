@@ -95,8 +95,8 @@ async function markDropped(
   droppedAt: number,
   dropped: readonly StoredSchedule[],
 ): Promise<void> {
-  const news = dropped.filter(({ record }) => record.declared?.droppedAt === undefined);
-  await mapConcurrent(news, ({ name, record }) =>
+  const newlyDropped = dropped.filter(({ record }) => record.declared?.droppedAt === undefined);
+  await mapConcurrent(newlyDropped, ({ name, record }) =>
     amendDeclared(store, name, (declared) =>
       declared.hash === record.declared?.hash ? { droppedAt, ...declared } : undefined,
     ),

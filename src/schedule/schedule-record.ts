@@ -2,7 +2,6 @@
 import type { ResolvedClaim, ResolvedDebounce } from "../task/define/claim.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import { isLimitRecords } from "../task/records/decode-limit.ts";
-import { formOf } from "../task/records/form.ts";
 import type { LimitRecord } from "../task/records/limit-record.ts";
 import type { PauseRecord } from "../task/records/queue-record.ts";
 import {
@@ -18,6 +17,7 @@ import {
 } from "../task/records/record-members.ts";
 import type { TaskSettings } from "../task/records/records.ts";
 import { TASK_STATES, type TaskState } from "../task/records/state.ts";
+import { formatOf } from "../task/records/task-format.ts";
 import type { RhythmRecord } from "./rhythm.ts";
 
 /** Most runs that wait for an earlier one to end. */
@@ -131,7 +131,7 @@ const DECLARED = {
   superseded: "texts",
   /** Since when the code of the app no longer declares it. */
   droppedAt: "number?",
-  /** See `DefinitionMarks`. */
+  /** See `DefinitionFlags`. */
   ran: "number?",
   refused: "number?",
 } as const;
@@ -174,7 +174,7 @@ export interface ScheduleRecord extends RecordOf<typeof SCHEDULE_RECORD, Schedul
  * because they would create the tasks without them.
  */
 export function encodeSchedule(record: ScheduleRecord): Uint8Array {
-  return formOf(record.definition).encode(record);
+  return formatOf(record.definition).encode(record);
 }
 
 const GUARDS: Guards<ScheduleKinds> = {

@@ -15,45 +15,45 @@ interface Series {
   readonly kept: Notes;
 }
 
-const brief = new WeakMap<Store, Series>();
+const series = new WeakMap<Store, Series>();
 
 /** The size of a sample when somebody asks, and in the periodic diagnosis. */
 export interface SampleSizes {
   readonly full: number;
-  readonly brief: number;
+  readonly small: number;
 }
 
 /** Begins a check whose readers take brief samples. Other views of the store are not affected. */
-export function sampleBriefly(view: Store): void {
-  const { iteration = -1, kept = new Map() } = brief.get(view) ?? {};
-  brief.set(view, { iteration: iteration + 1, recalled: kept, kept: new Map() });
+export function useSmallSamples(view: Store): void {
+  const { iteration = -1, kept = new Map() } = series.get(view) ?? {};
+  series.set(view, { iteration: iteration + 1, recalled: kept, kept: new Map() });
 }
 
 /** Whether the readers of this view take brief samples. */
-export function isBrief(view: Store): boolean {
-  return brief.has(view);
+export function usesSmallSamples(view: Store): boolean {
+  return series.has(view);
 }
 
 /** The size that applies to this view. */
 export function sampleSize(view: Store, sizes: SampleSizes): number {
-  return isBrief(view) ? sizes.brief : sizes.full;
+  return usesSmallSamples(view) ? sizes.small : sizes.full;
 }
 
 /** The number of earlier checks through this view; always 0 for full samples. */
 export function sampleIteration(view: Store): number {
-  return brief.get(view)?.iteration ?? 0;
+  return series.get(view)?.iteration ?? 0;
 }
 
 /** What one brief check leaves for the next. A full sample recalls nothing. */
 export class SampleNote<Value> {
   /** What the previous check has kept. */
   recall(view: Store, subject = ""): Value | undefined {
-    return brief.get(view)?.recalled.get(this)?.get(subject) as Value | undefined;
+    return series.get(view)?.recalled.get(this)?.get(subject) as Value | undefined;
   }
 
   /** Keeps a value for the next check only. */
   keep(view: Store, value: Value, subject = ""): void {
-    const kept = brief.get(view)?.kept;
+    const kept = series.get(view)?.kept;
     kept?.set(this, (kept.get(this) ?? new Map()).set(subject, value));
   }
 }

@@ -56,7 +56,7 @@ export interface EtcdLocation {
 /** Default namespace on etcd, the prefix of every key. */
 export const DEFAULT_NAMESPACE = "etask";
 
-const FORMS =
+const USAGE =
   "Store URLs are memory:, embedded:DIRECTORY, " +
   "postgres://[USER:PASSWORD@]HOST:PORT/DATABASE[?schema=NAME&sslmode=MODE], " +
   "etcd://HOST:PORT[,HOST:PORT…][/NAMESPACE] and " +
@@ -257,5 +257,5 @@ function credentials(userInfo: string | undefined): {
 }
 
 function malformed(why: string): StoreUrlError {
-  return new StoreUrlError(`The store URL is malformed: ${why}. ${FORMS}`);
+  return new StoreUrlError(`The store URL is malformed: ${why}. ${USAGE}`);
 }

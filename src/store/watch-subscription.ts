@@ -30,7 +30,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   paused = false;
   readonly #owner: SubscriptionOwner;
   readonly #forget: (() => void) | undefined;
-  readonly #news = new Wakeup();
+  readonly #wakeup = new Wakeup();
   #over = false;
   #failure: StoreError | undefined;
   #previous: Promise<unknown> = Promise.resolve();
@@ -53,7 +53,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
 
   /** Signals that the feed has something new. */
   wake(): void {
-    this.#news.wake();
+    this.#wakeup.wake();
   }
 
   /** Ends the watch: the consumer gets the buffered events and then `error`. */
@@ -98,7 +98,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
         throw this.#failure;
       }
       this.#owner.waiting?.(this);
-      await this.#news.wait();
+      await this.#wakeup.wait();
     }
     return { done: true, value: undefined };
   }

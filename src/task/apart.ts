@@ -8,7 +8,7 @@
  * After its end, all versions can read its state, so that they see the end if they wait for it. All
  * other tasks are written as they always were.
  *
- * Only `src/task/` imports this file. Other folders get keys and encoders from `form.ts`.
+ * Only `src/task/` imports this file. Other folders get keys and encoders from `task-format.ts`.
  */
 
 import { hasFamily } from "./records/current.ts";
@@ -23,7 +23,7 @@ export interface Level {
   /** Version of the records of a task at this level. */
   readonly version: (typeof RECORD_VERSIONS)[number];
   /** Prefix of such a task's id in entries that are ordered by time; no id contains it. */
-  readonly mark: string;
+  readonly marker: string;
   /** The first of the shards for such tasks: a multiple of 10. As text, it sorts after shard 7. */
   readonly shard: number;
   /** Whether a task needs this level; `ended`: for the entries that it has after its end. */
@@ -38,10 +38,10 @@ export interface Level {
  * and skip it.
  */
 export const LEVELS: readonly Level[] = [
-  { version: 1, mark: "", shard: 0, needs: () => true },
-  { version: 2, mark: "+", shard: 80, needs: hasStepsOrLimits },
-  { version: 3, mark: ",", shard: 70, needs: beginsOnce },
-  { version: 4, mark: "-", shard: 880, needs: undoesOrForgets },
+  { version: 1, marker: "", shard: 0, needs: () => true },
+  { version: 2, marker: "+", shard: 80, needs: hasStepsOrLimits },
+  { version: 3, marker: ",", shard: 70, needs: beginsOnce },
+  { version: 4, marker: "-", shard: 880, needs: undoesOrForgets },
 ];
 
 function hasStepsOrLimits(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
@@ -71,4 +71,4 @@ export function neededLevel(
 const NOTHING: Partial<Counts> = {};
 
 /** The marks of all levels. */
-export const MARKS: string = LEVELS.map(({ mark }) => mark).join("");
+export const MARKERS: string = LEVELS.map(({ marker }) => marker).join("");

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { StepFailedError } from "./define/steps.ts";
-import { briefFailure, failureOf, rebuildError } from "./failure.ts";
+import { failureOf, failureSummary, rebuildError } from "./failure.ts";
 import { factsIn, withFacts } from "./failure-facts.ts";
 
 const FACTS = { node: "n1", exitCode: 0, signal: "SIGKILL" };
@@ -11,8 +11,8 @@ test("the facts of an error stay with it through steps, other processes and hist
   const ofOuterStep = failureOf(rebuildError(failureOf(new StepFailedError("install", ofStep))));
 
   expect(factsIn(ofCall)).toEqual(FACTS);
-  expect(factsIn(briefFailure(ofStep))).toEqual({ ...FACTS, step: "format" });
-  expect(factsIn(briefFailure(ofOuterStep))).toEqual({ ...FACTS, step: "install" });
+  expect(factsIn(failureSummary(ofStep))).toEqual({ ...FACTS, step: "format" });
+  expect(factsIn(failureSummary(ofOuterStep))).toEqual({ ...FACTS, step: "install" });
 });
 
 test("the fields of a user's error are no facts, whatever its code", () => {

@@ -87,7 +87,7 @@ export function wordOfKind(kind: string): string {
 
 /** Whether a code has a form that libraries use. */
 export function isPlainCode(code: string): boolean {
-  return code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((form) => form.test(code));
+  return code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((pattern) => pattern.test(code));
 }
 
 /** Whether an error's name has the form of a class. */

@@ -148,8 +148,8 @@ function withErrors(message: string, errors: readonly TaskFailure[]): string {
   if (!first || message.includes(start || partOf(first))) return message;
   const parts = [...new Set(errors.map(partOf))];
   const named = [...parts.slice(0, NAMED.max), ...(parts.length > NAMED.max ? ["…"] : [])];
-  const lead = message && `${message.replace(/\.$/, "")}: `;
-  return shortened(`${lead}${named.join("; ")}`, MESSAGE_LENGTH_MAX);
+  const prefix = message && `${message.replace(/\.$/, "")}: `;
+  return shortened(`${prefix}${named.join("; ")}`, MESSAGE_LENGTH_MAX);
 }
 
 /** One of those errors, with its class and code unless they add nothing. */
@@ -193,7 +193,7 @@ function errorsOf(thrown: Error): TaskFailure[] {
     const inner = isError(error) ? memberOf(error, "cause") : undefined;
     const cause = inner !== undefined && { cause: failureOf(inner, CAUSE_DEPTH_MAX) };
     const frames = stack && { stack: shortened(stack, ERRORS_STACK_LENGTH_MAX) };
-    return { ...briefFailure({ ...failure, ...cause }), ...frames };
+    return { ...failureSummary({ ...failure, ...cause }), ...frames };
   });
   const left = errors.length - kept.length;
   if (left > 0) kept.push({ name: "Error", message: `and ${left} more (not stored)` });
@@ -270,26 +270,26 @@ export function mayHideFinal(failure: TaskFailure): boolean {
 
 /**
  * What tells a failure from other kinds: its code or that of a cause, or else its name, also inside
- * a step. {@link briefFailure} keeps it.
+ * a step. {@link failureSummary} keeps it.
  */
 export function errorKind(failure: TaskFailure): string {
   return failureCode(failure) ?? insideSteps(failure).name;
 }
 
-const BRIEF_LENGTH_MAX = 500;
+const SUMMARY_LENGTH_MAX = 500;
 
 /**
  * Shortens a failure for histories and listings: no stack, and the beginning of the message. Of its
  * causes, the first code remains, which is all that tells one "fetch failed" from another. Without
  * a code, the name of a step's error does.
  */
-export function briefFailure(failure: TaskFailure): TaskFailure {
+export function failureSummary(failure: TaskFailure): TaskFailure {
   const { name, code, message, cause, noAlert, encoded } = failure;
   const inner = firstCoded(cause) ?? (code === "STEP_FAILED" && cause && insideSteps(cause));
   const isFinal = (code !== "FINAL_ERROR" && isCodeBelowFinal(failure)) || failure.isFinal;
   return {
     name,
-    message: shortened(message, BRIEF_LENGTH_MAX),
+    message: shortened(message, SUMMARY_LENGTH_MAX),
     ...(code === undefined ? undefined : { code }),
     ...factsIn(failure),
     ...(noAlert && { noAlert }),

@@ -12,7 +12,7 @@ import type { VirtualClock } from "./virtual-clock.ts";
  */
 const QUIET_MS = 1_500;
 /** The same while tasks are ready that do not start, which may have many reasons. */
-const PATIENT_MS = 30_000;
+const LONG_QUIET_MS = 30_000;
 /** The first leap where nothing is due; each further one is twice as long. */
 const BLIND_MS = 60_000;
 /** So long a handler may continue when its worker stops, in real time. */
@@ -106,10 +106,10 @@ export class TimeSkipper {
       closed = true;
     });
     closing.catch(() => {});
-    const patientUntil = systemClock.monotonic() + CLOSING_MS;
+    const waitsUntil = systemClock.monotonic() + CLOSING_MS;
     for (await this.#clock.settle(); !closed; await this.#clock.settle()) {
       const next = this.#clock.untilNextTimer();
-      const waits = this.#standsStill() && systemClock.monotonic() < patientUntil;
+      const waits = this.#standsStill() && systemClock.monotonic() < waitsUntil;
       if (waits || next === undefined) await systemClock.sleep(1);
       else await this.#clock.advance(next);
     }
@@ -153,7 +153,7 @@ export class TimeSkipper {
   async #isBusy(): Promise<boolean> {
     if (this.app.ownWorkers.some(({ running }) => running > 0)) return true;
     const quietMs = this.#clock.monotonic() - this.#changedAt;
-    if (quietMs < QUIET_MS || quietMs > PATIENT_MS) return quietMs < QUIET_MS;
+    if (quietMs < QUIET_MS || quietMs > LONG_QUIET_MS) return quietMs < QUIET_MS;
     const queues = await listQueues(this.app.checkedStore, this.#clock.now());
     return queues.some(({ waitingSince }) => waitingSince);
   }

@@ -59,10 +59,10 @@ import { Executor } from "./run/executor.ts";
 import { MinuteStatistics } from "./run/minute-statistics.ts";
 import { canPreemptIn, preempt } from "./run/preempt.ts";
 import { witnessStrays } from "./run/strays.ts";
-import { StepNews } from "./steps/step-news.ts";
+import { StepNotifier } from "./steps/step-notifier.ts";
 import { passSurvivors } from "./survivors.ts";
 import { Arbiter } from "./take/arbiter/arbiter.ts";
-import { OwnMark } from "./take/arbiter/own-mark.ts";
+import { OwnBusyFlag } from "./take/arbiter/own-busy-flag.ts";
 import { RetryHandoff } from "./take/arbiter/retry-handoff.ts";
 import { EndedTrees } from "./take/ended-trees.ts";
 import { Followers } from "./take/following.ts";
@@ -140,11 +140,11 @@ export class Incarnation {
   readonly #inbox: CancelInbox;
   readonly #roster: Roster;
   readonly #arbiter: Arbiter;
-  readonly #mark: OwnMark;
+  readonly #busyFlag: OwnBusyFlag;
   readonly #retries: RetryHandoff;
   readonly #rescuer: Rescuer;
   readonly #unattended: Unattended;
-  readonly #book: MinuteStatistics | undefined;
+  readonly #statistics: MinuteStatistics | undefined;
   readonly #recent: RecentOutcomes | undefined;
   readonly #tasks: Pick<RunnableTasks, "find">;
   readonly #permits: PermitView;
@@ -169,7 +169,7 @@ export class Incarnation {
     this.#status = this.#createStatusReporter();
     this.#tasks = withCanvas(registry);
     const takenBatches = new TakenBatches(worker);
-    this.#book = options.statistics ? this.#createStatistics() : undefined;
+    this.#statistics = options.statistics ? this.#createStatistics() : undefined;
     this.#recent = options.statistics ? this.#createRecentOutcomes() : undefined;
     const giveUp = AbortSignal.any([deps.giveUp, this.#giveUp.signal]);
     // Each outcome that waits for the store adds a listener; Node warns of a leak after ten.
@@ -182,7 +182,7 @@ export class Incarnation {
     this.#inbox = this.#createInbox();
     this.#roster = this.#createRoster();
     this.#arbiter = this.#createArbiter();
-    this.#mark = this.#createMark();
+    this.#busyFlag = this.#createBusyFlag();
     this.#retries = this.#createRetryHandoff();
     this.#deferredRuns = new DeferredRuns(store, deps.runtime);
     this.#executor = new Executor({
@@ -203,11 +203,11 @@ export class Incarnation {
       resultBytesMax,
       streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,
-      book: this.#book,
+      statistics: this.#statistics,
       recent: this.#recent,
       retries: this.#retries,
       roster: this.#roster,
-      news: new StepNews(store, deps.runtime),
+      notifier: new StepNotifier(store, deps.runtime),
       permits: this.#permits,
       slots,
       isolation: deps.isolation,
@@ -245,7 +245,7 @@ export class Incarnation {
       presence: this.#presence,
       headroom: this.#deps.headroom,
       slots: this.#deps.slots,
-      hasSeenIdleTask: () => this.#mark.hasSeenIdleTask,
+      hasSeenIdleTask: () => this.#busyFlag.hasSeenIdleTask,
       headroomChanged: () => this.#taker.wake(),
     });
   }
@@ -271,18 +271,18 @@ export class Incarnation {
       workers: this.#roster.workers,
       hasFreeSlot: () => this.#deps.slots.free > 0,
       // During a drain, no taker keeps the mark up to date.
-      wake: () => (this.#stopTaking.signal.aborted ? this.#mark.check() : this.#taker.wake()),
+      wake: () => (this.#stopTaking.signal.aborted ? this.#busyFlag.check() : this.#taker.wake()),
     });
   }
 
-  #createMark(): OwnMark {
-    return new OwnMark({
+  #createBusyFlag(): OwnBusyFlag {
+    return new OwnBusyFlag({
       store: this.#deps.store,
       clock: this.#deps.runtime.clock,
       session: this.#session,
       worker: this.worker,
       queues: this.#deps.options.queues,
-      marks: this.#arbiter.marks,
+      busyFlags: this.#arbiter.busyFlags,
     });
   }
 
@@ -363,7 +363,7 @@ export class Incarnation {
       endedTrees: this.#endedTrees,
       followers: () => this.#following.followers,
       following: this.#following,
-      mark: this.#mark,
+      busyFlag: this.#busyFlag,
       knows: (entry) => this.#knows(entry),
       arbiter: this.#arbiter,
       eventLoopDelayMs: () => headroom.sample?.eventLoopDelayMs ?? 0,
@@ -467,15 +467,16 @@ export class Incarnation {
     const takingEnds = AbortSignal.any([this.#stopTaking.signal, ends]);
     const loops = [
       runLoop("roster", runtime, ends, (signal) => this.#roster.follow(store, signal)),
-      runLoop("marks", runtime, ends, (signal) => this.#arbiter.marks.follow(store, signal)),
+      runLoop("marks", runtime, ends, (signal) => this.#arbiter.busyFlags.follow(store, signal)),
       runLoop("queues", runtime, ends, (signal) => this.#settings.follow(store, signal)),
       runLoop("inbox", runtime, ends, (signal) => this.#inbox.follow(signal)),
       runLoop("rescuer", runtime, ends, (signal) => this.#rescuer.run(signal)),
       runLoop("claims", runtime, ends, (signal) => this.#rescuer.followClaims(signal)),
       runLoop("own tasks", runtime, takingEnds, (signal) => this.#unattended.run(signal)),
       runLoop("statistics", runtime, ends, async (signal) => {
-        if (this.#book && options.release) await noteRelease(store, this.worker, options.release);
-        return this.#book?.run(signal);
+        if (this.#statistics && options.release)
+          await noteRelease(store, this.worker, options.release);
+        return this.#statistics?.run(signal);
       }),
       runLoop("left queues", runtime, takingEnds, (signal) => this.#watchLeftQueues(signal)),
       runLoop("paused workflows", runtime, takingEnds, (signal) => wakePaused(this.#deps, signal)),
@@ -499,7 +500,7 @@ export class Incarnation {
     await aborted(AbortSignal.any([stop, this.#session.lost]));
     const lost = this.#session.lost.aborted;
     this.#stopTaking.abort();
-    this.#mark.set({ queues: [ALL_QUEUES] });
+    this.#busyFlag.set({ queues: [ALL_QUEUES] });
     this.#presence.end();
     this.#recent?.end();
     await Promise.all([taking, following, this.#unattended.settled()]);
@@ -507,11 +508,11 @@ export class Incarnation {
     forgetLoss();
     if (!lost) await this.#executor.abandonedHandlers.wakeRecent();
     this.#ending.abort();
-    this.#mark.end();
+    this.#busyFlag.end();
     await Promise.all([...loops, this.#following.ended()]);
     this.#arbiter.end();
     if (!lost) await this.#inbox.clear().catch(() => {});
-    if (!lost) await this.#book?.close().catch(() => {});
+    if (!lost) await this.#statistics?.close().catch(() => {});
     if (!lost) await this.#permits.refunded();
     await this.departure.leave(this.#taker.wasRefused);
     forgetStrays();
@@ -578,7 +579,7 @@ export class Incarnation {
 
   #knows(task: ReadyEntry): boolean {
     const obstacle = foreign(task, this.#facts);
-    if (task.position.idle) this.#mark.sawIdleTask(obstacle?.code === "elsewhere");
+    if (task.position.idle) this.#busyFlag.sawIdleTask(obstacle?.code === "elsewhere");
     if (obstacle?.code === "kind-unknown") this.#reportKind(task.record);
     return obstacle === undefined;
   }

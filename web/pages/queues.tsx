@@ -121,7 +121,7 @@ export function QueuePage({ name }: { readonly name: string }) {
 }
 
 /** What the queue's pause and its lack of workers do not say already. */
-function isNews({ reason: { code } }: NonNullable<Queue["held"]>[number]): boolean {
+function isNew({ reason: { code } }: NonNullable<Queue["held"]>[number]): boolean {
   return code !== "paused" && code !== "no-worker";
 }
 
@@ -178,7 +178,7 @@ function QueueFacts({
           <CommandTemplate text={`etask worker --app FILE --queue ${name}`} />
         </p>
       )}
-      {held.filter(isNews).map(({ reason, count, atLeast, first, since, waitFor }) => (
+      {held.filter(isNew).map(({ reason, count, atLeast, first, since, waitFor }) => (
         <p key={waitFor} class="note warn">
           {atLeast && "At least "}
           <a href={linkTo("task", first)}>{count.toLocaleString("en")}</a>{" "}

@@ -23,11 +23,11 @@ export function Summary({
   const headline = <ReasonText of={first} text={first.headline} />;
   const cause = first.cause && shortId(first.cause);
   // That it has failed is already shown above, so the line is spent on why.
-  const [lead, rest] = cause && first.code === "failed" ? [cause, headline] : [headline, cause];
+  const [intro, rest] = cause && first.code === "failed" ? [cause, headline] : [headline, cause];
   return (
     <section class={`why ${first.severity ?? ""}`} aria-label="Explanation">
       <p class="lead">
-        <strong>{lead}</strong>
+        <strong>{intro}</strong>
       </p>
       {rest && <p>{rest}</p>}
       <Facts of={factsOf(task)} />

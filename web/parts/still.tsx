@@ -104,8 +104,8 @@ export function useStillTasks(query: TaskQuery & { readonly limit: number }): St
     if (page.rows.length > 0) remember(key, page);
   };
   // An empty first page must not restart the search each time that it is sent.
-  const isNews = !own || own.isOver || answer?.rows.length || !answer?.cursor;
-  const first = isNews && !ids && !now.ids ? answer : undefined;
+  const isNew = !own || own.isOver || answer?.rows.length || !answer?.cursor;
+  const first = isNew && !ids && !now.ids ? answer : undefined;
   useEffect(() => first && hold(first), [first, key]);
   const shown = first ?? (own && heldPage(own.page, now));
   const isShort = shown?.cursor !== undefined && shown.rows.length < query.limit;

@@ -4,7 +4,13 @@ import { shortened } from "../../base/text/printable.ts";
 import { readAftermath } from "../../diagnosis/aftermath.ts";
 import type { Finding, Scene } from "../../diagnosis/finding.ts";
 import { type Leftover, LeftoverSearch } from "../../diagnosis/leftovers.ts";
-import { type AlertLedger, boundedTexts, byAlertId, type LedgerEntry, newsIn } from "./ledger.ts";
+import {
+  type AlertLedger,
+  boundedTexts,
+  byAlertId,
+  type LedgerEntry,
+  unpostedIn,
+} from "./ledger.ts";
 
 /** Leaves room for the sentences that follow it. */
 const HEADLINE_LENGTH_MAX = 200;
@@ -20,12 +26,12 @@ export async function withLastPosts(
   before: AlertLedger,
 ): Promise<AlertLedger> {
   const search = new LeftoverSearch(scene);
-  const news = new Set(newsIn(ledger));
+  const unposted = new Set(unpostedIn(ledger));
   const alerts = await mapConcurrent(ledger.alerts, async (alert) => {
     if (alert.status !== "resolved") return alert;
     const earlier = before.alerts.find(({ id }) => id === alert.id) ?? alert;
     const wasOpen = earlier.status !== "resolved";
-    if (!wasOpen && !news.has(alert)) return alert;
+    if (!wasOpen && !unposted.has(alert)) return alert;
     const { id, code, affected } = alert;
     const isSame = (finding: Finding) => byAlertId(before, [finding]).has(id);
     const task = wasOpen && affected && (await search.stillHit(code, affected, isSame));

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { error, FACTS, type Finding, warning, withKeys } from "../../diagnosis/finding.ts";
-import { afterPost, afterRound, ledgerIn, NO_ALERTS, newsIn } from "./ledger.ts";
+import { afterPost, afterRound, ledgerIn, NO_ALERTS, unpostedIn } from "./ledger.ts";
 import { alertOf, postBody } from "./webhook.ts";
 
 const slow = (message = "slow") => warning("store-slow", message, "Fix it.");
@@ -10,9 +10,9 @@ function postsOf(findingsIn: (round: number) => Finding[], upFrom = 0): string[]
   const posts: string[] = [];
   for (let round = 0, ledger = NO_ALERTS; round < 360; round += 1) {
     ledger = afterRound(ledgerIn(JSON.parse(JSON.stringify(ledger))), findingsIn(round));
-    const news = newsIn(ledger);
-    if (news.length === 0 || round < upFrom) continue;
-    posts.push(`${round} ${news.map(({ status }) => status)}`);
+    const unposted = unpostedIn(ledger);
+    if (unposted.length === 0 || round < upFrom) continue;
+    posts.push(`${round} ${unposted.map(({ status }) => status)}`);
     ledger = afterPost(ledger);
   }
   return posts;
@@ -53,7 +53,7 @@ test.each([
   const id = ledger.alerts[0]?.id;
   const [cause] = withKeys([slow(headline)]) as [Finding];
   for (let round = 0; round < 10; round += 1) ledger = afterRound(ledger, [cause]);
-  expect(newsIn(ledger)).toEqual([]);
+  expect(unpostedIn(ledger)).toEqual([]);
   const effect = { ...error("store-full", "full", ""), causedBy: `${cause.key}` };
   ledger = afterRound(ledger, [cause, effect]);
   expect(ledger.alerts).toMatchObject([{ id, status: "warning" }, { causedBy: id }]);
@@ -62,7 +62,7 @@ test.each([
 test("alerts: a post is bounded, and names in it stay text", () => {
   const many = Array.from({ length: 999 }, (_, n) => slow(`<!channel> & @here\n*${n}*`));
   const body = JSON.parse(
-    postBody(alertOf("etask", newsIn(afterRound(afterRound(NO_ALERTS, many), many)))),
+    postBody(alertOf("etask", unpostedIn(afterRound(afterRound(NO_ALERTS, many), many)))),
   );
   expect(body.mrkdwn).toBe(false);
   expect(body.text).toContain("&lt;!channel&gt; &amp; @\u200bhere *0*");
@@ -81,8 +81,8 @@ test.each([
     const effect = { ...slow(), ...(round >= from && { causedBy: "full" }) };
     const found = round >= after ? [effect, ...causes] : causes;
     ledger = afterRound(ledgerIn(JSON.parse(JSON.stringify(ledger))), found);
-    if (newsIn(ledger).length === 0) continue;
-    posts.push(JSON.parse(postBody(alertOf("etask", newsIn(ledger), ledger.alerts))));
+    if (unpostedIn(ledger).length === 0) continue;
+    posts.push(JSON.parse(postBody(alertOf("etask", unpostedIn(ledger), ledger.alerts))));
     ledger = afterPost(ledger);
   }
   expect(posts.map(({ text }) => text.match(/(↳ )?[A-Z]+ store-\w+/g)?.join())).toEqual(all);
@@ -130,7 +130,7 @@ test("alerts: one that was stored without its tasks learns them, and a damaged o
   const stored = (affected: unknown) =>
     ledgerIn(JSON.parse(JSON.stringify({ ...open, alerts: [{ ...open.alerts[0], affected }] })));
   const next = afterRound(stored(undefined), [late], 3_000);
-  expect(newsIn(next)).toEqual([]);
+  expect(unpostedIn(next)).toEqual([]);
   expect(next.alerts[0]?.affected?.types).toEqual(["a"]);
   expect(stored({ since: "never" }).alerts).toEqual([]);
 });

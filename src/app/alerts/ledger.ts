@@ -69,7 +69,7 @@ export function afterRound(
     ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(unnamed),
   ];
   // A cause does not wait for its second round if its consequences are posted now.
-  const awaited = new Set(alerts.filter(isNews).map(({ causedBy }) => causedBy));
+  const awaited = new Set(alerts.filter(isUnposted).map(({ causedBy }) => causedBy));
   const open = new Set(alerts.flatMap(({ id, status }) => (status === "resolved" ? [] : id)));
   const withCauses = alerts.map((alert) => {
     const { id, status, causedBy } = alert;
@@ -154,7 +154,7 @@ function present(
   const incident = joined(before?.incident, finding[FACTS]?.incident);
   const affected = incident ? undefined : extended(before, affectedBy(finding, now));
   const { graceMs } = finding[FACTS] ?? {};
-  if (!before || (graceMs && before.status === "resolved" && !isNews(before))) {
+  if (!before || (graceMs && before.status === "resolved" && !isUnposted(before))) {
     const dueAt = graceMs && now + graceMs;
     return { id, code, ...texts, causedBy, incident, affected, dueAt, status: "new", gone: 0 };
   }
@@ -171,7 +171,7 @@ function present(
     gone: 0,
     ...(isBack && { hasReturned: true }),
   } as const;
-  return isNews(alert) ? { ...alert, code, ...texts } : alert;
+  return isUnposted(alert) ? { ...alert, code, ...texts } : alert;
 }
 
 type Texts = Pick<LedgerEntry, "message" | "advice">;
@@ -217,27 +217,27 @@ function extended(alert: LedgerEntry | undefined, now: Affected | undefined): Af
 
 function absent(alert: LedgerEntry): LedgerEntry[] {
   const gone = alert.gone + 1;
-  if (alert.status === "new" || (gone > GONE.forgotten && !isNews(alert))) return [];
+  if (alert.status === "new" || (gone > GONE.forgotten && !isUnposted(alert))) return [];
   const isOver = gone >= (alert.hasReturned ? GONE.again : GONE.once);
   return [{ ...alert, gone, ...(isOver && { status: "resolved", advice: "" }) }];
 }
 
-function isNews({ status, told }: LedgerEntry): boolean {
+function isUnposted({ status, told }: LedgerEntry): boolean {
   return status !== "new" && status !== told;
 }
 
 /** What to post now. A new kind of problem does not wait for the pace. */
-export function newsIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] {
-  const news = alerts.filter(isNews);
+export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] {
+  const unposted = alerts.filter(isUnposted);
   const isNewKind = ({ code, status }: LedgerEntry) =>
     status !== "resolved" && !alerts.some((each) => each.code === code && each.told === status);
-  return wait === 0 && (spent <= (BURST - 1) * PACE || news.some(isNewKind)) ? news : [];
+  return wait === 0 && (spent <= (BURST - 1) * PACE || unposted.some(isNewKind)) ? unposted : [];
 }
 
 /** The ledger after the webhook has confirmed the news. It keeps the sentence for the end. */
 export function afterPost(ledger: AlertLedger): AlertLedger {
   const alerts = ledger.alerts.map((alert) => {
-    if (!isNews(alert)) return alert;
+    if (!isUnposted(alert)) return alert;
     const [message = ""] = alert.status === "resolved" ? [] : alert.message.split(". ");
     return { ...alert, told: alert.status, message, advice: "" };
   });

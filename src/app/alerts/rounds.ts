@@ -36,8 +36,8 @@ import {
   afterRound,
   byAlertId,
   NO_ALERTS,
-  newsIn,
   openTasksIn,
+  unpostedIn,
 } from "./ledger.ts";
 import { quoteOf } from "./quote.ts";
 import { AlertRole } from "./role.ts";
@@ -146,7 +146,7 @@ export class AlertRounds {
       throw error;
     });
     this.#check = round.check;
-    if (!isHeld || newsIn(after).length === 0) return;
+    if (!isHeld || unpostedIn(after).length === 0) return;
     const quotes = hasMessages ? await quotesOf(after, findings, decoded) : undefined;
     await this.#post(title, after, (ledger) => poster.hold(ledger), quotes);
   }
@@ -158,9 +158,9 @@ export class AlertRounds {
     quotes?: ReadonlyMap<string, string>,
   ) {
     const { target, clock } = this.#deps;
-    const news = newsIn(ledger);
-    if (news.length === 0 || this.#deps.signal.aborted) return;
-    const alert = alertOf(title, news, ledger.alerts, quotes);
+    const unposted = unpostedIn(ledger);
+    if (unposted.length === 0 || this.#deps.signal.aborted) return;
+    const alert = alertOf(title, unposted, ledger.alerts, quotes);
     const sent =
       typeof target === "string"
         ? postTo(target, postBody(alert), clock)
@@ -181,7 +181,7 @@ async function quotesOf(
 ): Promise<Map<string, string>> {
   const found = byAlertId(ledger, findings);
   const quotes = new Map<string, string>();
-  for (const { id } of newsIn(ledger)) {
+  for (const { id } of unpostedIn(ledger)) {
     const finding = found.get(id);
     const failure = finding?.[FACTS]?.failure;
     if (!failure) continue;

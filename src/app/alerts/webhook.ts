@@ -51,26 +51,28 @@ interface PostAnswer extends Pick<HttpAnswer, "status" | "header"> {
 /** One alert. `all` has the news' causes, and `quotes` are by id. Users' names mention nobody. */
 export function alertOf(
   title: string,
-  news: readonly LedgerEntry[],
-  all: readonly LedgerEntry[] = news,
+  unposted: readonly LedgerEntry[],
+  all: readonly LedgerEntry[] = unposted,
   quotes: ReadonlyMap<string, string> = new Map(),
 ): AlertPost {
-  const isNews = (alert: LedgerEntry) => news.includes(alert);
-  const open = all.filter((alert) => isNews(alert) || /warning|error/.test(alert.status));
+  const isUnposted = (alert: LedgerEntry) => unposted.includes(alert);
+  const open = all.filter((alert) => isUnposted(alert) || /warning|error/.test(alert.status));
   const groups = byCause(open, ({ id }) => id)
-    .filter(({ cause, consequences }) => [cause, ...consequences].some(isNews))
+    .filter(({ cause, consequences }) => [cause, ...consequences].some(isUnposted))
     .slice(0, LISTED_MAX)
     .map(({ cause, consequences }) => {
       // What was posted before its cause was known is repeated beneath it.
-      const repeats = isNews(cause) && cause.status !== "resolved";
-      const earlier = repeats ? consequences.filter((each) => !isNews(each)) : [];
-      return [cause, ...[...consequences.filter(isNews), ...earlier].slice(0, BENEATH_MAX)];
+      const repeats = isUnposted(cause) && cause.status !== "resolved";
+      const earlier = repeats ? consequences.filter((each) => !isUnposted(each)) : [];
+      return [cause, ...[...consequences.filter(isUnposted), ...earlier].slice(0, BENEATH_MAX)];
     });
   const lines = groups.flatMap((group) =>
-    group.flatMap((alert, index) => linesOf(alert, isNews(alert), index > 0, quotes.get(alert.id))),
+    group.flatMap((alert, index) =>
+      linesOf(alert, isUnposted(alert), index > 0, quotes.get(alert.id)),
+    ),
   );
   const listed = new Set(groups.flat());
-  const rest = news
+  const rest = unposted
     .filter((each) => !listed.has(each))
     .map(({ status, code }) => `${status} ${code}`);
   if (rest.length > 0) {
@@ -80,7 +82,7 @@ export function alertOf(
     .map((line) => printable(line))
     .join("\n")
     .replace(/@(?=(channel|here|everyone|all)\b)/gi, "@\u200b");
-  const findings = news.flatMap(({ id, code, status }) =>
+  const findings = unposted.flatMap(({ id, code, status }) =>
     status === "new" ? [] : { id, code, status },
   );
   return { text, findings };
@@ -94,15 +96,15 @@ export function postBody({ text, findings }: AlertPost): string {
 
 function linesOf(
   alert: LedgerEntry,
-  isNews: boolean,
+  isUnposted: boolean,
   isConsequence: boolean,
   quote?: string,
 ): string[] {
   const { status, code, message, advice } = alert;
-  const [mark, indent] = isConsequence ? ["    ↳ ", "        "] : ["", "    "];
+  const [prefix, indent] = isConsequence ? ["    ↳ ", "        "] : ["", "    "];
   return [
-    `${mark}${isNews ? status.toUpperCase() : "ONGOING"} ${code}: ${message}`,
-    ...(quote && isNews && status !== "resolved" ? [`${indent}Message: "${quote}"`] : []),
+    `${prefix}${isUnposted ? status.toUpperCase() : "ONGOING"} ${code}: ${message}`,
+    ...(quote && isUnposted && status !== "resolved" ? [`${indent}Message: "${quote}"`] : []),
     ...(advice ? [`${indent}${advice}`] : []),
   ];
 }

@@ -24,7 +24,7 @@ import { META_KEY } from "../../task/keys/keyspace.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeMeta } from "../../task/records/decode.ts";
-import { withMark } from "../../task/records/moved-mark.ts";
+import { withMarker } from "../../task/records/moved-marker.ts";
 import {
   type CopySize,
   measureSource,
@@ -67,13 +67,13 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
   const meta = await readSourceMeta(source);
   requireSameTarget(copy, meta);
   if (isFinished(await target.state(META_KEY), meta)) return undefined;
-  const run = { copyId: meta.mark?.copyId ?? random.hex(16), runId: random.hex(16) };
+  const run = { copyId: meta.marker?.copyId ?? random.hex(16), runId: random.hex(16) };
   // Producers fail for good at the mark, so whatever can be checked is checked before it.
   await target.claim(run, META_KEY, { dryRun: true });
   await requireStopped(source, clock);
   if (copy.dryRun) return measureSource(source, meta);
 
-  const marked = withMark(meta.unmarked, target.url, run.copyId);
+  const marked = withMarker(meta.unmarked, target.url, run.copyId);
   const markedAt = await replaceMeta(source, meta.revision, marked);
   await target.claim(run, META_KEY);
   await waitForProducers(copy);
@@ -104,7 +104,7 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
 export async function abortCopy(copy: Copy, { force }: { force: boolean }): Promise<boolean> {
   const { source, target, runtime } = copy;
   const meta = await readSourceMeta(source);
-  if (!meta.mark) return false;
+  if (!meta.marker) return false;
   requireSameTarget(copy, meta);
   const state = force ? undefined : await target.state(META_KEY);
   if (state && isFinished(state, meta)) {
@@ -114,7 +114,7 @@ export async function abortCopy(copy: Copy, { force }: { force: boolean }): Prom
     );
   }
   if (copy.dryRun) return true;
-  if (state?.is === "unfinished" && state.copyId === meta.mark.copyId) {
+  if (state?.is === "unfinished" && state.copyId === meta.marker.copyId) {
     const run: CopyRun = { copyId: state.copyId, runId: runtime.random.hex(16) };
     await target.claim(run, META_KEY);
     await target.clear(run);
@@ -124,17 +124,17 @@ export async function abortCopy(copy: Copy, { force }: { force: boolean }): Prom
   return true;
 }
 
-function requireSameTarget({ source, target }: Copy, { mark }: SourceMeta): void {
-  if (!mark || mark.movedTo === target.url) return;
+function requireSameTarget({ source, target }: Copy, { marker }: SourceMeta): void {
+  if (!marker || marker.movedTo === target.url) return;
   throw new StoreRefusedError(
-    `${source.url} is marked as moved to ${mark.movedTo}, not to ${target.url}. Run the command ` +
+    `${source.url} is marked as moved to ${marker.movedTo}, not to ${target.url}. Run the command ` +
       "with that target: again to finish the copy, or with --abort to lift the mark.",
   );
 }
 
 /** Whether the target is open, and is the store that the marked source once was. */
-function isFinished(state: TargetState, { mark, unmarked }: SourceMeta): boolean {
-  if (!mark || state.is !== "used" || !state.value) return false;
+function isFinished(state: TargetState, { marker, unmarked }: SourceMeta): boolean {
+  if (!marker || state.is !== "used" || !state.value) return false;
   const copied = readOr({ key: META_KEY, value: state.value }, decodeMeta);
   return copied?.createdAt === decodeMeta(unmarked).createdAt;
 }

@@ -9,7 +9,7 @@ import { AGENTS_RANGE, LEADER_KEY, META_KEY, WORKERS_RANGE } from "../../task/ke
 import { LAYOUT_VALID_MS } from "../../task/processes/layout-monitor.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { readMeta, StoreMovedError } from "../../task/records/meta.ts";
-import { decodeMark, type MovedMark, withoutMark } from "../../task/records/moved-mark.ts";
+import { decodeMarker, type MovedMarker, withoutMarker } from "../../task/records/moved-marker.ts";
 import { decodeObject } from "../../task/records/record-members.ts";
 
 /** After this time every producer has noticed the mark, and its earlier commits have landed. */
@@ -25,7 +25,7 @@ export interface SourceMeta {
   readonly revision: Revision;
   /** The value without a mark. */
   readonly unmarked: Uint8Array;
-  readonly mark: MovedMark | undefined;
+  readonly marker: MovedMarker | undefined;
 }
 
 /** The size of a copy. */
@@ -52,13 +52,13 @@ export async function readSourceMeta(source: Store): Promise<SourceMeta> {
   const { value, modRevision: revision } = entry;
   try {
     readMeta(entry);
-    return { revision, unmarked: value, mark: undefined };
+    return { revision, unmarked: value, marker: undefined };
   } catch (error) {
     if (!(error instanceof StoreMovedError)) throw error;
   }
-  const unmarked = withoutMark(value);
+  const unmarked = withoutMarker(value);
   readMeta({ value: unmarked });
-  return { revision, unmarked, mark: decodeMark(value) };
+  return { revision, unmarked, marker: decodeMarker(value) };
 }
 
 /** Replaces `meta`, and returns its new revision. @throws StoreError if it is not at `revision`. */

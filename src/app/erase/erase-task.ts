@@ -1,7 +1,7 @@
 /** Whether an ended task may be erased, and its removal with all that belongs to it. */
 
 import { holderOf } from "../../broker/moves/claim-holder.ts";
-import { staleMarkDeletes } from "../../broker/moves/earlier-holders.ts";
+import { staleMarkerDeletes } from "../../broker/moves/earlier-holders.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { deleteRange } from "../../store/delete-range.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
@@ -137,7 +137,7 @@ async function claimDeletes(store: Store, task: StoredTask): Promise<Part[]> {
   if (task.spec.replace) {
     // The next call must still find a replaced task that has not stopped.
     if (await holderOf(store, entry, at)) return [];
-    writes.push(...(await staleMarkDeletes(store, entry.key)));
+    writes.push(...(await staleMarkerDeletes(store, entry.key)));
   }
   return [{ guards: [...taskAsRead(task), keyUnchanged(entry.key, entry.modRevision)], writes }];
 }

@@ -16,7 +16,7 @@ import { STOP_SIGNALS, type StopSignalName, TOGETHER_MS, whenAskedToStop } from 
 /** Most errors in a chain of causes that are searched for the end of a program. */
 const CAUSES_MAX = 5;
 /** How long after SIGTERM a program may take to stop its workers, as to end its requests. */
-const SIGTERM_PATIENCE_MS = 20_000;
+const SIGTERM_TIMEOUT_MS = 20_000;
 
 /** Whether a stop signal has arrived and the worker has begun to stop, in either order. */
 export class Interruption {
@@ -56,7 +56,7 @@ export class Interruption {
     const heardAt = this.#heardAt.get("SIGTERM");
     if (heardAt === undefined || this.#hasWarned) return;
     const afterMs = Math.round(this.#clock.monotonic() - heardAt);
-    if (afterMs <= SIGTERM_PATIENCE_MS) return;
+    if (afterMs <= SIGTERM_TIMEOUT_MS) return;
     this.#hasWarned = true;
     publish("etask:worker:not-stopped", { worker, afterMs });
   }

@@ -14,7 +14,7 @@ export interface Envelope {
   readonly tags?: readonly string[];
 }
 
-const MARK = Buffer.from(`"${ENVELOPE_FIELD}"`);
+const MARKER = Buffer.from(`"${ENVELOPE_FIELD}"`);
 
 /** Whether a stored value is encoded. */
 export function isEnvelope(value: unknown): value is Envelope {
@@ -23,7 +23,7 @@ export function isEnvelope(value: unknown): value is Envelope {
 
 /** False if the bytes of a record contain no envelope. Far cheaper than parsing them. */
 export function mayHaveEnvelope({ buffer, byteOffset, byteLength }: Uint8Array): boolean {
-  return Buffer.from(buffer, byteOffset, byteLength).includes(MARK);
+  return Buffer.from(buffer, byteOffset, byteLength).includes(MARKER);
 }
 
 /** A stored value as people see it. */

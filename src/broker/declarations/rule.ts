@@ -19,7 +19,7 @@
 import type {
   Declaration,
   DeclaredHistory,
-  DefinitionMarks,
+  DefinitionFlags,
 } from "../../task/records/declarations.ts";
 
 const SUPERSEDED_MAX = 20;
@@ -102,11 +102,11 @@ export function isSameHistory(one: DeclaredHistory, other: DeclaredHistory | und
 }
 
 /** The history with these marks set (1) or removed (0); `undefined` if that changes nothing. */
-export function withMarks<History extends DeclaredHistory>(
+export function withFlags<History extends DeclaredHistory>(
   stored: History,
-  marks: DefinitionMarks,
+  flags: DefinitionFlags,
 ): History | undefined {
-  const { ran = 0, refused = 0 } = { ...stored, ...marks };
+  const { ran = 0, refused = 0 } = { ...stored, ...flags };
   if (ran === (stored.ran ?? 0) && refused === (stored.refused ?? 0)) return undefined;
   return { ...stored, ran: ran || undefined, refused: refused || undefined };
 }

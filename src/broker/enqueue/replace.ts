@@ -21,8 +21,8 @@ import {
 import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
-import { formOf } from "../../task/records/form.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { decideCancel } from "../moves/cancel.ts";
 import { holderOf, requireReadable } from "../moves/claim-holder.ts";
 import { claimWrites, earlyCheck, firstClaim } from "../moves/claim-part.ts";
@@ -55,11 +55,11 @@ export async function replacePart(
   if (last && (!cancel?.hasEnded || hasSteps(last.state))) earlier.push(last.id);
   const replace = given.replace as NonNullable<SpecRecord["replace"]>;
   const spec = last ? { ...given, replace: { ...replace, of: last.id } } : given;
-  const own = enqueuePart(spec, formOf(spec).encode(spec), modRevision);
+  const own = enqueuePart(spec, formatOf(spec).encode(spec), modRevision);
   const soon = (earlier.length > 0 || doubt) && { checkAt: firstCheck(record, now) };
   const writes = [
     ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
-    // The holder may be about to read the mark of the doubt; `staleMarkDeletes` removes it later.
+    // The holder may be about to read the mark of the doubt; `staleMarkerDeletes` removes it later.
     ...settled.filter((id) => id !== doubt?.inDoubt).map((id) => del(replacedKey(claim, id))),
     ...own.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
     ...(await deferredAtBirth(store, spec, earlier)),

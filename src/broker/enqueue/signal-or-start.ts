@@ -35,10 +35,10 @@ import {
   type TaskRecords,
 } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { formOf, WITH_STEPS } from "../../task/records/form.ts";
 import type { StartRecord } from "../../task/records/mail.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { formatOf, WITH_STEPS } from "../../task/records/task-format.ts";
 import { removeWorkflow } from "../../task/removal/remove-task.ts";
 import type { StartSignals } from "../../task/steps/unread-signals.ts";
 import { readStartSignals } from "../../task/steps/unread-signals.ts";
@@ -168,7 +168,7 @@ async function startPart(
   const counted = keyUnchanged(startKey(id), signals.revision);
   return {
     guards: [keyAbsent(taskKey(id, "spec")), keyAbsent(ADMISSION_KEY), counted, ...free],
-    writes: enqueuePart(spec, formOf(spec).encode(spec)).writes,
+    writes: enqueuePart(spec, formatOf(spec).encode(spec)).writes,
   };
 }
 

@@ -9,8 +9,8 @@ import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { withOwnHeaders } from "../../task/define/headers.ts";
 import type { Additions } from "../../task/define/middleware.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
-import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { isInUndo } from "../../task/steps/in-undo.ts";
 import type { Seed } from "../../task/steps/seeds.ts";
 import { withTags } from "../../task/tags.ts";
@@ -112,7 +112,7 @@ export function requireTimes(request: EnqueueRequest, createdAt: number): void {
 /** Like {@link specOf}, with the record. */
 export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): EncodedSpec {
   const spec = specOf(request, facts, seed);
-  const bytes = formOf(spec).encode(spec);
+  const bytes = formatOf(spec).encode(spec);
   return { spec, bytes, debounce: debounceOf(request), caller: request.caller };
 }
 

@@ -7,8 +7,8 @@ import { META_KEY } from "../../task/keys/keyspace.ts";
 import { limitKey } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { requireLayout } from "../../task/records/meta.ts";
-import { isBudget } from "./budget-book.ts";
-import { PermitBook } from "./permit-book.ts";
+import { isBudget } from "./budget-cache.ts";
+import { PermitCache } from "./permit-cache.ts";
 
 /** Refuses new tasks whose budgets could not hold, or could never let them start. */
 export class BudgetCheck {
@@ -28,10 +28,10 @@ export class BudgetCheck {
       this.#hasLayout = true;
       const { name, key, cost } = limit;
       if (cost <= limit.count) continue;
-      const book = new PermitBook();
-      book.set(name, await source.get(limitKey(name)));
-      if (!book.isOverBudget(limit)) continue;
-      const number = book.numberOf(limit);
+      const cache = new PermitCache();
+      cache.set(name, await source.get(limitKey(name)));
+      if (!cache.isOverBudget(limit)) continue;
+      const number = cache.numberOf(limit);
       const error = new InvalidOptionsError(
         `limit.cost is ${cost}, but the whole budget ${name} is ${numberText(number)}, so the ` +
           "task could never start. Split the work, or raise the budget: etask limits set " +

@@ -16,7 +16,7 @@ import { budgetKey, semaphoreOf } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { Budget } from "./budget.ts";
-import type { BudgetBook } from "./budget-book.ts";
+import type { BudgetCache } from "./budget-cache.ts";
 
 /** Changes a copy of a budget, once for each try. `mayBeDone`: an earlier try may be stored. */
 export type BudgetChange<Answer> = (budget: Budget, mayBeDone: boolean) => Answer;
@@ -37,13 +37,13 @@ export interface BudgetWriterDeps {
 
 /** Writes the budgets of a book, and keeps the book up to date with what it finds. */
 export class BudgetWriter {
-  readonly book: BudgetBook;
+  readonly cache: BudgetCache;
   readonly #deps: BudgetWriterDeps;
   readonly #queues = new Map<string, Queued[]>();
 
-  constructor(deps: BudgetWriterDeps, book: BudgetBook) {
+  constructor(deps: BudgetWriterDeps, cache: BudgetCache) {
     this.#deps = deps;
-    this.book = book;
+    this.cache = cache;
   }
 
   /** Whether its worker has stopped or lost its session, so that changes are no longer stored. */
@@ -80,8 +80,8 @@ export class BudgetWriter {
     const semaphore = semaphoreOf(limit);
     const key = budgetKey(semaphore);
     for (let mayBeDone = false; ; giveUp.throwIfAborted()) {
-      const known = this.book.revisionOf(semaphore);
-      const budget = this.book.stored(limit, runtime.clock.now());
+      const known = this.cache.revisionOf(semaphore);
+      const budget = this.cache.stored(limit, runtime.clock.now());
       const before = budget.record;
       const answers = changes.map(({ change }) => change(budget, mayBeDone));
       if (isDeepStrictEqual(budget.record, before)) return answers;
@@ -90,7 +90,7 @@ export class BudgetWriter {
       const part = { guards, writes: [put(key, value)], otherwise: [key], witness: key };
       const [result] = await commitUntilKnown(store, [part], runtime, giveUp);
       const { applied, revision, reads, resent } = result as PartResult;
-      this.book.note(
+      this.cache.note(
         semaphore,
         applied ? { key, value } : reads[0],
         reads[0]?.modRevision ?? revision,

@@ -5,7 +5,7 @@
  * declares one that the record has never seen, or changes what the limit counts.
  *
  * Tasks that were enqueued with an earlier kind follow the stored one as far as possible
- * (`PermitBook.inForce`). All take their permits from one pool, so there are never more than the
+ * (`PermitCache.inForce`). All take their permits from one pool, so there are never more than the
  * higher number.
  */
 
@@ -18,7 +18,7 @@ import { type DeclaredLimit, declaredLimits, numberText } from "../../task/defin
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { limitKey } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import type { DeclaredHistory, DefinitionMarks } from "../../task/records/declarations.ts";
+import type { DeclaredHistory, DefinitionFlags } from "../../task/records/declarations.ts";
 import { decodeLimit } from "../../task/records/decode-limit.ts";
 import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
@@ -28,8 +28,8 @@ import {
   reportDeclarationFailure,
 } from "../declarations/declaration-check.ts";
 import { type DifferenceText, differenceText } from "../declarations/difference-text.ts";
-import { historyWith, isSameHistory, obstacleAtOpening, withMarks } from "../declarations/rule.ts";
-import { isBudget } from "./budget-book.ts";
+import { historyWith, isSameHistory, obstacleAtOpening, withFlags } from "../declarations/rule.ts";
+import { isBudget } from "./budget-cache.ts";
 import { BudgetCheck } from "./budget-check.ts";
 import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts";
 
@@ -64,9 +64,9 @@ export async function declareLimits(
   await Promise.all(
     limits.map(async (limit) => {
       const { declared } = (await declareLimit(store, limit, isNewest)) ?? {};
-      const marks = { refused: Number(declared?.hash !== hashOf(limit)) };
-      if (!declared || !withMarks(declared, marks)) return;
-      await markLimit(store, limit, declared, marks).catch(reportDeclarationFailure);
+      const flags = { refused: Number(declared?.hash !== hashOf(limit)) };
+      if (!declared || !withFlags(declared, flags)) return;
+      await markLimit(store, limit, declared, flags).catch(reportDeclarationFailure);
     }),
   );
   return () => mapConcurrent(limits, (limit) => compareLimit(store, limit));
@@ -117,11 +117,11 @@ async function markLimit(
   store: Store,
   { name }: DeclaredLimit,
   judged: DeclaredHistory,
-  marks: DefinitionMarks,
+  flags: DefinitionFlags,
 ): Promise<void> {
   await changeLimit(store, name, (before) => {
     if (!before?.declared || !isSameHistory(judged, before.declared)) return before;
-    return { ...before, declared: withMarks(before.declared, marks) ?? before.declared };
+    return { ...before, declared: withFlags(before.declared, flags) ?? before.declared };
   });
 }
 

@@ -26,19 +26,19 @@ import type { LimitedSubqueue } from "./subqueue-limits.ts";
 import type { SubqueueSeen } from "./subqueue-sample.ts";
 
 /** Most paused keys of a limit whose lines are read. */
-const PAUSED_MAX = { full: 100, brief: 8 };
+const PAUSED_MAX = { full: 100, small: 8 };
 /** Lines of each kind by which a brief sample moves on in each check. */
-const NEXT_SUBQUEUES = { full: 0, brief: 3 };
+const NEXT_SUBQUEUES = { full: 0, small: 3 };
 /** Entries hold inputs. After a larger one, the sample rests for a check per this many bytes. */
 const NEXT_BYTES = 400;
 /** Permits that are read of a limit. */
-const PERMITS_PAGE = { full: 1_000, brief: 100 };
+const PERMITS_PAGE = { full: 1_000, small: 100 };
 /**
  * Of their keys: those at each end by age, and others in turn. A stalled key soon becomes the
  * oldest among busy ones, and stays the newest among slow ones.
  */
-const KEYS_AT_END = { full: 4, brief: 1 };
-const OTHER_KEYS = { full: 12, brief: 2 };
+const KEYS_AT_END = { full: 4, small: 1 };
+const OTHER_KEYS = { full: 12, small: 2 };
 
 /** Where the next check goes on. */
 const NEXT_SUBQUEUE = new SampleNote<{ readonly start: string; readonly rests: number }>();

@@ -50,14 +50,14 @@ export class KnownSettings {
     return seen;
   }
 
-  /** See `PermitBook.missing`. */
+  /** See `PermitCache.missing`. */
   missing(name: string, readAt: Revision): void {
     const { guard, revision } = this.of(name);
     const wereThere = guard.is === "unchanged" && revision <= readAt;
     if (wereThere) this.set(name, undefined, Number.POSITIVE_INFINITY);
   }
 
-  /** See `PermitBook.resetLimits`. */
+  /** See `PermitCache.resetLimits`. */
   reset(entries: readonly Entry[], removedBy: Revision): void {
     this.#settings.clear();
     this.#removedBy = removedBy;

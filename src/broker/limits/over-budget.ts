@@ -12,8 +12,8 @@ import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.t
 import { currentState } from "../../task/records/current.ts";
 import { decodeLimit } from "../../task/records/decode-limit.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
-import { isBudget } from "./budget-book.ts";
-import { PermitBook } from "./permit-book.ts";
+import { isBudget } from "./budget-cache.ts";
+import { PermitCache } from "./permit-cache.ts";
 
 /** How often an open feed asks again. */
 export const RECHECK_MS = 2_000;
@@ -36,9 +36,9 @@ export async function budgetFit(
   const state = currentState(task.spec, task.state);
   if (state.state === "pending") {
     const budgets = openLimits(task.spec, state).filter(isBudget);
-    const book = new PermitBook();
-    for (const { name } of budgets) book.set(name, await store.get(limitKey(name)));
-    if (budgets.some((limit) => book.isOverBudget(limit))) return "over";
+    const cache = new PermitCache();
+    for (const { name } of budgets) cache.set(name, await store.get(limitKey(name)));
+    if (budgets.some((limit) => cache.isOverBudget(limit))) return "over";
     return budgets.length > 0 ? "maybe later" : "unaffected";
   }
   if (!steps?.on.length || !(await hasBudgets(store))) return "unaffected";

@@ -13,34 +13,37 @@ import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 import { BudgetWriter, type BudgetWriterDeps } from "./budget-writer.ts";
-import { PermitBook, type Permits } from "./permit-book.ts";
+import { PermitCache, type Permits } from "./permit-cache.ts";
 import { StartCosts } from "./start-costs.ts";
 
 /** Up to this many keys of a limit are read one by one. Beyond that, all its permits are read. */
-const KEYS_APART = { full: 16, brief: Number.POSITIVE_INFINITY };
+const KEYS_APART = { full: 16, small: Number.POSITIVE_INFINITY };
 
 /** Reads the current settings and permits of some limits into a book. */
-export async function bookOf(store: Store, limits: readonly LimitRecord[]): Promise<PermitBook> {
-  const book = new PermitBook();
+export async function readPermitCache(
+  store: Store,
+  limits: readonly LimitRecord[],
+): Promise<PermitCache> {
+  const cache = new PermitCache();
   const keysOf = new Map<string, Set<string>>();
   for (const { name, key = "" } of limits) {
     keysOf.set(name, (keysOf.get(name) ?? new Set()).add(key));
   }
   await mapConcurrent([...keysOf], async ([name, keys]) => {
     const settings = await store.get(limitKey(name));
-    book.set(name, settings);
+    cache.set(name, settings);
     const apart = keys.size <= sampleSize(store, KEYS_APART) ? [...keys] : [undefined];
     await mapConcurrent(apart, async (key) => {
       const { entries, revision } = await listAll(store, permitRange({ name, key }));
-      book.seen(revision);
-      for (const entry of entries) book.taken(entry);
+      cache.seen(revision);
+      for (const entry of entries) cache.taken(entry);
     });
   });
-  await mapConcurrent([...new Set(book.budgetsOf(limits).map(semaphoreOf))], async (semaphore) => {
+  await mapConcurrent([...new Set(cache.budgetsOf(limits).map(semaphoreOf))], async (semaphore) => {
     const entry = await store.get(budgetKey(semaphore));
-    if (entry) book.taken(entry);
+    if (entry) cache.taken(entry);
   });
-  return book;
+  return cache;
 }
 
 /**
@@ -50,13 +53,13 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
 export async function permitsFor(
   deps: BudgetWriterDeps,
   task: ReadyRecord,
-  leadMs: number,
+  marginMs: number,
 ): Promise<Permits | undefined> {
   const [limits, now] = [openLimits(task, task), deps.runtime.clock.now()];
   if (limits.length === 0) return { guards: [], wanted: [], lent: [] };
-  const book = await bookOf(deps.store, limits);
-  const permits = book.reserve(limits, now, leadMs);
-  return withCosts(permits, new BudgetWriter(deps, book.budgets), task, book.budgetsOf(limits));
+  const cache = await readPermitCache(deps.store, limits);
+  const permits = cache.reserve(limits, now, marginMs);
+  return withCosts(permits, new BudgetWriter(deps, cache.budgets), task, cache.budgetsOf(limits));
 }
 
 /** Adds the costs of a task that has budgets to its reserved permits. */
@@ -78,15 +81,15 @@ export function mayStartAt(store: Store, now: number): MayStart {
     const subqueues = tasks.map(
       (limits) => `${subqueueOf(limits)} ${limits.map(({ cost }) => cost)}`,
     );
-    const news = new Map(
+    const unknown = new Map(
       tasks.flatMap((limits, index) => {
         const subqueue = subqueues[index] as string;
         return known.has(subqueue) ? [] : [[subqueue, limits] as const];
       }),
     );
-    const book = await bookOf(store, [...news.values()].flat());
-    for (const [subqueue, limits] of news)
-      known.set(subqueue, book.obstacle(limits, now) === undefined);
+    const cache = await readPermitCache(store, [...unknown.values()].flat());
+    for (const [subqueue, limits] of unknown)
+      known.set(subqueue, cache.obstacle(limits, now) === undefined);
     return subqueues.map((subqueue) => known.get(subqueue) === true);
   };
 }

@@ -9,7 +9,7 @@ import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { Counts } from "../../task/records/records.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
-import { BudgetBook } from "./budget-book.ts";
+import { BudgetCache } from "./budget-cache.ts";
 import { readBudgets } from "./budget-view.ts";
 import { BudgetWriter } from "./budget-writer.ts";
 import { StartCosts } from "./start-costs.ts";
@@ -23,7 +23,7 @@ function open() {
   const giveUp = new AbortController().signal;
   /** Returns how one process starts a task; `undefined` if it does not fit. */
   const processOn = (own: Store = store) => {
-    const writer = new BudgetWriter({ store: own, runtime, giveUp }, new BudgetBook(() => LIMIT));
+    const writer = new BudgetWriter({ store: own, runtime, giveUp }, new BudgetCache(() => LIMIT));
     return async (cost: number, counts: Partial<Counts> = {}) => {
       const limits = [{ ...LIMIT, cost }];
       const costs = new StartCosts(writer, { id: "a", name: "ask", limits, ...counts }, limits);

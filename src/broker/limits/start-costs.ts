@@ -13,14 +13,14 @@ import { hasSteps } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 import type { Budget, Waiter } from "./budget.ts";
-import type { BudgetLimit } from "./budget-book.ts";
+import type { BudgetLimit } from "./budget-cache.ts";
 import type { BudgetWriter } from "./budget-writer.ts";
 
 /** Most shares of one budget that a task can still free; it keeps the newest. */
 const SHARES_MAX = 8;
 /** A handler has at least this part of the period to begin, up to this time. */
-const LEAD_SHARE = 0.005;
-const LEAD_MS = 1_000;
+const MARGIN_SHARE = 0.005;
+const MARGIN_MS = 1_000;
 
 interface Account {
   readonly limit: LimitRecord;
@@ -80,19 +80,19 @@ export class StartCosts implements AttemptCosts {
   }
 
   /**
-   * Charges the reserved costs, dated at least `leadMs` ahead. Returns whether all of them fit. If
-   * not, or if the store throws, call {@link close}. Without a `waiter`, they fit into any budget
-   * that is not overdrawn.
+   * Charges the reserved costs, dated at least `marginMs` ahead. Returns whether all of them fit.
+   * If not, or if the store throws, call {@link close}. Without a `waiter`, they fit into any
+   * budget that is not overdrawn.
    */
-  async charge(waiter: Waiter | undefined, leadMs: number): Promise<boolean> {
+  async charge(waiter: Waiter | undefined, marginMs: number): Promise<boolean> {
     const charges = this.#accounts.map(async (account) => {
       const { limit, isNew, wanted } = account;
       if (!isNew) return true;
       const share = await this.#writer.change(limit, (budget) => {
         if (budget.fitsAt(waiter ? wanted : 0, waiter) > budget.now) return undefined;
-        const leastMs = Math.min(LEAD_MS, budget.rate.perMs * LEAD_SHARE);
+        const leastMs = Math.min(MARGIN_MS, budget.rate.perMs * MARGIN_SHARE);
         if (waiter) budget.forget(waiter.id);
-        return budget.spend(wanted, Math.ceil(budget.now + Math.max(leadMs, leastMs)));
+        return budget.spend(wanted, Math.ceil(budget.now + Math.max(marginMs, leastMs)));
       });
       if (!share) {
         this.lacking.push(semaphoreOf(limit));
@@ -146,7 +146,7 @@ export class StartCosts implements AttemptCosts {
   }
 
   #unreserve(): void {
-    for (const limit of this.#reserved) this.#writer.book.reserve(semaphoreOf(limit), -limit.cost);
+    for (const limit of this.#reserved) this.#writer.cache.reserve(semaphoreOf(limit), -limit.cost);
     this.#reserved = [];
   }
 

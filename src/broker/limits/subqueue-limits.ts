@@ -3,12 +3,12 @@
  * entries hold inputs.
  *
  * The key of a line has the names and keys of its limits, and tasks follow the stored kinds and
- * numbers (`PermitBook.inForce`). Tasks must be read only if a limit is not stored, if it is a
+ * numbers (`PermitCache.inForce`). Tasks must be read only if a limit is not stored, if it is a
  * budget, or if it has become a rate limit while they wait.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
-import { isBrief } from "../../store/sampling.ts";
+import { usesSmallSamples } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { limitKeysIn, limitNamesIn } from "../../task/keys/limit-keys.ts";
 import { SEQUENCE_LENGTH } from "../../task/keys/ready-keys.ts";
@@ -52,7 +52,7 @@ export async function sampleSubqueues(
 ): Promise<LimitedSubqueues> {
   const kinds = await subqueueKinds(store, queue);
   if (kinds.length === 0) return { subqueues: [], complete: true, keysOnly: false };
-  if (isBrief(store)) return byValues(await sampleFirstSubqueues(store, kinds));
+  if (usesSmallSamples(store)) return byValues(await sampleFirstSubqueues(store, kinds));
   const settings = prefersKeys ? await readSettings(store, kinds) : undefined;
   if (settings) {
     const { subqueues: seen, complete } = await sampleQueue(store, queue, kinds, true);

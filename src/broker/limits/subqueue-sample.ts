@@ -36,7 +36,7 @@ const READ_COST = 1_000;
 /** Tasks per read while lines are short. */
 const PAGE = 64;
 /** Tasks of each kind after which a brief sample ends, and per read. */
-const BRIEF = { most: 32, page: 16 };
+const SMALL = { most: 32, page: 16 };
 /** Average length from which lines count as long. */
 const SHORT = 8;
 /** Most kinds of lines that are listed. */
@@ -117,9 +117,9 @@ export async function sampleFirstSubqueues(
   store: Store,
   kinds: readonly SubqueueKind[],
 ): Promise<SubqueueSample> {
-  const page = { limit: BRIEF.page, keysOnly: false };
+  const page = { limit: SMALL.page, keysOnly: false };
   const looks = await mapConcurrent(kinds, ({ queue, names }) =>
-    sampleBucket(store, subqueuesOf(queue, names), page, () => BRIEF.most),
+    sampleBucket(store, subqueuesOf(queue, names), page, () => SMALL.most),
   );
   return joined(looks);
 }

@@ -7,7 +7,7 @@
 import type { Clock } from "../../base/time/clock.ts";
 import type { Attempt, AttemptCosts } from "../../task/attempts/attempt.ts";
 import { semaphoreOf } from "../../task/keys/limit-keys.ts";
-import type { BudgetLimit } from "./budget-book.ts";
+import type { BudgetLimit } from "./budget-cache.ts";
 import type { BudgetWriter } from "./budget-writer.ts";
 import { StartCosts } from "./start-costs.ts";
 
@@ -21,7 +21,7 @@ export function reserveTry(
   cost: number,
 ): StartCosts {
   const limits = budgets.map((limit) => ({ ...limit, cost }));
-  for (const limit of limits) writer.book.reserve(semaphoreOf(limit), cost);
+  for (const limit of limits) writer.cache.reserve(semaphoreOf(limit), cost);
   return new StartCosts(writer, { limits }, limits);
 }
 
@@ -30,19 +30,19 @@ export async function chargeTry(
   reserve: () => StartCosts,
   { costs: ofStart }: Attempt,
   clock: Clock,
-  leastLeadMs: number,
+  leastMarginMs: number,
 ): Promise<TryCosts | undefined> {
-  for (let leadMs = leastLeadMs; ; ) {
+  for (let marginMs = leastMarginMs; ; ) {
     const [costs, since] = [reserve(), clock.now()];
     // Not awaited, so that the refund and the charge share a commit.
     ofStart?.refundEstimate();
-    const fits = await costs.charge(undefined, leadMs).catch(async (error) => {
+    const fits = await costs.charge(undefined, marginMs).catch(async (error) => {
       await costs.close();
       throw error;
     });
     if (fits && clock.now() <= (costs.startBy ?? Number.POSITIVE_INFINITY)) return costs;
     // A try that begins after the date of its charge would not count for a whole period.
-    leadMs = 2 * Math.max(leadMs, clock.now() - since);
+    marginMs = 2 * Math.max(marginMs, clock.now() - since);
     await costs.close();
     if (fits) continue;
     ofStart?.waitFor(costs.lacking);

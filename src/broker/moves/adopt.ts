@@ -10,11 +10,11 @@ import { inFlightKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { type Acceptance, decides, isDown, isUnderWay } from "../../task/nodes/acceptances.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
 import { toRunning } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { countsOf, encodeRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { encodeState } from "./move-writes.ts";
 import { permitsIn } from "./permits.ts";
 
@@ -76,8 +76,8 @@ export function adoption(
   const state = toRunning(before, at, { worker, hand, logged: 1, ...agent, ...adopted });
   const position = positionOf(spec, state);
   const [stateKey, cancelKey] = [taskKey(id, "state"), taskKey(id, "cancel")];
-  const form = formOf(spec, state);
-  const taken = form.encode({ queues: { [position.queue]: [id] } });
+  const format = formatOf(spec, state);
+  const taken = format.encode({ queues: { [position.queue]: [id] } });
   const cancelWrites = cancel && [
     put(cancelKey, encodeRecord(cancel)),
     put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
@@ -87,7 +87,7 @@ export function adoption(
     writes: [
       put(stateKey, encodeState(spec, state)),
       put(inFlightKey(worker, hand), taken),
-      ...permitsIn(state).map((key) => put(key, form.encodePermit({ id, worker }))),
+      ...permitsIn(state).map((key) => put(key, format.encodePermit({ id, worker }))),
       ...(cancelWrites ?? []),
     ],
     witness: stateKey,

@@ -10,7 +10,6 @@ import { type Guard, keyAbsent, type Part, type Write } from "../../store/part.t
 import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
-import { formOf } from "../../task/records/form.ts";
 import { afterSleep } from "../../task/records/next-counts.ts";
 import {
   type SharedChanges,
@@ -18,9 +17,10 @@ import {
   toRunning,
   toScheduled,
 } from "../../task/records/next-state.ts";
-import type { AsleepRecord, BriefTask, SpecRecord } from "../../task/records/records.ts";
+import type { AsleepRecord, SpecRecord, SpecSummary } from "../../task/records/records.ts";
 import { countsOf } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { acquitted } from "./suspects.ts";
 
 /** Delay of Beat's first check of a sleeping task; see `forgotten.ts`. */
@@ -81,7 +81,7 @@ export function asleep(
       ...(stopping === undefined ? undefined : { stopping }),
       ...(failing && { failing }),
       ...(warnAt && warnMs ? { warnAt, warnMs } : undefined),
-      task: briefTask(spec),
+      task: specSummary(spec),
     },
     dueAt: until ?? at + POLL_MS,
   });
@@ -109,11 +109,11 @@ export function deadlinesWithSteps(
   spec: SpecRecord | undefined,
 ): Write[] {
   if (!spec) return [];
-  const form = formOf(spec, toRunning(state, state.at, { steps: 1 }));
-  return form === formOf(spec, state) ? [] : deadlineWrites(spec, form);
+  const format = formatOf(spec, toRunning(state, state.at, { steps: 1 }));
+  return format === formatOf(spec, state) ? [] : deadlineWrites(spec, format);
 }
 
-function briefTask(spec: SpecRecord): BriefTask {
+function specSummary(spec: SpecRecord): SpecSummary {
   const { id, name, queue, priority, sequence, when, unique, parent, preempt, limits } = spec;
   return {
     id,

@@ -29,7 +29,7 @@ import { tasksBetween } from "../../task/steps/above.ts";
 import { holdingPermits, releaseHolds } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelledPart, cancelOrphan, orphaned } from "./cancel.ts";
-import type { ParentSeen } from "./parent-news.ts";
+import type { ParentSeen } from "./parent-update.ts";
 
 /** Most steps ended by one commit. */
 const CHUNK = 90;

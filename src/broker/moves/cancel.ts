@@ -30,12 +30,12 @@ import { requireId } from "../../task/keys/names.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
 import { toEnded } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { type CancelFacts, type CancelRecord, encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { UNDOS_GIVEN_UP, waitsForKey } from "../../task/steps/paused.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
@@ -43,7 +43,7 @@ import { readRetention } from "../queues/queue-settings.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
-import { type ParentSeen, readParent } from "./parent-news.ts";
+import { type ParentSeen, readParent } from "./parent-update.ts";
 import { releaseSuccessor } from "./release-successor.ts";
 import { terminateBelow, terminatePart } from "./terminate.ts";
 
@@ -277,7 +277,7 @@ export function cancelRunning(
     writes: [
       put(cancelKey, encodeRecord(cancel)),
       put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
-      deadlineWrite(cancel.at + cancel.graceMs, id, formOf(task.spec, task.state)),
+      deadlineWrite(cancel.at + cancel.graceMs, id, formatOf(task.spec, task.state)),
     ],
     witness: cancelKey,
   };

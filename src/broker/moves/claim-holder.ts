@@ -107,12 +107,12 @@ export function restoredClaim(
     if (entry && (!plain || plain.checkAt !== undefined)) return entry;
     if (entry && !(await holderOf(store, { ...copy, key: claim }, now))) return entry;
     const earlier = [...new Set([...(lost.earlier ?? []), ...(plain ? [plain.id] : [])])];
-    const mark = plain ? [put(replacedKey(claim, plain.id), encodeRecord({}))] : [];
+    const marker = plain ? [put(replacedKey(claim, plain.id), encodeRecord({}))] : [];
     const guards = [
       keyUnchanged(claim, entry?.modRevision ?? 0),
       keyUnchanged(copy.key, copy.modRevision),
     ];
-    const writes = [...claimWrites(claim, { ...lost, earlier }), ...mark];
+    const writes = [...claimWrites(claim, { ...lost, earlier }), ...marker];
     await store.commit([{ guards, writes }]);
     return AGAIN;
   };

@@ -43,10 +43,10 @@ import type { Outcome } from "./attempt-outcome.ts";
 import { restoredClaim } from "./claim-holder.ts";
 import { deferredOutcome, untilStopped } from "./defer.ts";
 import { stoppingSteps } from "./stopping-steps.ts";
-import { awaitedZombie, type Zombie } from "./zombie-marks.ts";
+import { awaitedZombie, type Zombie } from "./zombie-markers.ts";
 
 /** Most marks that one commit deletes. A key has one or two. */
-const MARKS_MAX = 16;
+const MARKERS_MAX = 16;
 
 /** An earlier holder may have done the work. The fields are those of the key's entry. */
 export interface Doubt {
@@ -121,8 +121,8 @@ async function standingOf(
   }
   const isPlain = end && task.spec.unique !== undefined;
   if (isPlain && !hasDoubt && !mayHaveWorked(end, hadAtMostOnce(task.spec, end))) return "stopped";
-  const mark = await store.get(replacedKey(claim, id));
-  return hasDoubt || mark ? "in-doubt" : "stopped";
+  const marker = await store.get(replacedKey(claim, id));
+  return hasDoubt || marker ? "in-doubt" : "stopped";
 }
 
 /**
@@ -232,13 +232,13 @@ function isRefused({ spec, state }: StoredTask): boolean {
 }
 
 /** Deletes what a claim has under `replaced/`, except what `record` still needs. */
-export async function staleMarkDeletes(
+export async function staleMarkerDeletes(
   store: Store,
   claim: string,
   { earlier = [], inDoubt }: Pick<ClaimRecord, "earlier" | "inDoubt"> = {},
 ): Promise<Write[]> {
   const copy = claimCopyKey(claim);
-  const { entries } = await store.range(prefixRange(copy), { limit: MARKS_MAX });
+  const { entries } = await store.range(prefixRange(copy), { limit: MARKERS_MAX });
   // A worker may have read the record before the doubt was written into it.
   const needed = [...earlier, ...(inDoubt ? [inDoubt] : [])].map((id) => replacedKey(claim, id));
   if (earlier.length > 0) needed.push(copy);

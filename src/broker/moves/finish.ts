@@ -5,7 +5,7 @@
  * `task/{id}#cancel`, because a request to cancel a running task does not change the task's state.
  * So a request wins over every wait, and loses to every end. If it caused the refusal, its record
  * is read with it, and {@link endAttempt} ends the task as cancelled. The end of a step is also
- * guarded by the state of its parent; see `parent-news.ts`.
+ * guarded by the state of its parent; see `parent-update.ts`.
  */
 
 import { del, type Part, put, type Write } from "../../store/part.ts";
@@ -34,7 +34,7 @@ import { cancelFacts } from "./cancel-facts.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";
 import { movePart } from "./move.ts";
 import { blockingKeys, othersOf, type StateSeen } from "./next-steps.ts";
-import type { ParentSeen } from "./parent-news.ts";
+import type { ParentSeen } from "./parent-update.ts";
 import { writtenState } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";

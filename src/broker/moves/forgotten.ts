@@ -34,7 +34,7 @@ export async function sleepOnPart(
 ): Promise<Part | undefined> {
   const { id, spec, state } = task;
   if (!state?.asleep || state.asleep.until !== undefined) return undefined;
-  if (await hasNews(store, id, state.asleep)) {
+  if (await shouldWake(store, id, state.asleep)) {
     // Usually this happened after the task was read, and woke it at the same revision.
     const asleep = await store.get(taskKey(id, "state"));
     if (asleep?.modRevision === task.stateRevision) {
@@ -57,7 +57,7 @@ export async function wakeIfForgotten(
   asleep: AsleepRecord,
   now: number,
 ): Promise<void> {
-  if (asleep.until !== undefined || !(await hasNews(store, id, asleep))) return;
+  if (asleep.until !== undefined || !(await shouldWake(store, id, asleep))) return;
   const { task } = await readRecords(store, id);
   const state = task?.state;
   if (!task || !state?.asleep || state.asleep.until !== undefined) return;
@@ -66,7 +66,7 @@ export async function wakeIfForgotten(
 }
 
 /** Whether there is an event that should wake the task. */
-async function hasNews(
+async function shouldWake(
   store: Store,
   id: string,
   { on, signals = [] }: AsleepRecord,

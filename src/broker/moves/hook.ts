@@ -16,11 +16,11 @@ import { HOOK_ID_PREFIX, hookNameOf } from "../../task/keys/hook-names.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { SEQUENCE_LENGTH, sequenceFloor } from "../../task/keys/ready-keys.ts";
 import { generationOf } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
 import { firstEntry, type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { seedOfHook } from "../../task/steps/seeds.ts";
 
 /** Callers add writes to the part, such as those for held permits and agent calls. */
@@ -81,7 +81,7 @@ export function hookFor(
 /** The writes that create a hook, in a part that has these `others`. */
 export function hookWrites(hook: SpecRecord, others: readonly Write[]): Write[] {
   const spec = fitting(hook, others);
-  const bytes = formOf(spec).encode(spec);
+  const bytes = formatOf(spec).encode(spec);
   const ready = firstEntry(spec, bytes);
   const own = [put(taskKey(spec.id, "spec"), bytes), put(ready.key, ready.value())];
   const tags = tagWrites(spec);

@@ -1,16 +1,16 @@
 import { del, put, type Write } from "../../store/part.ts";
 import { findingWrites } from "../../task/indexes/lasting-findings.ts";
-import { markDeletes } from "../../task/indexes/replaced-marks.ts";
+import { markerDeletes } from "../../task/indexes/replaced-markers.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { formOf } from "../../task/records/form.ts";
 import { entriesOf, type IndexedTask } from "../../task/records/index-entries.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 
 /** Encodes the state of a task. Every version can read that of an ended task. */
 export function encodeState(task: IndexedTask, state: StateRecord): Uint8Array {
-  const encode = isFinal(state.state) ? encodeRecord : formOf(task, state).encode;
+  const encode = isFinal(state.state) ? encodeRecord : formatOf(task, state).encode;
   return encode(state);
 }
 
@@ -36,7 +36,7 @@ export function moveWrites(
   }
   for (const { key } of before) if (!hasKey(after, key)) writes.push(del(key));
   writes.push(...findingWrites(spec, from, to));
-  if (spec.replace) writes.push(...markDeletes(spec, from, to));
+  if (spec.replace) writes.push(...markerDeletes(spec, from, to));
   return writes;
 }
 

@@ -11,16 +11,16 @@ import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { amendedEnd } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isEnded, type StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { beginUndo, boostedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { hookFor, hookWrites } from "./hook.ts";
 import { moveWrites } from "./move-writes.ts";
-import { type ParentSeen, parentNews } from "./parent-news.ts";
+import { type ParentSeen, parentUpdate } from "./parent-update.ts";
 import { withoutPermits } from "./permits.ts";
 
 /** What a move needs besides the states. */
@@ -62,20 +62,20 @@ export function movePart(
   const hook = isFinal(from.state) ? undefined : hookFor(spec, end, facts.seeds);
   const to = hook ? withHook(end, hook.id) : end;
   const of = isFinal(to.state) ? spec.parent : undefined;
-  const news = of && parentNews(id, to, required(parent), of.wakes === 1);
+  const update = of && parentUpdate(id, to, required(parent), of.wakes === 1);
   const leavesSteps = isFinal(to.state) && hasSteps(to) && !stepsEnded;
   const writes = [
-    ...(spec === task ? [] : [put(taskKey(id, "spec"), formOf(spec).encode(spec))]),
+    ...(spec === task ? [] : [put(taskKey(id, "spec"), formatOf(spec).encode(spec))]),
     ...moveWrites(task, leavesPermits ? withoutPermits(from, to) : from, to, spec),
     ...(spec !== task && isWhole(spec) && isWhole(task) ? tagWrites(spec, task.tags) : []),
-    ...(news?.writes ?? []),
+    ...(update?.writes ?? []),
     // From now on, none of its steps can start, and Beat ends the remaining ones.
     ...(leavesSteps ? [overWrite(id, to.at)] : []),
     ...also,
   ];
   if (hook) writes.push(...hookWrites(hook, writes));
   return {
-    guards: news ? [...guards, ...news.guards] : guards,
+    guards: update ? [...guards, ...update.guards] : guards,
     writes,
     ...(otherwise && { otherwise }),
     witness: taskKey(id, "state"),

@@ -14,7 +14,7 @@ import { CLAIM_KINDS, claimKey } from "../../task/keys/claim-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts";
-import { isBudget } from "../limits/budget-book.ts";
+import { isBudget } from "../limits/budget-cache.ts";
 import { BudgetCheck } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import type { NewInput } from "./change-spec.ts";

@@ -15,10 +15,10 @@ import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
-import { formOf, WITH_STEPS } from "../../task/records/form.ts";
 import { firstEntry } from "../../task/records/index-entries.ts";
 import type { Joined, NextStep } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf, WITH_STEPS } from "../../task/records/task-format.ts";
 
 /** Largest spec of a step that is created this way; for larger ones, the parent is woken. */
 const INPUT_BYTES_MAX = 65_536;
@@ -82,15 +82,15 @@ export function beginNext(
     if (results.some(isEnvelope) || isEnvelope(draft.parentInputs)) return undefined;
     const input = inputFrom(results, joined);
     const spec = { ...draft, ...(input !== undefined && { input }), createdAt: to.at };
-    const bytes = formOf(spec).encode(spec);
+    const bytes = formatOf(spec).encode(spec);
     if (bytes.byteLength > INPUT_BYTES_MAX) return undefined;
     const [key, entry] = [taskKey(spec.id, "spec"), firstEntry(spec, bytes)];
     const name = spec.id.slice(sleeper.id.length + 1);
     const of = spec.name === name ? undefined : { of: spec.name };
-    const mark = { kind: "task", at: to.at, fence: 0, late: 0, ...asked, ...of };
+    const marker = { kind: "task", at: to.at, fence: 0, late: 0, ...asked, ...of };
     guards.push(keyAbsent(key));
     writes.push(put(key, bytes), put(entry.key, entry.value()));
-    writes.push(put(stepKey(sleeper.id, name), WITH_STEPS.encode(mark)));
+    writes.push(put(stepKey(sleeper.id, name), WITH_STEPS.encode(marker)));
   }
   if (writes.length > 0) guards.push(keyAbsent(ADMISSION_KEY));
   return { guards, writes };

@@ -27,8 +27,8 @@ import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { withPublishedHook } from "./hook.ts";
 import { type MoveFacts, move } from "./move.ts";
-import { readParent } from "./parent-news.ts";
-import { zombieWrites } from "./zombie-marks.ts";
+import { readParent } from "./parent-update.ts";
+import { zombieWrites } from "./zombie-markers.ts";
 
 /** How long after a missed deadline the worker has to end a running task itself. */
 export const FORCE_MS = 5_000;

@@ -4,7 +4,7 @@ import type { Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { othersOf, type StateSeen } from "./next-steps.ts";
-import { type ParentSeen, parentIn } from "./parent-news.ts";
+import { type ParentSeen, parentIn } from "./parent-update.ts";
 
 /** Most parents remembered; more than the tasks of a worker usually have at a time. */
 const KNOWN_MAX = 1_000;

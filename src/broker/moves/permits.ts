@@ -22,11 +22,11 @@ import { budgetSemaphore, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
-import type { Form } from "../../task/records/form.ts";
 import { amended, toRunning } from "../../task/records/next-state.ts";
 import type { ParentRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import type { TaskFormat } from "../../task/records/task-format.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { givesBack } from "./take.ts";
 
@@ -48,15 +48,15 @@ export function permitsIn({ permits = [], kept = [] }: StateRecord): readonly st
 }
 
 /** Writes the permits that an attempt's next state lists again, because the task's form changes. */
-export function permitsMoved(attempt: Attempt, next: StateRecord, form: Form): Write[] {
+export function permitsMoved(attempt: Attempt, next: StateRecord, format: TaskFormat): Write[] {
   const { id, fence, state, ready, position } = attempt;
   const permit = { id, worker: state.worker, fence };
   const preempt = givesBack({ position, record: ready }) && { preempt: true };
   const { permits = [], kept = [] } = next;
   const running = next.state === "running" ? permits : [];
   return [
-    ...running.map((key) => put(key, form.encodePermit({ ...permit, ...preempt }))),
-    ...kept.map((key) => put(key, form.encodePermit(permit))),
+    ...running.map((key) => put(key, format.encodePermit({ ...permit, ...preempt }))),
+    ...kept.map((key) => put(key, format.encodePermit(permit))),
   ];
 }
 

@@ -8,7 +8,7 @@ import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { limitOnceMore, onceMoreName } from "../../task/define/limit-options.ts";
-import { claimKey, ZOMBIE_MARKS, zombiesPrefix } from "../../task/keys/claim-keys.ts";
+import { claimKey, ZOMBIE_MARKERS, zombiesPrefix } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { heldKey, PERMITS_RANGE, parsePermitKey, permitRange } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -16,7 +16,7 @@ import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isEnded } from "../../task/records/state-record.ts";
-import { awaitingClaim } from "./zombie-marks.ts";
+import { awaitingClaim } from "./zombie-markers.ts";
 
 /** Releases the successor of a task that has ended. */
 export async function releaseSuccessor(store: Store, spec: SpecRecord): Promise<void> {
@@ -62,19 +62,19 @@ async function* releasesIn(
   for await (const { entries } of pagesOf(store, range)) {
     const parts: Part[] = [];
     for (const entry of entries) {
-      const isMark = entry.key.startsWith(ZOMBIE_MARKS);
-      const part = isMark ? markPart(entry, id) : await permitPart(store, entry, id);
+      const isMarker = entry.key.startsWith(ZOMBIE_MARKERS);
+      const part = isMarker ? markerPart(entry, id) : await permitPart(store, entry, id);
       if (part) parts.push(part);
     }
     yield parts;
   }
 }
 
-function markPart(mark: Entry, id: string): Part | undefined {
-  const { id: zombie = "", root = zombie } = readOr(mark, decodePermit) ?? {};
+function markerPart(marker: Entry, id: string): Part | undefined {
+  const { id: zombie = "", root = zombie } = readOr(marker, decodePermit) ?? {};
   // The id of a top-level task may begin with that of another.
   const isAtOrBelow = `${zombie}/`.startsWith(`${id}/`) && id.length >= root.length;
-  return isAtOrBelow ? { guards: [], writes: [del(mark.key)] } : undefined;
+  return isAtOrBelow ? { guards: [], writes: [del(marker.key)] } : undefined;
 }
 
 /** Frees a permit of `{name}.again` that the task has left behind, also one held for a node. */

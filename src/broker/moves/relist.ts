@@ -12,11 +12,11 @@ import { inFlightKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { NO_TASKS, stoppingKey } from "../../task/processes/stopping-key.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
 import { decodeInFlight } from "../../task/records/decode.ts";
-import { formOf, NEWEST } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf, NEWEST } from "../../task/records/task-format.ts";
 import { unknownTask } from "./rescue.ts";
 
 /** The key of the entry that should list a running task. */
@@ -56,8 +56,8 @@ export async function relist(store: Store, id: string): Promise<boolean> {
   const queues = new Map(Object.entries(others ?? {}));
   queues.set(queue, [...(queues.get(queue) ?? []), id]);
   // The other tasks may need a newer rescuer than this one does.
-  const form = task && !others ? formOf(task.spec, state) : NEWEST;
-  const writes = [put(key, form.encode({ queues: Object.fromEntries(queues) }))];
+  const format = task && !others ? formatOf(task.spec, state) : NEWEST;
+  const writes = [put(key, format.encode({ queues: Object.fromEntries(queues) }))];
   const alive = workerKey(state.worker);
   const isGone = !(await store.get(alive));
   // The list does not tell what else the worker ran, so its end is blamed on no task.

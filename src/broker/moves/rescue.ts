@@ -23,13 +23,13 @@ import { lossesOf } from "../../task/records/current.ts";
 import { afterLoss } from "../../task/records/next-counts.ts";
 import { toEnded, toPending } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import { type AttemptRecord, type BriefTask, encodeRecord } from "../../task/records/records.ts";
+import { type AttemptRecord, encodeRecord, type SpecSummary } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { movePart } from "./move.ts";
-import type { ParentSeen } from "./parent-news.ts";
+import type { ParentSeen } from "./parent-update.ts";
 import { blameFor, type Remains } from "./suspects.ts";
 import { attemptWrite } from "./wait-again.ts";
 
@@ -181,7 +181,7 @@ export function forgetInFlightPart(key: string, worker: string): Part {
 }
 
 /** The known facts of a task whose spec is missing or damaged. */
-export function unknownTask(id: string, state: StateRecord): BriefTask {
+export function unknownTask(id: string, state: StateRecord): SpecSummary {
   const { queue = DEFAULT_QUEUE, priority = DEFAULT_PRIORITY } = state;
   return { id, name: "unknown", queue, priority };
 }

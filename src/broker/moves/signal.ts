@@ -36,17 +36,17 @@ import { bellKey, mailKey, mailRange, receiptKey, sentKey } from "../../task/key
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
-import { NEWEST, WITH_STEPS } from "../../task/records/form.ts";
 import type { MailRecord } from "../../task/records/mail.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { NEWEST, WITH_STEPS } from "../../task/records/task-format.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { deleteDiscarded } from "../../task/steps/discarded-signals.ts";
 import { refuseForgottenAsks } from "../../task/steps/open-asks.ts";
 import { requireSignalName } from "../../task/steps/step-names.ts";
 import { whoAndWhy } from "./cancel.ts";
-import { bellWrite, wakeWrites } from "./parent-news.ts";
+import { bellWrite, wakeWrites } from "./parent-update.ts";
 
 const POLL_MS = 300_000;
 const ID_LENGTH_MAX = 200;

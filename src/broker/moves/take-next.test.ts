@@ -6,8 +6,8 @@ import type { Entry } from "../../store/store.ts";
 import { inFlightKey, workerKey } from "../../task/keys/keyspace.ts";
 import { parseReadyKey } from "../../task/keys/ready-keys.ts";
 import { decodeReady } from "../../task/records/decode.ts";
-import { formOf } from "../../task/records/form.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { enqueuePart } from "../enqueue/enqueue.ts";
 import { type ReadyEntry, takeBatch } from "./take.ts";
@@ -24,7 +24,7 @@ const spec: SpecRecord = {
 };
 /** An end that begins a step, as that of the step before. */
 const END: Part = {
-  ...enqueuePart(spec, formOf(spec).encode(spec)),
+  ...enqueuePart(spec, formatOf(spec).encode(spec)),
   guards: [keyAbsent("task/t/1#state")],
   witness: "task/t/1#state",
 };

@@ -23,7 +23,6 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { hasBegun } from "../../task/records/current.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
-import { type Form, formOf } from "../../task/records/form.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitKind } from "../../task/records/limit-record.ts";
 import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
@@ -34,15 +33,16 @@ import {
   type ReadyRecord,
 } from "../../task/records/records.ts";
 import type { RunningState } from "../../task/records/state-record.ts";
+import { formatOf, type TaskFormat } from "../../task/records/task-format.ts";
 import { stopKeysOf } from "../../task/steps/above.ts";
 import type { Waiter } from "../limits/budget.ts";
-import type { Permits } from "../limits/permit-book.ts";
+import type { Permits } from "../limits/permit-cache.ts";
 
 /**
  * The value of `hand/{worker}/permits`, in a form that older versions cannot read: they would
  * delete the entry without checking permits; compat(data).
  */
-const LENDS = formOf({ limits: [] }).encode(NO_TASKS);
+const LENDS = formatOf({ limits: [] }).encode(NO_TASKS);
 
 /** A parsed entry of the ready index. */
 export interface ReadyEntry {
@@ -166,8 +166,8 @@ export function takeBatch(
   entries: readonly ReadyEntry[],
   at: number,
 ): TakeBatch {
-  const form = formIn(entries[0]);
-  const fresh = running(freshState(taker, batch, at), form);
+  const format = formatIn(entries[0]);
+  const fresh = running(freshState(taker, batch, at), format);
   const states = entries.map((entry) => {
     const state = entry.record.attempt === undefined ? fresh.state : stateAgain(fresh.state, entry);
     const { costs } = entry.permits ?? {};
@@ -175,11 +175,11 @@ export function takeBatch(
       costs ? toRunning(state, at, { paid: costs.paid }) : state,
       entry,
     );
-    return permitted === fresh.state ? fresh : running(permitted, form);
+    return permitted === fresh.state ? fresh : running(permitted, format);
   });
   const inFlight = {
     guards: [taker.alive, keyAbsent(inFlightKey(taker.worker, batch))],
-    writes: [put(inFlightKey(taker.worker, batch), form.encode(inFlightOf(entries)))],
+    writes: [put(inFlightKey(taker.worker, batch), format.encode(inFlightOf(entries)))],
     witness: inFlightKey(taker.worker, batch),
   };
   const isLent = ({ permits }: ReadyEntry) => permits?.wanted.some(({ lentFor }) => lentFor);
@@ -249,14 +249,14 @@ function isWrittenBy(worker: string, batch: number, entry: ReadyEntry, permit: E
 export function takenTogether<Taken extends { readonly entry: ReadyEntry }>(
   taken: readonly Taken[],
 ): (readonly Taken[])[] {
-  const form = formIn(taken[0]?.entry);
+  const format = formatIn(taken[0]?.entry);
   const batch: Taken[] = [];
   const rest: Taken[] = [];
   for (const each of taken) {
     const { entry } = each;
     const clashes = (other: Taken) =>
       namesKept(entry, other.entry) || namesKept(other.entry, entry);
-    const fits = formIn(entry) === form && !(entry.record.limits && batch.some(clashes));
+    const fits = formatIn(entry) === format && !(entry.record.limits && batch.some(clashes));
     const passes = rest[0] && levelOf(rest[0].entry.position) < levelOf(entry.position);
     (fits && !passes ? batch : rest).push(each);
   }
@@ -271,8 +271,8 @@ function namesKept({ record, permits }: ReadyEntry, keeper: ReadyEntry): boolean
   return [...named, ...(record.kept ?? NONE)].some((key) => kept.includes(key));
 }
 
-function formIn(entry: ReadyEntry | undefined): Form {
-  return formOf(entry?.record ?? {}, entry?.record);
+function formatIn(entry: ReadyEntry | undefined): TaskFormat {
+  return formatOf(entry?.record ?? {}, entry?.record);
 }
 
 function attemptOf(
@@ -324,8 +324,8 @@ interface Running {
   readonly record: Uint8Array;
 }
 
-function running(state: RunningState, form: Form): Running {
-  return { state, record: form.encode(state) };
+function running(state: RunningState, format: TaskFormat): Running {
+  return { state, record: format.encode(state) };
 }
 
 /** The state of a task that is taken for the first time. Its position is that of its spec. */
@@ -408,7 +408,7 @@ function addPermits(
 ): void {
   const { permits } = entry;
   const { id, kept = NONE } = entry.record;
-  const { encodePermit } = formIn(entry);
+  const { encodePermit } = formatIn(entry);
   // Permits that the task has kept now name this worker.
   for (const key of kept) writes.push(put(key, encodePermit({ id, worker, hand })));
   if (!permits) return;

@@ -36,7 +36,7 @@ import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type Adopter, type AtNode, atNode } from "./adopt.ts";
 import { withPublishedHook } from "./hook.ts";
-import { readParent } from "./parent-news.ts";
+import { readParent } from "./parent-update.ts";
 import { orphanPart, rescuePart } from "./rescue.ts";
 import type { RescueGrace } from "./rescue-grace.ts";
 import { isSuspect, type Remains } from "./suspects.ts";

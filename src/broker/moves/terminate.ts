@@ -4,9 +4,9 @@
  * One commit ends the task, whatever its state, so no worker is needed. A running attempt loses its
  * fence, and its worker gets a signal. Its permits stay until the handler has ended (`permits.ts`).
  *
- * The same commit marks a workflow (`task/steps/no-undo-mark.ts`). The mark is the recorded intent
- * to end all tasks and hooks below it in the same way. The caller does that, or else the Beat. A
- * worker that finds a mark above an undo or a hook does it too, instead of starting them.
+ * The same commit marks a workflow (`task/steps/no-undo-marker.ts`). The mark is the recorded
+ * intent to end all tasks and hooks below it in the same way. The caller does that, or else the
+ * Beat. A worker that finds a mark above an undo or a hook does it too, instead of starting them.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -24,13 +24,17 @@ import { toEnded } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { type CancelRecord, encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { type NoUndoMark, noUndoWrites, readNoUndoMark } from "../../task/steps/no-undo-mark.ts";
+import {
+  type NoUndoMarker,
+  noUndoWrites,
+  readNoUndoMarker,
+} from "../../task/steps/no-undo-marker.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { move } from "./move.ts";
-import { type ParentSeen, parentIn, readParent } from "./parent-news.ts";
+import { type ParentSeen, parentIn, readParent } from "./parent-update.ts";
 
 /** Most tasks that one commit ends. */
 const TOGETHER_MAX = 90;
@@ -86,10 +90,10 @@ function endPart(
  */
 export async function terminateBelow(store: Store, clock: Clock, id: string): Promise<void> {
   const pass = async () => {
-    const mark = await readNoUndoMark(store, id);
-    if (!mark) return true;
-    if (await new Pass(store, clock, mark).run()) return AGAIN;
-    const [result] = await store.commit([{ guards: mark.guards, writes: [del(noUndoKey(id))] }]);
+    const marker = await readNoUndoMarker(store, id);
+    if (!marker) return true;
+    if (await new Pass(store, clock, marker).run()) return AGAIN;
+    const [result] = await store.commit([{ guards: marker.guards, writes: [del(noUndoKey(id))] }]);
     return result?.applied ? true : AGAIN;
   };
   await untilHeld(pass, () => new TaskRunningError(`The steps of task ${id} kept changing.`));
@@ -99,23 +103,23 @@ export async function terminateBelow(store: Store, clock: Clock, id: string): Pr
 class Pass {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #mark: NoUndoMark;
+  readonly #marker: NoUndoMarker;
   readonly #cancel: CancelRecord;
   readonly #failedMsByQueue = new Map<string, number>();
   readonly #parts: Part[] = [];
   #hasFoundOpen = false;
 
-  constructor(store: Store, clock: Clock, mark: NoUndoMark) {
+  constructor(store: Store, clock: Clock, marker: NoUndoMarker) {
     this.#store = store;
     this.#clock = clock;
-    this.#mark = mark;
-    const reason = `Task ${mark.id} was cancelled without undos`;
-    this.#cancel = { reason, at: clock.now(), graceMs: mark.graceMs };
+    this.#marker = marker;
+    const reason = `Task ${marker.id} was cancelled without undos`;
+    this.#cancel = { reason, at: clock.now(), graceMs: marker.graceMs };
   }
 
   /** Returns whether any task or hook had not ended. */
   async run(): Promise<boolean> {
-    const { id } = this.#mark;
+    const { id } = this.#marker;
     const top = await this.#store.get(taskKey(id, "state"));
     const parents = new Map([[id, parentIn(id, top)]]);
     for await (const { task } of tasksBelow(this.#store, id)) {
@@ -136,7 +140,7 @@ class Pass {
     const failedMs = await this.#failedMsOf(task);
     const part = await endPart(this.#store, task, this.#cancel, { failedMs, parent });
     const over = hasSteps(task.state) ? [overWrite(task.id, this.#cancel.at)] : [];
-    this.#parts.push(this.#underMark({ ...part, writes: [...part.writes, ...over] }));
+    this.#parts.push(this.#underMarker({ ...part, writes: [...part.writes, ...over] }));
     if (this.#parts.length === TOGETHER_MAX) await this.#commit();
   }
 
@@ -145,7 +149,7 @@ class Pass {
     const { task } = await readRecords(this.#store, id);
     const part = task && (await terminatePart(this.#store, task, this.#cancel));
     if (!part) return;
-    const [result] = await this.#store.commit([this.#underMark(part)]);
+    const [result] = await this.#store.commit([this.#underMarker(part)]);
     if (!result?.applied) this.#hasFoundOpen = true;
     else if (hasSteps(task.state)) await terminateBelow(this.#store, this.#clock, id);
   }
@@ -159,8 +163,8 @@ class Pass {
     return failedMs;
   }
 
-  #underMark(part: Part): Part {
-    return { ...part, guards: [...part.guards, ...this.#mark.guards] };
+  #underMarker(part: Part): Part {
+    return { ...part, guards: [...part.guards, ...this.#marker.guards] };
   }
 
   /** The next pass finds the tasks whose parts are refused. */

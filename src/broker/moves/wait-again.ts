@@ -16,14 +16,13 @@ import {
 import type { Entry } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempts/attempt.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
-import { briefFailure, type TaskFailure } from "../../task/failure.ts";
+import { failureSummary, type TaskFailure } from "../../task/failure.ts";
 import { deadlinesMoved, deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
 import { forgottenNodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { agentIn } from "../../task/read/live-agents.ts";
-import { hasSteps, isFirstTry, PAUSE_MARKS } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
+import { hasSteps, isFirstTry, PAUSE_MARKERS } from "../../task/records/current.ts";
 import { afterFailedTry, afterSnooze } from "../../task/records/next-counts.ts";
 import {
   firstStartOf,
@@ -41,6 +40,7 @@ import {
   type SpecRecord,
 } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
@@ -69,7 +69,7 @@ export function attemptWrite(
     endedAt,
     ...(retryAt === undefined ? undefined : { retryAt }),
     outcome,
-    ...(error ? { error: briefFailure(error) } : undefined),
+    ...(error ? { error: failureSummary(error) } : undefined),
   };
   const whole = lateExit ? attemptWithExit(record, lateExit) : record;
   return put(attemptKey(id, attempt), encodeRecord(whole));
@@ -140,10 +140,10 @@ export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts
 export function waitsWith(attempt: Attempt, next: StartOver, facts: FinishFacts): FinishPart {
   const { spec, state, writes } = next;
   const last = requireSpec(attempt, facts);
-  const form = formOf(spec, state);
+  const format = formatOf(spec, state);
   const also = [
     ...deadlinesMoved([last, attempt.state], [spec, state]),
-    ...(form === formOf(last, attempt.state) ? [] : permitsMoved(attempt, state, form)),
+    ...(format === formatOf(last, attempt.state) ? [] : permitsMoved(attempt, state, format)),
     ...writes,
     ...facts.also.filter(({ key }) => !writes.some((write) => write.key === key)),
   ];
@@ -158,8 +158,8 @@ function requireSpec({ id }: Attempt, { spec }: FinishFacts): SpecRecord {
 /** The start deadline applies again, and Beat may have removed its entry while the task ran. */
 function withExpiry({ id, ready, state }: Attempt, facts: FinishFacts): FinishFacts {
   const expiresAt = ready.spec?.expiresAt ?? ready.expiresAt;
-  const form = formOf(ready, state);
-  const again = expiresAt === undefined ? [] : [deadlineWrite(expiresAt, id, form)];
+  const format = formatOf(ready, state);
+  const again = expiresAt === undefined ? [] : [deadlineWrite(expiresAt, id, format)];
   // A task that has just got its first step writes that entry anyway.
   const missing = again.filter(({ key }) => !facts.also.some((write) => write.key === key));
   return { ...facts, also: [...missing, ...facts.also] };
@@ -170,7 +170,7 @@ type Snoozed = Outcome & { kind: "snoozed" };
 /** The task waits as if it had not been taken, but becomes ready later. */
 export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts): FinishPart {
   const { delayMs, calls, stopped, unbegun, unguarded, pause, pausedBy } = outcome;
-  const waitsFor = pause ? PAUSE_MARKS[pause] : outcome.waitsFor;
+  const waitsFor = pause ? PAUSE_MARKERS[pause] : outcome.waitsFor;
   const { at } = facts;
   const { refused = 0 } = attempt.state;
   const earlier = attempt.state.attempt - 1;

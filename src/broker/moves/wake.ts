@@ -6,7 +6,7 @@ import { currentState, generationOf } from "../../task/records/current.ts";
 import { amended } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
-import { wakeWrites } from "./parent-news.ts";
+import { wakeWrites } from "./parent-update.ts";
 
 /** What became of a {@link wake}. `later`: the task is awake now, and may sleep again. */
 export type Woken = "woken" | "later" | "over";

@@ -56,8 +56,8 @@ export async function forgetNode(
   const keepTasks = requireBoolean("keepTasks", options.keepTasks ?? false);
   const author = whoAndWhy(options);
   await requireNode(store, name);
-  const marks = keepTasks ? [] : [put(forgottenNodeKey(name), encodeRecord({ at: clock.now() }))];
-  const begin = await writeIfOff(store, name, [del(unreachableKey(name)), ...marks]);
+  const markers = keepTasks ? [] : [put(forgottenNodeKey(name), encodeRecord({ at: clock.now() }))];
+  const begin = await writeIfOff(store, name, [del(unreachableKey(name)), ...markers]);
   if (!begin.applied) {
     throw new InvalidOptionsError(`Node ${name} has a live agent. Stop the agent first.`);
   }

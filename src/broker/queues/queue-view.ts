@@ -3,7 +3,7 @@ import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, firstOfEach, prefixEnd, prefixRange } from "../../store/range.ts";
-import { isBrief, sampleSize } from "../../store/sampling.ts";
+import { sampleSize, usesSmallSamples } from "../../store/sampling.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { failedRange, nameOfKey, parseFailedKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
@@ -23,7 +23,7 @@ import { earliest, keysFirst, timeOf, type WaitingEntry, waitingIn } from "./wai
 
 const READS_MAX = 50;
 /** Tasks per read; one read covers several queues that have fewer. */
-const PAGE = { full: 100, brief: 20 };
+const PAGE = { full: 100, small: 20 };
 
 /** Tasks read per priority to find the one that waits longest: steps may come before it. */
 const FIRST_MAX = 32;
@@ -99,7 +99,7 @@ export async function viewQueues(
   const depths = await readDepths(store, mayStartAt(store, now));
   const names = new Set([
     ...depths.keys(),
-    ...(isBrief(store) ? [] : await quietQueues(store, now)),
+    ...(usesSmallSamples(store) ? [] : await quietQueues(store, now)),
     ...[...settings].flatMap(([queue, { record }]) =>
       Object.keys(record).length > 0 ? [queue] : [],
     ),
@@ -185,12 +185,12 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
     const last = more ? entries.at(-1) : undefined;
     const cut = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
     const short = entries.filter(({ key }) => cut === undefined || key < readyRange(cut).start);
-    if (isBrief(store)) {
+    if (usesSmallSamples(store)) {
       const queues = short.flatMap(({ key }) => parseReadyKey(key)?.queue ?? []);
       for (const [queue, own] of groupBy(queues, (name) => name))
         depths.set(queue, withoutAges(own.length));
     }
-    const positions = isBrief(store) ? [] : await waitingAmong(store, short);
+    const positions = usesSmallSamples(store) ? [] : await waitingAmong(store, short);
     for (const [queue, waiting] of groupBy(positions, (position) => position.queue)) {
       depths.set(queue, await depthOf(store, waiting, mayStart));
     }
@@ -263,7 +263,7 @@ async function firstToTake(
 async function readDepth(store: Store, queue: string, mayStart: MayStart): Promise<Depth> {
   const count = await countIn(store, readyRange(queue));
   if (count === 0) return NO_DEPTH;
-  if (isBrief(store)) return withoutAges(count);
+  if (usesSmallSamples(store)) return withoutAges(count);
   const depth = await keysFirst((prefersKeys) => sampleDepth(store, queue, mayStart, prefersKeys));
   return { waiting: count, ...depth };
 }

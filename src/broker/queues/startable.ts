@@ -10,7 +10,7 @@ import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { decodeDue } from "../../task/records/decode.ts";
-import { bookOf } from "../limits/permits-of.ts";
+import { readPermitCache } from "../limits/permits-of.ts";
 import { sampleSubqueues } from "../limits/subqueue-limits.ts";
 import type { SubqueueSeen } from "../limits/subqueue-sample.ts";
 import type { QueueLoad } from "./queue-view.ts";
@@ -77,13 +77,13 @@ async function startableIn(store: Store, queue: string, now: number): Promise<St
     const { limits } = subqueue;
     return limits ? [{ limits, count: await lengthOf(store, subqueue) }] : [];
   });
-  const book = await bookOf(
+  const cache = await readPermitCache(
     store,
     waiting.flat().flatMap(({ limits }) => limits),
   );
   let startable = 0;
   for (const { limits, count } of waiting.flat()) {
-    for (let task = 0; task < count && book.reserve(limits, now); task += 1) {
+    for (let task = 0; task < count && cache.reserve(limits, now); task += 1) {
       if (startable === STARTABLE_MAX) return { count: startable, exact: false };
       startable += 1;
     }

@@ -16,8 +16,8 @@ import { TaskRunningError } from "../../task/failure.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
-import { WITH_STEPS } from "../../task/records/form.ts";
 import { isTexts } from "../../task/records/record-members.ts";
+import { WITH_STEPS } from "../../task/records/task-format.ts";
 import { leavesOutWork } from "../../task/steps/divergence-text.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import {

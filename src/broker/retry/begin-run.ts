@@ -19,10 +19,10 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import { isBeingRemoved, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, editionOf, hasSteps, isUndoing } from "../../task/records/current.ts";
 import type { AttemptOutcome } from "../../task/records/entry-records.ts";
-import { formOf } from "../../task/records/form.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { discardedSignals } from "../../task/steps/discarded-signals.ts";
@@ -98,7 +98,7 @@ export async function beginRun(
     spec,
     guards: [...taskAsRead(task), ...free, ...parts.flatMap(({ guards }) => guards)],
     also: [
-      ...deadlineWrites(spec, formOf(spec, run.state)),
+      ...deadlineWrites(spec, formatOf(spec, run.state)),
       ...nextRunWrites(last, way, run),
       ...lastAttempt(task, last.state),
       // A person has decided, so the new entry lists no earlier holders.

@@ -30,7 +30,7 @@ import { stepOfRecord, stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { editPart } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
-import { readParent } from "../moves/parent-news.ts";
+import { readParent } from "../moves/parent-update.ts";
 import { readQueueSettings, readRetention } from "../queues/queue-settings.ts";
 import { type NamedStep, readNamedSteps } from "./open-steps.ts";
 import {

@@ -60,8 +60,8 @@ export async function stopHooks(
     const runs = state.state === "running";
     if (runs || (hasSteps(state) && (await isOpen(store, hook)))) open.push(hook.id);
     if (state.state === "failed") {
-      const mark = put(taskKey(hook.id, "cancel"), encodeRecord({ ...cancel, graceMs: 0 }));
-      parts.push({ ...unchanged, writes: [mark, del(findingKey(hook.id, state.at))] });
+      const request = put(taskKey(hook.id, "cancel"), encodeRecord({ ...cancel, graceMs: 0 }));
+      parts.push({ ...unchanged, writes: [request, del(findingKey(hook.id, state.at))] });
     } else if (isFinal(state.state) || isUndoing(state) || hook.cancel) parts.push(unchanged);
     else {
       const { part = unchanged } = runs

@@ -31,7 +31,7 @@ import { whyScheduled } from "./why-scheduled.ts";
 import { obstaclesTo } from "./why-waiting.ts";
 
 /** Most tasks that one search reads, and most steps and limits that it follows in a row. */
-const READS_MAX = { full: 40, brief: 12 };
+const READS_MAX = { full: 40, small: 12 };
 const DEPTH_MAX = 8;
 /** Fewer failures are routine. */
 const FAILURES_MIN = 3;

@@ -13,7 +13,7 @@ import { readRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
-import { bookOf } from "../limits/permits-of.ts";
+import { readPermitCache } from "../limits/permits-of.ts";
 import { holdersOf } from "./limit-holders.ts";
 
 const READS_MAX = 50;
@@ -59,8 +59,8 @@ export class CircleSearch {
 
   async #isShut(limit: LimitRecord, path: ReadonlySet<string>): Promise<boolean> {
     if (limit.kind !== "unfinished") return false;
-    const book = await bookOf(this.#store, [limit]);
-    if (!book.obstacle([limit], this.#now)) return false;
+    const cache = await readPermitCache(this.#store, [limit]);
+    if (!cache.obstacle([limit], this.#now)) return false;
     const ids = (await holdersOf(this.#store, limit)).map(({ id }) => id);
     return this.#all(ids, path);
   }

@@ -10,10 +10,10 @@ import { listNodePermits, type NodePermit, nodePermitText } from "../../task/nod
 import type { RunningTask } from "../../task/read/running-view.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/records/limit-record.ts";
 import type { Budget } from "../limits/budget.ts";
-import type { BudgetLimit } from "../limits/budget-book.ts";
+import type { BudgetLimit } from "../limits/budget-cache.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
-import { bookOf } from "../limits/permits-of.ts";
+import { readPermitCache } from "../limits/permits-of.ts";
 import type { Look } from "./changes.ts";
 import { CHANGES } from "./changes.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
@@ -50,18 +50,18 @@ export async function whyLimited(
       const { settings } = await readLimit(store, limit.name);
       const pause = pauseOf(settings, limit.key, now);
       if (pause) return pauseReason(limit, pause, settings?.paused?.[""] === pause, now);
-      const book = await bookOf(store, [limit]);
-      const [budget] = book.budgetsOf([limit]);
-      if (budget) return whyBudget(book.budgets.stored(budget, now), budget, { id, before });
-      const lack = book.obstacle([limit], now);
+      const cache = await readPermitCache(store, [limit]);
+      const [budget] = cache.budgetsOf([limit]);
+      if (budget) return whyBudget(cache.budgets.stored(budget, now), budget, { id, before });
+      const lack = cache.obstacle([limit], now);
       if (!lack) return undefined;
       const holders =
-        limit.kind === "starts" && book.inForce(limit).kind === "starts"
+        limit.kind === "starts" && cache.inForce(limit).kind === "starts"
           ? []
           : await holdersOf(store, limit);
       const facts = { before, leftMs: lack.until - now };
       const fullOf = (some: readonly LimitHolder[]) =>
-        fullReason(book.inForce(limit), book.numberOf(limit), some, facts);
+        fullReason(cache.inForce(limit), cache.numberOf(limit), some, facts);
       const full = fullOf(holders);
       if (limit.kind === "starts") return full;
       const atNodes = await permitsAtNodes(store, limit, holders);

@@ -19,7 +19,7 @@ import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { hasHolders } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { furtherSubqueues, readBehindHolders } from "../limits/further-subqueues.ts";
-import { bookOf } from "../limits/permits-of.ts";
+import { readPermitCache } from "../limits/permits-of.ts";
 import { type LimitedSubqueue, sampleSubqueues } from "../limits/subqueue-limits.ts";
 import type { SubqueueSeen } from "../limits/subqueue-sample.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
@@ -47,7 +47,7 @@ const GROUPS_MAX = 12;
 const NAMED_MAX = 16;
 /** Further keys of a full limit whose holders the diagnosis checks: the oldest, and others. */
 const OLDEST_KEYS = 3;
-const OTHER_KEYS = { full: 16, brief: 2 };
+const OTHER_KEYS = { full: 16, small: 2 };
 
 /** A waiting task, and for how many it stands. */
 interface Seen extends WaitingEntry {
@@ -149,8 +149,8 @@ export function createJudge(
     const shared = limit ?? reasons.find((each) => each.limit && !each.limit.key)?.limit?.name;
     const reason = (worst.limit && reasons.find((each) => each.limit?.name === shared)) ?? worst;
     // What is reported only after a while must not hide a stall.
-    const isPatient = !reason.stalled && (RULES[reason.code]?.afterMs ?? Infinity) > GRACE_MS;
-    const hidesStall = isPatient && reasons.some((each) => each.stalled);
+    const isReportedLate = !reason.stalled && (RULES[reason.code]?.afterMs ?? Infinity) > GRACE_MS;
+    const hidesStall = isReportedLate && reasons.some((each) => each.stalled);
     return { ...judged(reason, queue), ...(hidesStall && { [SUSPECTS]: [] }) };
   };
 }
@@ -198,14 +198,14 @@ interface Sample {
 /** Groups waiting tasks by the limit that keeps them; the others by their name. */
 async function groupsIn(store: Store, now: number, sample: Sample): Promise<Group[]> {
   const { seen, isComplete } = sample;
-  const book = await bookOf(
+  const cache = await readPermitCache(
     store,
     seen.flatMap(({ limits }) => limits),
   );
   const tasks = seen.map((task) => {
-    const lacking = task.limits.filter((limit) => book.obstacle([limit], now));
-    const over = lacking.find((limit) => book.isOverBudget(limit));
-    const paused = lacking.find((limit) => book.isPaused(limit, now));
+    const lacking = task.limits.filter((limit) => cache.obstacle([limit], now));
+    const over = lacking.find((limit) => cache.isOverBudget(limit));
+    const paused = lacking.find((limit) => cache.isPaused(limit, now));
     // One for all tasks explains more than that of a single key.
     const full = lacking.find(({ key }) => key === undefined) ?? lacking[0];
     const sort: Group["sort"] =
@@ -226,7 +226,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
     if (!first) return [];
     const count = own.reduce((sum, task) => sum + task.count, 0);
     const names = await namesOf(store, own, first);
-    const isHeld = first.limits.some((each) => hasHolders(each) && book.obstacle([each], now));
+    const isHeld = first.limits.some((each) => hasHolders(each) && cache.obstacle([each], now));
     const unseen = isComplete || first.sort !== "limit" ? [] : await firstOfUnseen(store, first);
     const suspects = [...(isHeld ? await firstOfOtherKeys(store, own, first) : []), ...unseen];
     const others = (isHeld || unseen.length > 0) && { [SUSPECTS]: [...new Set(suspects)] };

@@ -6,7 +6,7 @@ import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { isFinal } from "../../task/records/state.ts";
-import type { Zombie } from "../moves/zombie-marks.ts";
+import type { Zombie } from "../moves/zombie-markers.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
 import { RESTART_HITS } from "./rules.ts";
 

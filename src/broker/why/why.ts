@@ -13,7 +13,7 @@ import { isOutcomeUnknown } from "../../task/failure.ts";
 import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
-import { type LocateDeps, locateTask, type Patience } from "../../task/read/locate-task.ts";
+import { type LocateDeps, locateTask, type RequestWait } from "../../task/read/locate-task.ts";
 import { missingWhenDue } from "../../task/read/missing-worker.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
@@ -49,10 +49,10 @@ export async function findWhy(
   deps: LocateDeps,
   given: string,
   see?: See,
-  patience?: Patience,
+  wait?: RequestWait,
 ): Promise<TaskWhy> {
   const read = (store: Store, id: string) => whyOf(store, deps.clock, id, see);
-  const { value: why, isRequested } = await locateTask(deps, given, read, patience);
+  const { value: why, isRequested } = await locateTask(deps, given, read, wait);
   if (!isRequested) return why;
   const isServed = (await deps.store.get(REQUEST_LEADER_KEY)) !== undefined;
   const text = isServed

@@ -84,12 +84,12 @@ function methodsOf({ method }: Options): Record<string, MethodSetting> {
   return Object.fromEntries(methods);
 }
 
-function pairsOf(flag: string, form: string, given: readonly string[] = []): Map<string, string> {
+function pairsOf(flag: string, usage: string, given: readonly string[] = []): Map<string, string> {
   const pairs = new Map<string, string>();
   for (const pair of given) {
     const [, name, value] = /^([^=]+)=(.+)$/s.exec(pair) ?? [];
     if (name === undefined || value === undefined) {
-      throw new InvalidOptionsError(`${flag} must be ${form}; got ${shown(pair)}.`);
+      throw new InvalidOptionsError(`${flag} must be ${usage}; got ${shown(pair)}.`);
     }
     if (pairs.has(name)) throw new InvalidOptionsError(`${flag} ${name} is repeated. Remove one.`);
     pairs.set(name, value);

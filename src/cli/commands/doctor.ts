@@ -157,13 +157,13 @@ function printFinding({ output }: Cli, finding: Finding): void {
     return;
   }
   const { level, check, causedBy } = finding;
-  const mark = causedBy === undefined ? "" : "↳ ";
-  const message = `${mark}${finding.message}`;
+  const prefix = causedBy === undefined ? "" : "↳ ";
+  const message = `${prefix}${finding.message}`;
   const advice = adviceOf(finding);
   const label = output.paint(COLOURS[level], level.padEnd(7));
   output.paintedLine(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
   if (advice)
     output.paintedLine(
-      `${" ".repeat(11 + WIDTH + mark.length)}${output.paint("faint", printable(advice))}`,
+      `${" ".repeat(11 + WIDTH + prefix.length)}${output.paint("faint", printable(advice))}`,
     );
 }

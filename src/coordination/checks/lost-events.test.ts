@@ -291,8 +291,8 @@ test.each([
   const last = given.count - 1;
   fill(world, prefixOf(last), given.chunks);
   const readers = Array.from({ length: given.count }, (_, number) => {
-    const news = Object.assign(new StreamSubscription(), { since: world.storage.revision });
-    return { news, subscribed: streams.subscribe({ id: `t${number}` }, news) };
+    const updates = Object.assign(new StreamSubscription(), { since: world.storage.revision });
+    return { updates, subscribed: streams.subscribe({ id: `t${number}` }, updates) };
   });
   await world.clock.advance(MINUTE);
   world.lose(put(`${prefixOf(last)}lost`, NOTHING));
@@ -301,24 +301,24 @@ test.each([
   await world.clock.settle();
   for (const { subscribed } of readers.slice(0, -given.stay)) subscribed[Symbol.dispose]();
   await world.clock.advance(45_000);
-  expect(readers[last]?.news.since).toBeGreaterThanOrEqual(lostAt);
+  expect(readers[last]?.updates.since).toBeGreaterThanOrEqual(lostAt);
 });
 
 test("lost events: a silent watch of all streams is replaced", async () => {
   const world = setup();
   const streams = new StreamWatch(world.store, world.runtime);
   onTestFinished(() => streams.close());
-  const news = Object.assign(new StreamSubscription(), { since: world.storage.revision });
+  const updates = Object.assign(new StreamSubscription(), { since: world.storage.revision });
   for (let number = 0; number <= NARROW_MAX; number += 1) {
-    streams.subscribe({ id: `t${number}` }, news);
+    streams.subscribe({ id: `t${number}` }, updates);
   }
   await world.clock.advance(MINUTE);
   world.lossy.silenceOpenWatches();
   const prefix = streamsPrefix(`t${NARROW_MAX}`, 1);
   world.commit(put(`${prefix}unheard`, NOTHING));
   await world.clock.advance(45_000);
-  news.take();
+  updates.take();
   world.commit(put(`${prefix}heard`, NOTHING));
   await world.clock.settle();
-  expect(news.take().map(({ key }) => key)).toEqual([`${prefix}heard`]);
+  expect(updates.take().map(({ key }) => key)).toEqual([`${prefix}heard`]);
 });

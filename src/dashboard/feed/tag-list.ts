@@ -94,12 +94,12 @@ export class TagList implements ListListener {
   }
 
   async #untilChange(clock: Clock, signal: AbortSignal): Promise<void> {
-    const hasNews = () => signal.aborted || this.#failure || !this.#isListed || this.#changed.size;
+    const isDirty = () => signal.aborted || this.#failure || !this.#isListed || this.#changed.size;
     for (const id of this.#fits.keys()) if (!this.#rows.has(id)) this.#fits.delete(id);
     if (this.#fits.size === 0) return this.#wakeup.wait(signal);
-    while (!hasNews()) {
+    while (!isDirty()) {
       await this.#wakeup.waitFor(RECHECK_MS, clock, signal);
-      if (hasNews()) return;
+      if (isDirty()) return;
       await mapConcurrent([...this.#fits], async ([id, [task, before]]) => {
         const fit = await budgetFit(this.#app.services.store, task).catch(() => before);
         if (fit !== before) this.#changed.add(id);

@@ -35,8 +35,8 @@ export function findAsked<T>(
   deps: ViewDeps,
   read: (store: PlainStore, id: string) => Promise<T>,
 ): Promise<Located<T>> {
-  const patience = deps.past.at === undefined ? "briefly" : "never";
-  return locateTask(deps, deps.query.get("id") ?? "", read, patience);
+  const wait = deps.past.at === undefined ? "briefly" : "never";
+  return locateTask(deps, deps.query.get("id") ?? "", read, wait);
 }
 
 function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer {

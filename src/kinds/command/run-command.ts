@@ -231,8 +231,8 @@ export async function parseCommandOutput(
   if (typeof result === "function") return result(output);
   if (result === "json") return jsonOf(output);
   const cut = output.cutBytes.stdout;
-  const mark = cut === 0 ? "" : `[${cut} earlier bytes were dropped]\n`;
-  const text = mark + output.stdout.replace(/\r?\n$/, "");
+  const prefix = cut === 0 ? "" : `[${cut} earlier bytes were dropped]\n`;
+  const text = prefix + output.stdout.replace(/\r?\n$/, "");
   if (result === "text") return text;
   return text === "" ? [] : text.split(/\r?\n/);
 }

@@ -100,8 +100,8 @@ export class Terminal {
     this.#isChanged = false;
   }
 
-  #endLine(mark: string): void {
-    this.#lines.push(this.#shown() + mark);
+  #endLine(suffix: string): void {
+    this.#lines.push(this.#shown() + suffix);
     this.#line = "";
     this.#column = 0;
     this.#isChanged = false;

@@ -5,7 +5,7 @@ import { requireKnownKeys } from "../../base/values/options.ts";
 /** Default name of the header with the signature. */
 export const SIGNATURE_HEADER = "etask-signature";
 const TOLERANCE_MS = 300_000;
-const FORM = /^t=(\d{1,12}),v1=([\da-f]{64})$/;
+const PATTERN = /^t=(\d{1,12}),v1=([\da-f]{64})$/;
 
 /**
  * Signs a request body: `t=<seconds since 1970>,v1=<HMAC-SHA256 of "<seconds>.<body>" in hex>`. The
@@ -29,7 +29,7 @@ export function verifySignature(
 ): boolean {
   requireKnownKeys("verifySignature", options, ["toleranceMs", "clock"]);
   const { toleranceMs = TOLERANCE_MS, clock = systemClock } = options;
-  const [, seconds, digest = ""] = FORM.exec(String(header)) ?? [];
+  const [, seconds, digest = ""] = PATTERN.exec(String(header)) ?? [];
   if (seconds === undefined) return false;
   if (Math.abs(clock.now() - Number(seconds) * 1_000) > toleranceMs) return false;
   const given = Buffer.from(digest, "hex");

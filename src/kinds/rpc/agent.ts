@@ -59,8 +59,8 @@ import {
   type ServeAgentOptions,
 } from "./agent-options.ts";
 import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from "./agent-server.ts";
-import { CallBook } from "./call-book.ts";
 import { CallDispatcher } from "./call-dispatcher.ts";
+import { CallRecorder } from "./call-recorder.ts";
 import { CallRecovery } from "./call-recovery.ts";
 import { CapacityReporter } from "./capacity-reporter.ts";
 import { type AgentPresence, certificateOf, newIncarnation, register } from "./presence.ts";
@@ -86,7 +86,7 @@ export class Agent implements AsyncDisposable {
   readonly #dial: Dial;
   readonly #dispatcher: CallDispatcher;
   readonly #waitlist: Waitlist;
-  readonly #book: CallBook;
+  readonly #recorder: CallRecorder;
   readonly #recovery: CallRecovery;
   readonly #strays: StrayCalls;
   #stopLossReports: ReturnType<typeof reportLosses> | undefined;
@@ -122,7 +122,7 @@ export class Agent implements AsyncDisposable {
     this.#standstill = new Standstill(clock);
     this.#waitlist = new Waitlist(store, name, factsOf(options), clock);
     const [address, giveUp] = [() => this.address, this.#giveUp.signal];
-    this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
+    this.#recorder = new CallRecorder({ store, agent: name, address, clock, random, giveUp });
     this.#drain = new AgentDrain(store, options);
     this.#headroom = new NodeHeadroom({ clock, random }, options.idle, () => {
       this.#dispatcher.preempt();
@@ -136,7 +136,7 @@ export class Agent implements AsyncDisposable {
       graceMs,
       stopping: this.#stop.signal,
       waitlist: this.#waitlist,
-      book: this.#book,
+      recorder: this.#recorder,
       drain: this.#drain,
       headroom: this.#headroom,
       name,
@@ -153,7 +153,7 @@ export class Agent implements AsyncDisposable {
       random,
       graceMs,
       dispatcher: this.#dispatcher,
-      book: this.#book,
+      recorder: this.#recorder,
       records: () => this.#records,
       report: async () => this.#presence?.report({ recalls: this.#recovery.recalls }) ?? false,
     });
@@ -287,7 +287,7 @@ export class Agent implements AsyncDisposable {
     const incarnation = newIncarnation(this.#options.random);
     let hasServed = false;
     const mustGoOn = (error: unknown) => {
-      hasServed ||= !this.#dispatcher.isIdle || !this.#book.isSettled;
+      hasServed ||= !this.#dispatcher.isIdle || !this.#recorder.isSettled;
       return hasServed && isUnavailable(error);
     };
     const register = () => this.#register(incarnation);
@@ -418,7 +418,7 @@ export class Agent implements AsyncDisposable {
   }
 
   async #storeEnds(ms: number): Promise<void> {
-    const stored = Promise.all([this.#book.flush(), this.#recovery.compare().catch(() => {})]);
+    const stored = Promise.all([this.#recorder.flush(), this.#recovery.compare().catch(() => {})]);
     await within(stored, { ms, clock: this.#options.clock });
   }
 

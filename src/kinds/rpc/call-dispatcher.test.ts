@@ -64,7 +64,7 @@ function dispatcherOf(
     confirm: async ({ fence }) => fence,
     headroom: new NodeHeadroom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
     waitlist: { admits: async () => true, refused: () => {} },
-    book: {
+    recorder: {
       accept: async () => true,
       ended: () => {},
       flush: async () => {},
@@ -249,14 +249,18 @@ const RECORDED = { worker: "w", keep: true, edition: "1.1", outcomes: 1 };
 function createStalled() {
   const resumed = createDeferred<void>();
   const recorded: number[] = [];
-  const accept: CallDispatcherOptions["book"]["accept"] = async ({ fence }, _, { isWanted }) => {
+  const accept: CallDispatcherOptions["recorder"]["accept"] = async (
+    { fence },
+    _,
+    { isWanted },
+  ) => {
     recorded.push(fence);
     await resumed.promise;
     return isWanted();
   };
   const flush = () => resumed.promise;
-  const book = { accept, flush, ended: () => {}, isWriting: () => false };
-  return { ...createDispatcher({ book }), recorded, resume: resumed.resolve };
+  const recorder = { accept, flush, ended: () => {}, isWriting: () => false };
+  return { ...createDispatcher({ recorder }), recorded, resume: resumed.resolve };
 }
 
 test.each(["expires", "is aborted"])(

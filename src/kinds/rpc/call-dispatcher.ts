@@ -24,8 +24,8 @@
  * one could be back first.
  *
  * A call that has a place still needs its turn (`waitlist.ts`) and, if its caller asks for that,
- * its record (`call-book.ts`). A node that has announced its end has no places, and a drained one
- * has them only for tasks with `whileDrained` (`agent-drain.ts`).
+ * its record (`call-recorder.ts`). A node that has announced its end has no places, and a drained
+ * one has them only for tasks with `whileDrained` (`agent-drain.ts`).
  *
  * The record is written after all other checks. A worker that finds it takes the task for started,
  * so a call that may still be refused must not have one.
@@ -51,7 +51,7 @@ import type { HeadroomRecord } from "../../task/read/live-agents.ts";
 import type { AgentCodec } from "./agent-codec.ts";
 import type { AgentDrain } from "./agent-drain.ts";
 import type { AgentMethod } from "./agent-method.ts";
-import type { CallBook } from "./call-book.ts";
+import type { CallRecorder } from "./call-recorder.ts";
 import { isBegun } from "./call-state.ts";
 import { CallTable } from "./call-table.ts";
 import { warnOfInterruption } from "./interrupted-calls.ts";
@@ -82,7 +82,7 @@ export interface CallDispatcherOptions extends KeepOptions {
   /** The node's room for idle calls. */
   readonly headroom: NodeHeadroom;
   readonly waitlist: Pick<Waitlist, "admits" | "refused">;
-  readonly book: Pick<CallBook, "accept" | "ended" | "flush" | "isWriting">;
+  readonly recorder: Pick<CallRecorder, "accept" | "ended" | "flush" | "isWriting">;
   readonly drain: Pick<AgentDrain, "exempts" | "changed">;
   readonly codec: Pick<AgentCodec, "check">;
   /** Called when a call was refused or stopped, and waits for room. */
@@ -244,7 +244,7 @@ export class CallDispatcher {
 
   #record({ request, isExempt, state }: ServedCall, isWanted: () => boolean): Promise<boolean> {
     const conditions = { whileDrained: isExempt, isTakeover: isBegun(state), isWanted };
-    return this.#deps.book.accept(request, this.incarnation, conditions);
+    return this.#deps.recorder.accept(request, this.incarnation, conditions);
   }
 
   /** Tells the handler of a call to stop. Returns whether the call exists. */
@@ -287,7 +287,7 @@ export class CallDispatcher {
       // The record that a waiting call finds is that of the older call, which has begun.
       const end = call.state === "admitted" ? NOT_BEGUN : STOPPED;
       call.refuse(GONE);
-      if (call.state !== "rebooting") this.#deps.book.ended(call.request.task, end, false);
+      if (call.state !== "rebooting") this.#deps.recorder.ended(call.request.task, end, false);
     }
   }
 
@@ -342,8 +342,9 @@ export class CallDispatcher {
 
   /** The caller may take a refusal to mean that the record of an earlier call has no end. */
   #refuseWhenStored(stream: CallStream, refusal: Refusal): void {
-    const [{ book }, { task }] = [this.#deps, stream.request];
-    if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, refusal, true));
+    const [{ recorder }, { task }] = [this.#deps, stream.request];
+    if (recorder.isWriting(task))
+      void recorder.flush(task).then(() => refuse(stream, refusal, true));
     else refuse(stream, refusal, true);
   }
 
@@ -367,7 +368,7 @@ export class CallDispatcher {
 
   /** Takes a call to its end. Never rejects. */
   async #serve(call: ServedCall, older: ServedCall | undefined): Promise<void> {
-    const { book, headroom, clock } = this.#deps;
+    const { recorder, headroom, clock } = this.#deps;
     if (older) {
       const bounds = { ms: SUPERSEDE_MS, clock, signals: [call.signal] };
       if (!(await within(this.#calls.untilRemoved(older), bounds))) {
@@ -379,7 +380,7 @@ export class CallDispatcher {
       const ended = call.request.idle ? headroom.work.begin() : () => {};
       const end = await this.#run(call);
       ended();
-      if (end) book.ended(call.request.task, end, call.isSent);
+      if (end) recorder.ended(call.request.task, end, call.isSent);
       if (end?.is === "stopped") this.#deps.refused();
     }
     this.#calls.remove(call);

@@ -2,7 +2,7 @@
  * What an agent does when its store has gone back in time (`store/epochs.ts`).
  *
  * Its methods go on, and the calls that it remembers are the truth. So it compares each with the
- * store, and writes the records and ends that were lost (`CallBook.restore`). A record that has
+ * store, and writes the records and ends that were lost (`CallRecorder.restore`). A record that has
  * come back for a call which it no longer has is ended as lost.
  *
  * A task whose start was lost looks new, and a worker would not search for its call. So the agent's
@@ -13,8 +13,8 @@ import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
-import type { CallBook } from "./call-book.ts";
 import type { CallDispatcher } from "./call-dispatcher.ts";
+import type { CallRecorder } from "./call-recorder.ts";
 import { isBegun } from "./call-state.ts";
 import { recallOf } from "./recalled-calls.ts";
 import type { ServedCall } from "./served-call.ts";
@@ -28,7 +28,7 @@ const PAUSE_MAX_MS = 10_000;
 /** Dependencies of a {@link CallRecovery}. */
 interface CallRecoveryDeps extends Runtime {
   readonly dispatcher: Pick<CallDispatcher, "incarnation" | "noteLoss" | "isReplaced">;
-  readonly book: Pick<CallBook, "restore" | "endUnknown">;
+  readonly recorder: Pick<CallRecorder, "restore" | "endUnknown">;
   /** How long a task that the store has lost may take to be created again. */
   readonly graceMs: number;
   /** Whether the agent's role in the store lets it record calls. */
@@ -90,7 +90,7 @@ export class CallRecovery {
    */
   async compare(): Promise<void> {
     if (this.#rounds === undefined) return;
-    const { book, dispatcher, records } = this.#deps;
+    const { recorder, dispatcher, records } = this.#deps;
     const calls = this.#calls;
     this.#rounds += 1;
     // While the key is that of an earlier life, a worker would take any new record for lost.
@@ -100,17 +100,17 @@ export class CallRecovery {
     const left = calls.filter((_, index) => remains[index]);
     this.#calls = left;
     const known = new Set(left.map(({ request }) => request.task));
-    if (records()) await book.endUnknown(dispatcher.incarnation, known);
+    if (records()) await recorder.endUnknown(dispatcher.incarnation, known);
     const isDone = (await this.#report()) && left === this.#calls && left.length === 0;
     if (isDone) this.#rounds = undefined;
   }
 
   /** Resolves to whether the call still waits for a worker. */
   async #restore(call: ServedCall): Promise<boolean> {
-    const { book, dispatcher, clock, graceMs } = this.#deps;
+    const { recorder, dispatcher, clock, graceMs } = this.#deps;
     if (!isBegun(call.state)) return call.state !== "refused";
     if (dispatcher.isReplaced(call)) return false;
-    const standing = await book.restore(call, dispatcher.incarnation);
+    const standing = await recorder.restore(call, dispatcher.incarnation);
     if (standing === undefined) return true;
     const runs = call.state !== "ended";
     if (standing === "settled" || !call.predatesLoss || !(runs || call.end)) return false;

@@ -14,7 +14,7 @@ import { AgentMethodUnknownError, AgentProtocolError, RpcDeniedError } from "./r
 import { isStartFailure } from "./start-failures.ts";
 
 /** How long a retry waits for a busy node rather than go back to one on which it has failed. */
-const PATIENCE_MS = 3_600_000;
+const BUSY_NODE_WAIT_MS = 3_600_000;
 /** The same if it has failed on the busy node too, but longer ago. */
 const SECOND_TRY_MS = 10_000;
 /** The bounds of the pause after which a waiting retry looks at the nodes again. */
@@ -58,11 +58,11 @@ async function avoidFailures(
   const usable = failedAt.length > 0 ? await withoutDraining(open, options) : open;
   const waitedMs = options.directory.runtime.clock.now() - dueAt;
   // The attempt itself gets the other half of the time that is left.
-  const patienceMs = Math.min(PATIENCE_MS, (deadlineAt - dueAt) / 2);
-  const broken = brokenAmong(usable, waitedMs < patienceMs ? notStartedAt : [], options);
+  const busyWaitMs = Math.min(BUSY_NODE_WAIT_MS, (deadlineAt - dueAt) / 2);
+  const broken = brokenAmong(usable, waitedMs < busyWaitMs ? notStartedAt : [], options);
   // If it has failed on all of them, the node of its oldest failure comes first.
   for (let except = failedAt; except.length > 0; except = except.slice(0, -1)) {
-    const waitMs = except === failedAt ? patienceMs : Math.min(patienceMs, SECOND_TRY_MS);
+    const waitMs = except === failedAt ? busyWaitMs : Math.min(busyWaitMs, SECOND_TRY_MS);
     const avoided = [...except, ...broken];
     const willDo = (agent: KnownAgent) =>
       !avoided.includes(agent.name) &&
@@ -70,7 +70,7 @@ async function avoidFailures(
     if (!usable.some(willDo)) continue;
     return { choice: without(choice, avoided), reviewMs: reviewMsOf(waitedMs, waitMs) };
   }
-  return { choice: without(choice, broken), reviewMs: reviewMsOf(waitedMs, patienceMs) };
+  return { choice: without(choice, broken), reviewMs: reviewMsOf(waitedMs, busyWaitMs) };
 }
 
 /** The pause grows with the wait, so that a long one costs little, and ends with it. */

@@ -93,7 +93,7 @@ class RecordedCall {
 
   #read(): Promise<Acceptance | undefined> {
     const { id, store } = this.#options.context;
-    return this.#patiently(() => readAcceptance(store, { agent: this.#agent, id }));
+    return this.#withRetry(() => readAcceptance(store, { agent: this.#agent, id }));
   }
 
   async offer(agent: KnownAgent, seen: number): Promise<unknown> {
@@ -126,7 +126,7 @@ class RecordedCall {
       this.#calls.note(this.#agent, { is: "open" });
       if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + NOTIFY_MS);
       if (isLeftToNext(signal) || clock.monotonic() > giveUpAt) throw signal.reason;
-      const judged = await this.#patiently(() => judgeCall(store, found, doubt.loss, clock.now()));
+      const judged = await this.#withRetry(() => judgeCall(store, found, doubt.loss, clock.now()));
       if (judged === "ended") continue;
       if (judged === "ends agent") {
         this.#wake ??= this.#calls.rest();
@@ -242,7 +242,7 @@ class RecordedCall {
     throw new AgentGoneError(`The store has no record of the call at agent ${this.#agent}.`);
   }
 
-  #patiently<T>(act: () => Promise<T>): Promise<T> {
+  #withRetry<T>(act: () => Promise<T>): Promise<T> {
     return untilAnswered(act, this.#options.directory.runtime, this.#options.context.signal);
   }
 }

@@ -109,18 +109,18 @@ export class KnownAgent {
   }
 
   /**
-   * Resolves to why no call should be sent; `undefined` if the agent answers. Only a `patient`
+   * Resolves to why no call should be sent; `undefined` if the agent answers. Only a `waitsLong`
    * caller waits long for that, and not for a suspect.
    */
   async reach(
     tls: TlsFiles | undefined,
     signal: AbortSignal,
-    patient: boolean,
+    waitsLong: boolean,
   ): Promise<Error | undefined> {
     if (this.trust === "trusted") return undefined;
     const { clock } = this.#runtime;
     const { at, failure } = this.probe(tls);
-    const waitMs = this.trust === "suspect" ? SUSPECT_MS : patient ? PROBE_MS : UNTRIED_MS;
+    const waitMs = this.trust === "suspect" ? SUSPECT_MS : waitsLong ? PROBE_MS : UNTRIED_MS;
     const bounds = { ms: Math.max(0, at + waitMs - clock.monotonic()), clock, signals: [signal] };
     const answer = await within(
       failure.then((error) => ({ error })),

@@ -33,7 +33,7 @@ import type {
 } from "../store.ts";
 import { StoreClosedError } from "../store-errors.ts";
 import { MemoryHistory } from "./history.ts";
-import { LeaseBook } from "./lease-book.ts";
+import { LeaseTable } from "./lease-table.ts";
 
 /** The time to live of a lease that a restore brings back. */
 const ENDED_LEASE_MS = 15_000;
@@ -58,12 +58,12 @@ export interface MemoryStorageOptions {
 export class MemoryStorage {
   readonly limits: AllLimits;
   readonly #history = new MemoryHistory();
-  readonly #leases: LeaseBook;
+  readonly #leases: LeaseTable;
   readonly #listeners = new Set<ChangeListener>();
 
   constructor(clock: Clock, limits: StoreLimits = LARGE_LIMITS) {
     this.limits = limitsOf({ limits });
-    this.#leases = new LeaseBook(clock, (keys) => {
+    this.#leases = new LeaseTable(clock, (keys) => {
       this.#write(keys.map((key) => ({ op: "delete", key })));
     });
   }

@@ -4,7 +4,7 @@ import { taskKey } from "../keys/keyspace.ts";
 import type { ReadyPosition } from "../keys/ready-keys.ts";
 import type { Acceptance } from "../nodes/acceptances.ts";
 import type { Paid } from "../records/budget-record.ts";
-import { briefOf, type IndexedTask } from "../records/index-entries.ts";
+import { type IndexedTask, readySummary } from "../records/index-entries.ts";
 import type { LimitRecord } from "../records/limit-record.ts";
 import { type Changes, toRunning } from "../records/next-state.ts";
 import type { ReadyRecord } from "../records/records.ts";
@@ -105,6 +105,6 @@ export function indexedTask(
   spec: IndexedTask | undefined = ready.spec,
 ): IndexedTask {
   if (spec?.id === ready.id) return spec;
-  const { id, name, ...brief } = briefOf(ready);
-  return { id, name, queue: position.queue, priority: position.priority, ...brief };
+  const { id, name, ...summary } = readySummary(ready);
+  return { id, name, queue: position.queue, priority: position.priority, ...summary };
 }

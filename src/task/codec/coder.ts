@@ -10,7 +10,7 @@ import { decodeJson, encodeJson } from "../../base/values/json.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import type { TaskFailure } from "../failure.ts";
 import { type Codec, type CodecContext, DecodeFailedError } from "./codec.ts";
-import { encodedIn, plainIn } from "./field-forms.ts";
+import { encodedIn, plainIn } from "./field-encodings.ts";
 import { contextOf, type UserField } from "./user-fields.ts";
 
 const CALL_MS_MAX = 10_000;

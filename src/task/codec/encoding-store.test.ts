@@ -86,7 +86,7 @@ test("after the codec has failed for one value of a part, each value is encoded 
     throw new Error("The key service is down.");
   });
   const runtime = { clock: systemClock, random: { next: () => 0, hex: () => "" } };
-  const { store } = setup(encode, { patience: { ms: 60_000, runtime } });
+  const { store } = setup(encode, { retry: { ms: 60_000, runtime } });
   await store.commit([create("a", "b")]);
   expect(encode).toHaveBeenCalledTimes(3);
   for (const name of ["a", "b"]) {

@@ -34,7 +34,7 @@ export interface EncodingOptions {
   /** Called with the task whose fence guards a part that could not be encoded. */
   readonly failed?: (id: string) => void;
   /** For callers that do not repeat a write: how long to wait for a failing codec. */
-  readonly patience?: { readonly ms: number; readonly runtime: Runtime };
+  readonly retry?: { readonly ms: number; readonly runtime: Runtime };
 }
 
 /** A part of a commit. It has no draft if an earlier commit has encoded it. */
@@ -102,7 +102,7 @@ class EncodingStore extends PassingStore {
       await NEXT_STAGE;
       drafts = parts.map((part) => this.#drafted(part));
       await NEXT_STAGE;
-      encoding = this.#patiently(() => allOf(drafts.map(({ draft }) => this.#encode(draft))));
+      encoding = this.#withRetry(() => allOf(drafts.map(({ draft }) => this.#encode(draft))));
       await NEXT_STAGE;
       if (!encoding) encoded = drafts.map((each) => this.#encoded(each) as Part);
       await NEXT_STAGE;
@@ -166,7 +166,7 @@ class EncodingStore extends PassingStore {
 
   async #encodeDeposit(deposit: Deposit): Promise<Deposit> {
     const draft = new DraftWrites([deposit, ...deposit.others]);
-    await this.#patiently(() => this.#encode(draft));
+    await this.#withRetry(() => this.#encode(draft));
     const [spec, ...others] = draft.serialize();
     const { value } = spec as NewValue;
     this.#deposited.set(value, deposit.value);
@@ -177,15 +177,15 @@ class EncodingStore extends PassingStore {
     this.#options.known?.(id) ??
     this.below.get(taskKey(id, "spec")).then((entry) => contextOf(fieldsIn(entry?.value)));
 
-  #patiently(encode: () => Pending): Pending {
+  #withRetry(encode: () => Pending): Pending {
     const first = encode();
-    const { patience } = this.#options;
-    if (!first || !patience) return first;
-    const { clock } = patience.runtime;
-    const until = clock.monotonic() + patience.ms;
+    const { retry } = this.#options;
+    if (!first || !retry) return first;
+    const { clock } = retry.runtime;
+    const until = clock.monotonic() + retry.ms;
     const tries = [first];
     const passes = (error: unknown) => isUnavailable(error) && clock.monotonic() < until;
-    return untilAnswered(async () => tries.pop() ?? encode(), patience.runtime, NEVER, passes);
+    return untilAnswered(async () => tries.pop() ?? encode(), retry.runtime, NEVER, passes);
   }
 }
 

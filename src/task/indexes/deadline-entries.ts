@@ -3,15 +3,15 @@
 import { del, put, type Write } from "../../store/part.ts";
 import { deadlineKeyAt } from "../keys/keyspace.ts";
 import type { StoredTask } from "../read/task-reader.ts";
-import { type Form, formOf } from "../records/form.ts";
 import type { SpecRecord } from "../records/records.ts";
 import type { StateRecord } from "../records/state-record.ts";
+import { formatOf, type TaskFormat } from "../records/task-format.ts";
 
 /** The entries by which the Beat finds a task that has not started or ended in time. */
-export function deadlineWrites(spec: SpecRecord, form?: Form): Write[] {
+export function deadlineWrites(spec: SpecRecord, format?: TaskFormat): Write[] {
   if (spec.expiresAt === undefined && spec.deadlineAt === undefined) return [];
   const times = new Set([spec.expiresAt, spec.deadlineAt].filter((at) => at !== undefined));
-  return [...times].map((at) => deadlineWrite(at, spec.id, form ?? formOf(spec)));
+  return [...times].map((at) => deadlineWrite(at, spec.id, format ?? formatOf(spec)));
 }
 
 type Records = readonly [spec: SpecRecord, state: StateRecord];
@@ -19,16 +19,16 @@ type Records = readonly [spec: SpecRecord, state: StateRecord];
 /** The writes that replace the entries of a task whose deadlines or form change. */
 export function deadlinesMoved(from: Records, to: Records): Write[] {
   const [old, next] = [
-    deadlineWrites(from[0], formOf(...from)),
-    deadlineWrites(to[0], formOf(...to)),
+    deadlineWrites(from[0], formatOf(...from)),
+    deadlineWrites(to[0], formatOf(...to)),
   ];
   const stale = old.filter(({ key }) => !next.some((write) => write.key === key));
   return [...next, ...stale.map(({ key }) => del(key))];
 }
 
 /** The entry that makes the Beat check a task when the time has passed. */
-export function deadlineWrite(at: number, id: string, form: Form): Write {
-  return put(form.deadlineKey(at, id), NOTHING);
+export function deadlineWrite(at: number, id: string, format: TaskFormat): Write {
+  return put(format.deadlineKey(at, id), NOTHING);
 }
 
 /** Makes the Beat check the task of such an entry again. */
@@ -40,8 +40,8 @@ const NOTHING = new Uint8Array();
 
 /** Deletes a task's entries. The Beat drops by itself those that it has postponed. */
 export function deadlineDeletes({ spec, state, cancel }: StoredTask): Write[] {
-  const form = formOf(spec, state);
+  const format = formatOf(spec, state);
   const times = [spec.expiresAt, spec.deadlineAt, cancel && cancel.at + cancel.graceMs];
   const known = new Set(times.filter((at) => at !== undefined));
-  return [...known].map((at) => del(form.deadlineKey(at, spec.id)));
+  return [...known].map((at) => del(format.deadlineKey(at, spec.id)));
 }

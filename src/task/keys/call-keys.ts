@@ -10,7 +10,7 @@ import type { AgentChoice } from "./names.ts";
 import { levelOf, type ReadyPosition } from "./ready-keys.ts";
 
 /** Prefix of a digest of labels; no name contains it. */
-const LABELS_MARK = "@";
+const LABELS_MARKER = "@";
 const DIGEST_LENGTH = 22;
 
 /** The callee in the key of a call. */
@@ -18,12 +18,17 @@ export function calleeOf(choice: AgentChoice): string {
   if (typeof choice === "string") return choice;
   const sorted = Object.entries(choice.labels).sort(([a], [b]) => (a < b ? -1 : 1));
   const digest = createHash("sha256").update(JSON.stringify(sorted)).digest("base64url");
-  return `${LABELS_MARK}${digest.slice(0, DIGEST_LENGTH)}`;
+  return `${LABELS_MARKER}${digest.slice(0, DIGEST_LENGTH)}`;
 }
 
-/** `call/{callee}/{order}{mark}/{id}`; see `Form.callKey`. */
-export function callKey(choice: AgentChoice, at: ReadyPosition, id: string, mark: string): string {
-  return `${PREFIX.call}${calleeOf(choice)}/${callOrder(at)}${mark}/${id}`;
+/** `call/{callee}/{order}{marker}/{id}`; see `TaskFormat.callKey`. */
+export function callKey(
+  choice: AgentChoice,
+  at: ReadyPosition,
+  id: string,
+  marker: string,
+): string {
+  return `${PREFIX.call}${calleeOf(choice)}/${callOrder(at)}${marker}/${id}`;
 }
 
 /** The place of a task in the line of its agent, as text that sorts. */
@@ -54,7 +59,7 @@ export function expectedRange(agent: string): KeyRange {
 export const CALLS_RANGE: KeyRange = prefixRange(PREFIX.call);
 
 /** All tasks that wait for an agent by its labels. */
-export const LABEL_CALLS_RANGE: KeyRange = prefixRange(`${PREFIX.call}${LABELS_MARK}`);
+export const LABEL_CALLS_RANGE: KeyRange = prefixRange(`${PREFIX.call}${LABELS_MARKER}`);
 
 /** `restart/{agent}/{id}`: the task has stopped its agent, and is done when the agent is back. */
 export function restartKey(agent: string, id: string): string {

@@ -55,9 +55,9 @@ export function parseClaimDeadlineKey(key: string): { at: number; claim: string 
 }
 
 /** The prefix of all zombie marks. No limit has the name `!`. */
-export const ZOMBIE_MARKS: string = `${PREFIX.permit}!/`;
+export const ZOMBIE_MARKERS: string = `${PREFIX.permit}!/`;
 
 /** `permit/!/{name}/{key}#~`: the prefix of the zombie marks of a claim. */
 export function zombiesPrefix(claim: string): string {
-  return `${ZOMBIE_MARKS}${claim.slice(PREFIX.unique.length)}#~`;
+  return `${ZOMBIE_MARKERS}${claim.slice(PREFIX.unique.length)}#~`;
 }

@@ -16,7 +16,7 @@ export const LIMIT_KEY_LENGTH_MAX = 128;
 /** Longest key that users can give. */
 export const KEY_TEXT_LENGTH_MAX = 2_000;
 
-const MARK = "text:";
+const TEXT_PREFIX = "text:";
 const DIGEST_LENGTH = 22;
 const CUT = new RegExp(`^(.+)…#([A-Za-z0-9_-]{${DIGEST_LENGTH}})$`, "su");
 
@@ -44,21 +44,21 @@ export function storedKey(
   if (isId(given) && given.length <= lengthMax && keyText(given) === given) return given;
   // Accepts a long key in the form in which it is shown, so that it can be copied from a list.
   const [, beginning = "", digest] = CUT.exec(given) ?? [];
-  const copied = `${MARK}${encode(beginning)}:${digest}`;
+  const copied = `${TEXT_PREFIX}${encode(beginning)}:${digest}`;
   if (digest !== undefined && copied.length <= lengthMax) return copied;
-  const whole = `${MARK}${encode(given)}`;
+  const whole = `${TEXT_PREFIX}${encode(given)}`;
   if (whole.length <= lengthMax) return whole;
-  const bytesMax = Math.floor(((lengthMax - MARK.length - DIGEST_LENGTH - 1) * 3) / 4);
+  const bytesMax = Math.floor(((lengthMax - TEXT_PREFIX.length - DIGEST_LENGTH - 1) * 3) / 4);
   const hash = createHash("sha256").update(given).digest("base64url").slice(0, DIGEST_LENGTH);
-  return `${MARK}${encode(firstBytes(given, bytesMax))}:${hash}`;
+  return `${TEXT_PREFIX}${encode(firstBytes(given, bytesMax))}:${hash}`;
 }
 
 /** Decodes a stored key; a long one becomes its beginning and its digest. */
 export function keyText(stored: string): string;
 export function keyText(stored: string | undefined): string | undefined;
 export function keyText(stored: string | undefined): string | undefined {
-  if (!stored?.startsWith(MARK)) return stored;
-  const [text = "", digest] = stored.slice(MARK.length).split(":");
+  if (!stored?.startsWith(TEXT_PREFIX)) return stored;
+  const [text = "", digest] = stored.slice(TEXT_PREFIX.length).split(":");
   const beginning = Buffer.from(text, "base64url").toString();
   // An ordinary id that only begins with the mark.
   if (text === "" || encode(beginning) !== text) return stored;

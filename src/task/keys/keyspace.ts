@@ -1,5 +1,5 @@
 import { type KeyRange, prefixRange } from "../../store/range.ts";
-import { MARKS } from "../apart.ts";
+import { MARKERS } from "../apart.ts";
 import { type FamilyName, PREFIX } from "./families.ts";
 
 /**
@@ -76,10 +76,10 @@ export function afterTask(id: string): string {
 export function parseTaskKey(
   key: string,
 ): { id: string; part: TaskKeySuffix | "attempt" } | undefined {
-  const mark = key.lastIndexOf("#");
-  if (mark < 0 || !key.startsWith(PREFIX.task)) return undefined;
-  const part = partNamed(key.slice(mark + 1));
-  return part && { id: key.slice(PREFIX.task.length, mark), part };
+  const split = key.lastIndexOf("#");
+  if (split < 0 || !key.startsWith(PREFIX.task)) return undefined;
+  const part = partNamed(key.slice(split + 1));
+  return part && { id: key.slice(PREFIX.task.length, split), part };
 }
 
 function partNamed(text: string): TaskKeySuffix | "attempt" | undefined {
@@ -179,8 +179,8 @@ export function mayHaveSteps(key: string): boolean {
 }
 
 /** Any mark, as a pattern. */
-const MARK = `[${MARKS.replace("-", "\\-")}]`;
-const MARKED = new RegExp(`/${MARK}`);
+const MARKER = `[${MARKERS.replace("-", "\\-")}]`;
+const MARKED = new RegExp(`/${MARKER}`);
 
 function timedKey(family: FamilyName, at: number, id: string): string {
   return `${PREFIX[family]}${minuteOf(at)}/${millis(at)}/${id}`;
@@ -196,7 +196,7 @@ function parseTimedKey(family: FamilyName, key: string): { at: number; id: strin
   return match ? { at: Number(match[1]), id: match[2] as string } : undefined;
 }
 
-const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/${MARK}?(.+)$`);
+const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/${MARKER}?(.+)$`);
 
 /** `hand/{worker}/{batch}`: what a worker took in one commit. */
 export function inFlightKey(worker: string, batch: number): string {
@@ -286,7 +286,10 @@ export function expireBetween(fromMs: number, toMs: number): KeyRange {
 /** The ranges of a minute that hold tasks with steps, or all others. */
 export function expireOf(minuteMs: number, withSteps: boolean): KeyRange[] {
   const { start, end } = expireBetween(minuteMs, minuteMs + 60_000);
-  const marked = { start: `${start}${MARKS[0]}`, end: prefixRange(`${start}${MARKS.at(-1)}`).end };
+  const marked = {
+    start: `${start}${MARKERS[0]}`,
+    end: prefixRange(`${start}${MARKERS.at(-1)}`).end,
+  };
   return withSteps
     ? [marked]
     : [
@@ -309,7 +312,7 @@ export function idOfExpireKey(key: string): string | undefined {
   return EXPIRE_ID.exec(key)?.[1];
 }
 
-const EXPIRE_ID = new RegExp(`^expire/\\d{12}/${MARK}?(.+)$`);
+const EXPIRE_ID = new RegExp(`^expire/\\d{12}/${MARKER}?(.+)$`);
 
 /** `failed/{queue}/{milliseconds}/{id}`: a dead letter, by the time of its failure. */
 export function failedKey(queue: string, at: number, id: string): string {

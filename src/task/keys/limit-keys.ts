@@ -99,16 +99,16 @@ export function permitRange({ name, key }: { name: string; key?: string | undefi
 export function parsePermitKey(
   key: string,
 ): { semaphore: string; name: string; key: string; number: number } | undefined {
-  const mark = key.indexOf("#");
+  const split = key.indexOf("#");
   const slash = key.indexOf("/", PERMITS.length);
-  const isOurs = key.startsWith(PERMITS) && slash > PERMITS.length && mark > slash;
-  const number = isOurs && mark + 1 < key.length ? Number(key.slice(mark + 1)) : -1;
+  const isOurs = key.startsWith(PERMITS) && slash > PERMITS.length && split > slash;
+  const number = isOurs && split + 1 < key.length ? Number(key.slice(split + 1)) : -1;
   if (!Number.isInteger(number) || number < 0) return undefined;
-  const semaphore = key.slice(PERMITS.length, mark);
+  const semaphore = key.slice(PERMITS.length, split);
   return {
     semaphore,
     name: key.slice(PERMITS.length, slash),
-    key: key.slice(slash + 1, mark),
+    key: key.slice(slash + 1, split),
     number,
   };
 }

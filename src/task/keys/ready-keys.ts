@@ -56,14 +56,14 @@ export function readyKeyIn(shard: number, at: ReadyPosition): string {
 
 /** The urgency of a task as text that sorts: `{9 - priority}`, with idle tasks after all others. */
 export function levelOf({ idle, priority }: ReadyPosition): string {
-  return `${idle ? IDLE_MARK : ""}${PRIORITY_MAX - priority}`;
+  return `${idle ? IDLE_MARKER : ""}${PRIORITY_MAX - priority}`;
 }
 
-const IDLE_MARK = "x";
+const IDLE_MARKER = "x";
 
 /** The prefix of a shard's idle tasks. */
 export function idlePrefix(shard: string): string {
-  return `${shard}${IDLE_MARK}`;
+  return `${shard}${IDLE_MARKER}`;
 }
 
 /** `ready/{queue}/{shard}/` */
@@ -111,7 +111,7 @@ export function readyOrder(key: string): string {
 
 /** Whether a {@link readyOrder} lies among the idle tasks, which come after all others. */
 export function isIdleOrder(order: string): boolean {
-  return order.startsWith(IDLE_MARK);
+  return order.startsWith(IDLE_MARKER);
 }
 
 /** The urgency in a {@link readyOrder}: idle or not, priority. */

@@ -5,7 +5,7 @@ import { deadlineKey, parseDeadlineKey } from "./keyspace.ts";
 import { isId } from "./names.ts";
 import { inputsRange } from "./step-keys.ts";
 
-const CHECK_MARK = "#signals/";
+const CHECK_MARKER = "#signals/";
 
 /** `mail/{id}#/~start/input`: the input of the last `signalOrStart`. Each call writes it once. */
 export function startKey(id: string): string {
@@ -25,12 +25,12 @@ export const UNREAD_RANGE: KeyRange = prefixRange(PREFIX.unread);
  * multiple of `everyMs`, so that many signals share an entry.
  */
 export function signalCheckKey(id: string, now: number, everyMs: number): string {
-  return deadlineKey((Math.floor(now / everyMs) + 1) * everyMs, `${CHECK_MARK}${id}`);
+  return deadlineKey((Math.floor(now / everyMs) + 1) * everyMs, `${CHECK_MARKER}${id}`);
 }
 
 /** The id in such a key; `undefined` for other keys. */
 export function idOfSignalCheckKey(key: string): string | undefined {
   const marked = parseDeadlineKey(key)?.id;
-  const id = marked?.startsWith(CHECK_MARK) ? marked.slice(CHECK_MARK.length) : undefined;
+  const id = marked?.startsWith(CHECK_MARKER) ? marked.slice(CHECK_MARKER.length) : undefined;
   return isId(id) ? id : undefined;
 }

@@ -87,7 +87,9 @@ export function raceKey(id: string, key: string): string {
   return `${racesRange(id).start}${key}`;
 }
 
-/** `mail/{id}#/~no-undo/mark`; see `steps/no-undo-mark.ts`. It is removed like {@link raceKey}. */
+/**
+ * `mail/{id}#/~no-undo/mark`; see `steps/no-undo-marker.ts`. It is removed like {@link raceKey}.
+ */
 export function noUndoKey(id: string): string {
   return `${inputsRange(id, "~no-undo").start}mark`;
 }
@@ -101,11 +103,11 @@ export function racesRange(id: string): KeyRange {
  * Part of the key of each race, as the engine knows it, and of no step's key. The records of undos,
  * answers and `ctx.since` have it too, and are stored among the races.
  */
-export const RACE_MARK = "!";
+export const RACE_MARKER = "!";
 
 /** Whether such a key is that of a race. */
 export function isRaceKey(key: string): boolean {
-  return key.includes(RACE_MARK);
+  return key.includes(RACE_MARKER);
 }
 
 /** The key in the store of any record of a history. */

@@ -15,7 +15,7 @@ import { type AtOption, storeAsOf } from "./as-of.ts";
 import { joinOf, waitingRequest } from "./requested-task.ts";
 import { readTask } from "./task-reader.ts";
 
-const BRIEF_MS = 5_000;
+const WAIT_MS = 5_000;
 /** For a request that has no key yet. */
 const POLL_MS = { first: 10, max: 500 };
 const NOT_YET = "Its request has committed, but no worker has carried it out yet.";
@@ -30,7 +30,7 @@ export interface LocateDeps<S extends Store = Store> {
  * How long to wait for a request. `briefly`: for 5 s, unless the id has a task that has not ended.
  * With a signal: until the request is carried out, or the signal aborts, whose reason is thrown.
  */
-export type Patience = "never" | "briefly" | AbortSignal;
+export type RequestWait = "never" | "briefly" | AbortSignal;
 
 /** What an id has led to. */
 export interface Located<T> {
@@ -48,7 +48,7 @@ export async function locateTask<T, S extends Store>(
   deps: LocateDeps<S>,
   given: string,
   read: (store: NoInfer<S>, id: string) => Promise<T>,
-  patience: Patience = "briefly",
+  wait: RequestWait = "briefly",
 ): Promise<Located<T>> {
   const { store } = deps;
   const requests = store.inbox?.requests;
@@ -58,7 +58,7 @@ export async function locateTask<T, S extends Store>(
     if (!requests?.isUsed) return { id: given, value, isRequested: false };
   }
   const mayWait = await requests.isWaiting();
-  const stays = async (id: string) => mayWait && !(await requestsDone(deps, id, patience));
+  const stays = async (id: string) => mayWait && !(await requestsDone(deps, id, wait));
   const isOwn = await stays(given);
   const { id = given, requestedAt } = (await joinOf(store, given)) ?? {};
   const isRequested = isOwn || (id !== given && (await stays(id)));
@@ -82,16 +82,16 @@ export function notFound({ id, isRequested }: Located<unknown>): TaskNotFoundErr
 }
 
 /** Whether all committed requests that would create or restart the task are carried out. */
-async function requestsDone(deps: LocateDeps, id: string, patience: Patience): Promise<boolean> {
+async function requestsDone(deps: LocateDeps, id: string, wait: RequestWait): Promise<boolean> {
   const { store, clock } = deps;
   let request = await waitingRequest(store, id);
   if (!request) return true;
-  const signal = typeof patience === "string" ? undefined : patience;
-  if (patience === "never" || (!signal && (await isOpen(store, id)))) return false;
-  using limit = limitWait({ clock, ms: signal ? undefined : BRIEF_MS, signal, late: () => "" });
+  const signal = typeof wait === "string" ? undefined : wait;
+  if (wait === "never" || (!signal && (await isOpen(store, id)))) return false;
+  using limit = limitWait({ clock, ms: signal ? undefined : WAIT_MS, signal, late: () => "" });
   for (let ms = POLL_MS.first; request; ms = Math.min(2 * ms, POLL_MS.max)) {
     const { key } = request;
-    if (key) await untilGone(store, { key, checkMs: BRIEF_MS }, limit.signal);
+    if (key) await untilGone(store, { key, checkMs: WAIT_MS }, limit.signal);
     else await clock.sleep(ms, limit.signal).catch(() => {});
     signal?.throwIfAborted();
     if (limit.signal.aborted) return false;

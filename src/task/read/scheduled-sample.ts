@@ -15,7 +15,7 @@ import { readOr } from "./task-reader.ts";
 export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
 /** Most further reads of a wider sample, and the entries of each. */
 const PROBES_MAX = 48;
-const PROBE_SIZE = { full: 5, brief: 2 };
+const PROBE_SIZE = { full: 5, small: 2 };
 
 /** Some scheduled tasks. Their types take turns, lowest ids first. */
 export interface ScheduledSample {

@@ -57,20 +57,20 @@ export type PauseCause = "code" | "key" | "release" | "worker";
  * How each cause is stored in `waitsFor`. These values are part of the format, and never change. A
  * snooze may have the same reason, but has no `pausedAt`.
  */
-export const PAUSE_MARKS: Readonly<Record<PauseCause, string>> = {
+export const PAUSE_MARKERS: Readonly<Record<PauseCause, string>> = {
   code: "a fix of its code",
   key: "the key to its data",
   release: "a release that accepts its input",
   worker: "a worker that can start it",
 };
 
-const PAUSE_CAUSES = Object.keys(PAUSE_MARKS) as PauseCause[];
+const PAUSE_CAUSES = Object.keys(PAUSE_MARKERS) as PauseCause[];
 
 /** Why etask has put off a task that waits; `undefined` for any other wait. */
 export function pauseCauseOf(state: StateRecord | undefined): PauseCause | undefined {
   if (state?.pausedAt === undefined) return undefined;
   if (state.state !== "scheduled" && state.state !== "pending") return undefined;
-  return PAUSE_CAUSES.find((cause) => PAUSE_MARKS[cause] === state.waitsFor);
+  return PAUSE_CAUSES.find((cause) => PAUSE_MARKERS[cause] === state.waitsFor);
 }
 
 /** Whether a workflow is paused, and waits for the time of its next replay. */

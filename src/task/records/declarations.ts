@@ -2,7 +2,7 @@
 import { COMMON, type Decoder, decoder, fitting, isObject } from "./record-members.ts";
 
 /** What has happened since a definition was stored. Its replacement has none of these marks. */
-export interface DefinitionMarks {
+export interface DefinitionFlags {
   /** 1: a worker or Beat has run with it. */
   readonly ran?: number;
   /** 1: the last process that opened its app had another definition, and could not store that. */
@@ -10,7 +10,7 @@ export interface DefinitionMarks {
 }
 
 /** Part of a schedule's, a limit's and a task type's record. */
-export interface DeclaredHistory extends DefinitionMarks {
+export interface DeclaredHistory extends DefinitionFlags {
   /** The digest of the stored definition. */
   readonly hash: string;
   /** The digests of the definitions that it has replaced, the newest last. */

@@ -18,17 +18,15 @@
  * `deadline/` only says when to check a task, so neither is here.
  */
 
-import { briefFailure, type TaskFailure } from "../failure.ts";
+import { failureSummary, type TaskFailure } from "../failure.ts";
 import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
 import { semaphoreOf, subqueueKey, subqueueOf } from "../keys/limit-keys.ts";
 import { hasSteps, hasYielded, isUndoing, pauseCauseOf, waitsForFix } from "./current.ts";
-import { type Form, formOf } from "./form.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import { positionOf } from "./position.ts";
 import {
-  type BriefTask,
   type CallRecord,
   type Counts,
   countsOf,
@@ -38,9 +36,11 @@ import {
   type FailedRecord,
   type ReadyRecord,
   type SpecRecord,
+  type SpecSummary,
 } from "./records.ts";
 import { isFinal } from "./state.ts";
 import type { StateRecord } from "./state-record.ts";
+import { formatOf, type TaskFormat } from "./task-format.ts";
 
 /**
  * An entry of an index. The value is created only when it is written, because often only the key is
@@ -54,7 +54,7 @@ export interface IndexEntry {
 }
 
 /** A task as far as its entries need it, even if its spec cannot be read or is not needed. */
-export type IndexedTask = SpecRecord | BriefTask;
+export type IndexedTask = SpecRecord | SpecSummary;
 
 /**
  * Specs up to this size are copied into the ready and due indexes, so that a take or promotion
@@ -74,18 +74,18 @@ export function entriesOf(
   const ended = isFinal(state.state);
   const entries = ended ? [] : [...uniqueEntry(task), ...permitEntries(task, state)];
   const { id, parent } = task;
-  const form = formOf(task, state, ended);
+  const format = formatOf(task, state, ended);
   switch (state.state) {
     case "running":
       return [...entries, ...expectedEntry(task, state)];
     case "pending": {
       const key = waitingKey(task, state);
-      const ready = { key, value: () => readyValue(task, state, form) };
+      const ready = { key, value: () => readyValue(task, state, format) };
       return [...entries, ready, ...expectedEntry(task, state)];
     }
     case "scheduled": {
-      const value = () => dueValue(task, positionOf(task, state), form);
-      const due = { key: form.dueKey(state.dueAt ?? 0, id), value };
+      const value = () => dueValue(task, positionOf(task, state), format);
+      const due = { key: format.dueKey(state.dueAt ?? 0, id), value };
       if (isRetry(state)) entries.push(troubleEntry("retry", state.dueAt ?? 0, task));
       if (waitsForFix(state)) entries.push(troubleEntry("paused", state.dueAt ?? 0, task));
       return [...entries, due, ...callEntry(task, state)];
@@ -98,8 +98,8 @@ export function entriesOf(
   }
   // A task that is removed right after a retry may have none.
   if (state.expireAt === undefined || parent) return entries;
-  const value = () => form.encode(expireRecord(task, state, attempts));
-  return [...entries, { key: form.expireKey(state.expireAt, id), value }];
+  const value = () => format.encode(expireRecord(task, state, attempts));
+  return [...entries, { key: format.expireKey(state.expireAt, id), value }];
 }
 
 /**
@@ -136,7 +136,7 @@ function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
   if (calls === undefined) return [];
   const labels = typeof calls === "string" ? undefined : calls;
   const value = () => encodeRecord({ ...labels } satisfies CallRecord);
-  return [{ key: formOf(task, state).callKey(calls, positionOf(task, state), task.id), value }];
+  return [{ key: formatOf(task, state).callKey(calls, positionOf(task, state), task.id), value }];
 }
 
 /**
@@ -145,7 +145,7 @@ function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
 function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
   const { permits = [], kept = [], worker = "" } = state;
   const keys = state.state === "running" ? [...permits, ...kept] : kept;
-  const value = () => formOf(task, state).encodePermit({ id: task.id, worker });
+  const value = () => formatOf(task, state).encodePermit({ id: task.id, worker });
   return keys.map((key) => ({ key, stays: true, value }));
 }
 
@@ -157,7 +157,7 @@ export function waitingKey(task: IndexedTask, state: StateRecord | undefined): s
   const at = positionOf(task, state);
   const open = openLimits(task, state);
   if (open.length > 0) return subqueueKey(subqueueOf(open), at);
-  return formOf(task, state).readyKey(task.id, at);
+  return formatOf(task, state).readyKey(task.id, at);
 }
 
 /**
@@ -184,7 +184,7 @@ const NO_LIMITS: readonly LimitRecord[] = [];
 /** The dead letter of a task that failed. */
 export function failedEntry(task: IndexedTask, state: StateRecord): IndexEntry {
   const { at, attempt, reason = "error", error = NO_ERROR } = state;
-  const facts = { name: task.name, reason, attempt, error: briefFailure(error) };
+  const facts = { name: task.name, reason, attempt, error: failureSummary(error) };
   const letter: FailedRecord = state.began ? { ...facts, began: 1 } : facts;
   const { queue } = positionOf(task, state);
   return { key: failedKey(queue, at, task.id), value: () => encodeRecord(letter) };
@@ -227,40 +227,40 @@ export function isWhole(task: IndexedTask): task is SpecRecord {
 export function firstEntry(spec: SpecRecord, encoded: Uint8Array): IndexEntry {
   const { id, dueAt } = spec;
   const small = encoded.byteLength <= SPEC_COPY_BYTES_MAX;
-  const form = formOf(spec);
+  const format = formatOf(spec);
   if (dueAt === undefined) {
     const since = spec.parent && { since: spec.createdAt };
-    const value = () => (small ? encoded : form.encode({ ...briefOf(spec), ...since }));
+    const value = () => (small ? encoded : format.encode({ ...readySummary(spec), ...since }));
     return { key: waitingKey(spec, undefined), value };
   }
-  const value = () => (small ? encoded : dueValue(spec, spec, form));
-  return { key: form.dueKey(dueAt, id), value };
+  const value = () => (small ? encoded : dueValue(spec, spec, format));
+  return { key: format.dueKey(dueAt, id), value };
 }
 
 function dueValue(
   { id, name }: IndexedTask,
   { priority, queue }: Pick<SpecRecord, "priority" | "queue">,
-  form: Form,
+  format: TaskFormat,
 ): Uint8Array {
-  return form.encode({ id, name, priority, queue } satisfies DueRecord);
+  return format.encode({ id, name, priority, queue } satisfies DueRecord);
 }
 
 /** The entry is written together with the state, so it holds the same counters. */
-function readyValue(task: IndexedTask, state: StateRecord, form: Form): Uint8Array {
+function readyValue(task: IndexedTask, state: StateRecord, format: TaskFormat): Uint8Array {
   // Tasks with steps, steps themselves and snoozed tasks keep an older place.
   const since = (task.parent || hasSteps(state) || hasYielded(state)) && {
     since: state.at,
   };
   const counted = { ...countsOf(state), ...since, reserved: state.reserved };
   if (isWhole(task)) {
-    const full = form.encode({ ...task, ...counted });
+    const full = format.encode({ ...task, ...counted });
     if (full.byteLength <= SPEC_COPY_BYTES_MAX) return full;
   }
-  return form.encode({ ...briefOf(task), ...counted });
+  return format.encode({ ...readySummary(task), ...counted });
 }
 
 /** The fields that a worker needs to take a task without reading its spec. */
-export function briefOf(task: ReadyRecord): ReadyRecord {
+export function readySummary(task: ReadyRecord): ReadyRecord {
   const { id, name, expiresAt, preempt, parent, limits, atMostOnce, round } = task;
   return {
     id,

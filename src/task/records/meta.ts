@@ -14,7 +14,7 @@ import { HISTORY_KEY } from "../keys/diagnosis-keys.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { decodeMeta } from "./decode.ts";
 import { refuseMixedNamespace } from "./mixed-namespaces.ts";
-import { decodeMark, LAYOUT_MOVED } from "./moved-mark.ts";
+import { decodeMarker, LAYOUT_MOVED } from "./moved-marker.ts";
 import { encodeRecord, type MetaRecord } from "./records.ts";
 
 /** The newest layout that this release reads. It also reads all earlier ones. */
@@ -121,7 +121,7 @@ export function readMeta({ value }: Pick<Entry, "value">): MetaRecord {
     );
   }
   if (Number.isInteger(meta.schema) && meta.schema >= 1 && meta.schema <= LAYOUT_MAX) return meta;
-  if (meta.schema === LAYOUT_MOVED) throw new StoreMovedError(decodeMark(value).movedTo);
+  if (meta.schema === LAYOUT_MOVED) throw new StoreMovedError(decodeMarker(value).movedTo);
   throw new SchemaVersionError(
     `The store has layout version ${meta.schema}; this etask reads up to version ${LAYOUT_MAX}. ` +
       "Upgrade etask, or use another namespace or directory.",
@@ -137,11 +137,11 @@ async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed
   const isUnused = schema > 1 && needs.length === 0;
   const value = encodeLayout(schema, { createdAt: clock.now(), ...(isUnused && { unused: 1 }) });
   // compat(data): a key of its own, because earlier releases rewrite `meta` without new fields.
-  const marks = store.upkeep?.sharing ? [put(HISTORY_KEY, encodeRecord({ guest: true }))] : [];
+  const markers = store.upkeep?.sharing ? [put(HISTORY_KEY, encodeRecord({ guest: true }))] : [];
   const [result] = await store.commit([
     {
       guards: [keyAbsent(META_KEY)],
-      writes: [put(META_KEY, value), ...marks],
+      writes: [put(META_KEY, value), ...markers],
       otherwise: [META_KEY],
       witness: META_KEY,
     },

@@ -11,9 +11,9 @@ import {
   decodeState,
 } from "./decode.ts";
 import { decodeWorker } from "./decode-members.ts";
-import { WITH_STEPS } from "./form.ts";
 import { encodeRecord } from "./records.ts";
 import { TASK_STATES } from "./state.ts";
+import { WITH_STEPS } from "./task-format.ts";
 
 const SEQUENCE = "01ARZ3NDEKTSV4RRFFQ69G5FAV";
 const spec = {

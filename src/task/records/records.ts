@@ -64,7 +64,7 @@ export interface TaskKinds extends Kinds {
   readonly deferred: DeferredRecord;
   readonly nextSteps: readonly NextStep[];
   readonly spec: SpecRecord;
-  readonly task: BriefTask;
+  readonly task: SpecSummary;
 }
 
 /** The checked fields of {@link TaskSettings}. */
@@ -298,7 +298,7 @@ export const PARENT = {
   keyed: "number?",
   /** 1: it was started with `largeResult`. */
   large: "number?",
-  /** The claim of the topmost task, if that has `unique.replace`; see `zombie-marks.ts`. */
+  /** The claim of the topmost task, if that has `unique.replace`; see `zombie-markers.ts`. */
   claim: "text?",
 } as const;
 
@@ -529,7 +529,7 @@ export interface Joined {
 }
 
 /** The fields of a task that its index entries need besides its state. */
-export interface BriefTask
+export interface SpecSummary
   extends Pick<SpecRecord, "id" | "name" | "queue" | "priority" | "sequence" | "when" | "unique">,
     Pick<SpecRecord, "round" | "replace">,
     Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce" | "agent"> {}

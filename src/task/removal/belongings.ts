@@ -22,12 +22,12 @@ import { currentState, isUndoing } from "../records/current.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { isFinal } from "../records/state.ts";
 import { tasksBetween } from "../steps/above.ts";
-import { readNoUndoMark } from "../steps/no-undo-mark.ts";
+import { readNoUndoMarker } from "../steps/no-undo-marker.ts";
 
 /** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;
 
-const MARKS = familiesRemovedBy("mark");
+const MARKERS = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
@@ -65,14 +65,14 @@ export async function readBelongings(
     ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
     // Its other marks go with the task, because they may stand for the intent to remove it.
     bellKey(id),
-    ...[...owners].slice(1).flatMap(marksOf),
+    ...[...owners].slice(1).flatMap(markersOf),
   ];
   if (keys.length > most) return undefined;
-  const marks = pages
+  const markers = pages
     .flatMap(({ entries }) => entries)
     .filter(({ key }) => key === noUndoKey(ownerInKey(key)));
   const hooked = new Set(tasks.flatMap((task) => aboveHooks(id, task)));
-  const marked = marks.map(({ key }) => ownerInKey(key)).filter((owner) => hooked.has(owner));
+  const marked = markers.map(({ key }) => ownerInKey(key)).filter((owner) => hooked.has(owner));
   const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, marked));
   const guards = tasks.filter(mayBeRetried).map(unretried);
   if (!keys.includes(noUndoKey(id))) guards.push(keyAbsent(noUndoKey(id)));
@@ -90,7 +90,7 @@ export function aboveHooks(top: string, { task: { spec, state } }: TaskBelow): s
  * so they would start if a removal deleted its mark.
  */
 export async function isAnyMarked(store: Store, ids: Iterable<string>): Promise<boolean> {
-  for (const id of ids) if (await readNoUndoMark(store, id)) return true;
+  for (const id of ids) if (await readNoUndoMarker(store, id)) return true;
   return false;
 }
 
@@ -111,8 +111,8 @@ export function withBelongings(own: Part, { keys, guards }: Belongings): Part | 
 }
 
 /** The marks that a child workflow may have. The removal of a forgotten one may have begun. */
-export function marksOf(id: string): string[] {
-  return MARKS.map((family) => `${PREFIX[family]}${id}`);
+export function markersOf(id: string): string[] {
+  return MARKERS.map((family) => `${PREFIX[family]}${id}`);
 }
 
 /** Whether a step has ended. */

@@ -17,7 +17,7 @@ export async function markErasure(store: Store, tag: string): Promise<void> {
   let lease: LeaseId | undefined;
   try {
     lease = (await store.grant(LEASE_MS)).id;
-    await store.commit([{ guards: [], writes: [put(ERASED_KEY, markOf(tag), lease)] }]);
+    await store.commit([{ guards: [], writes: [put(ERASED_KEY, markerOf(tag), lease)] }]);
   } catch (error) {
     if (error instanceof LeaseLostError) {
       const reason = "The store was too slow to record the erasure. Erase the tag again.";
@@ -36,16 +36,16 @@ export function wasErased(
   tags: readonly string[],
   after: Revision,
 ): boolean {
-  const marks = tags.map(markOf);
+  const markers = tags.map(markerOf);
   return changes.some(
     (change) =>
       change.type === "put" &&
       change.modRevision > after &&
-      marks.some((mark) => Buffer.compare(mark, change.entry.value) === 0),
+      markers.some((marker) => Buffer.compare(marker, change.entry.value) === 0),
   );
 }
 
 /** A tag may name a person. */
-function markOf(tag: string): Uint8Array {
+function markerOf(tag: string): Uint8Array {
   return encodeRecord({ digest: createHash("sha256").update(tag).digest("hex") });
 }

@@ -31,15 +31,15 @@ import { tasksBelow } from "../read/steps-of.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { isBeingRemoved } from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
-import { WITH_STEPS } from "../records/form.ts";
 import { failedEntry } from "../records/index-entries.ts";
+import { WITH_STEPS } from "../records/task-format.ts";
 import { overWrite } from "../steps/over.ts";
 import {
   aboveHooks,
   type Belongings,
   isAnyMarked,
   keysOf,
-  marksOf,
+  markersOf,
   mayBeRetried,
   readBelongings,
   stepEnded,
@@ -84,14 +84,14 @@ export function hidingWrites(task: StoredTask): Write[] {
   if (isBeingRemoved(task)) return [];
   const state = currentState(task.spec, task.state);
   const { attempt, at } = state;
-  const mark = progressWrite(task.id, {
+  const progress = progressWrite(task.id, {
     percent: 0,
     silent: 1,
     attempt,
     at,
     removing: task.stateRevision,
   });
-  return state.state === "failed" ? [mark, del(failedEntry(task.spec, state).key)] : [mark];
+  return state.state === "failed" ? [progress, del(failedEntry(task.spec, state).key)] : [progress];
 }
 
 /** The removal of an ended top-level workflow that a caller asks for, with further writes. */
@@ -200,7 +200,7 @@ async function* keysInOrder(store: Store, id: string): AsyncGenerator<readonly s
   }
   for (const parent of parents.reverse()) {
     yield* storedSteps(source, parent.id);
-    yield [...marksOf(parent.id), ...parent.keys];
+    yield [...markersOf(parent.id), ...parent.keys];
   }
   yield* storedSteps(source, id);
   yield [bellKey(id)];

@@ -5,8 +5,8 @@
 import { decodeJson } from "../../base/values/json.ts";
 import { del, put, type Write } from "../../store/part.ts";
 import { overKey } from "../keys/step-keys.ts";
-import { WITH_STEPS } from "../records/form.ts";
 import { COMMON, checked, type RecordOf } from "../records/record-members.ts";
+import { WITH_STEPS } from "../records/task-format.ts";
 
 const OVER = {
   /** When the task ended. */

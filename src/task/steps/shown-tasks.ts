@@ -30,7 +30,7 @@ import {
 } from "./stream-records.ts";
 
 /** Makes a read of the store, and may repeat it while the store is unavailable. */
-export type PatientRead = <T>(read: (store: Store) => Promise<T>) => Promise<T>;
+export type RetryingRead = <T>(read: (store: Store) => Promise<T>) => Promise<T>;
 
 interface Link {
   readonly parent: ShownTask;
@@ -114,22 +114,22 @@ export class ShownTask {
    * Reads what is stale, here and below, and adds those tasks to `read`. Returns whether a task was
    * found to be missing.
    */
-  async refresh(patiently: PatientRead, read: Set<ShownTask> = new Set()): Promise<boolean> {
+  async refresh(withRetry: RetryingRead, read: Set<ShownTask> = new Set()): Promise<boolean> {
     let isMissing = false;
     do {
       if (this.#isStale) {
-        await this.#read(patiently);
+        await this.#read(withRetry);
         read.add(this);
       }
       const links = [...this.#staleLinks];
       this.#staleLinks.clear();
       const found = await mapConcurrent(links, async (id) =>
-        this.children.get(id)?.refresh(patiently, read),
+        this.children.get(id)?.refresh(withRetry, read),
       );
       const missing = links.filter((_, index) => found[index]);
       if (missing.length === 0) break;
       isMissing = true;
-      this.#isStale = await this.#mayHaveRemoved(patiently, missing);
+      this.#isStale = await this.#mayHaveRemoved(withRetry, missing);
     } while (this.#isStale);
     return isMissing || !this.task;
   }
@@ -206,25 +206,25 @@ export class ShownTask {
    * Whether a task that is missing below these links may have been removed, rather than not be
    * created yet. The parts of a child are listed in its link before any task below that is removed.
    */
-  async #mayHaveRemoved(patiently: PatientRead, links: readonly string[]): Promise<boolean> {
+  async #mayHaveRemoved(withRetry: RetryingRead, links: readonly string[]): Promise<boolean> {
     const headKey = streamHeadKey(this.prefix ?? "");
     const changes = await mapConcurrent(links, async (id) => {
-      const entry = await patiently((store) => store.get(headKey + id));
+      const entry = await withRetry((store) => store.get(headKey + id));
       return entry?.modRevision !== this.streams?.records.get(id)?.modRevision;
     });
-    const task = await this.#find(patiently);
+    const task = await this.#find(withRetry);
     if (!task?.state || task.createRevision !== this.task?.createRevision) return true;
     const isGone = (id: string) => isForgotten(task.spec, this.link(id).child ?? "");
     return changes.includes(true) || isFinal(task.state.state) || links.some(isGone);
   }
 
-  async #read(patiently: PatientRead): Promise<void> {
+  async #read(withRetry: RetryingRead): Promise<void> {
     this.#isStale = false;
-    const before = this.task ?? (await this.#find(patiently));
+    const before = this.task ?? (await this.#find(withRetry));
     const prefix = before && streamsPrefix(this.id, before.createRevision);
-    const streams = prefix === undefined ? undefined : await this.#readStreams(patiently, prefix);
+    const streams = prefix === undefined ? undefined : await this.#readStreams(withRetry, prefix);
     // Streams are deleted after their task. So they were whole if the task is still there.
-    const after = streams?.head || this.task ? await this.#find(patiently) : before;
+    const after = streams?.head || this.task ? await this.#find(withRetry) : before;
     this.task = after?.createRevision === before?.createRevision ? after : undefined;
     this.streams = this.task && streams;
     this.isComplete =
@@ -246,13 +246,13 @@ export class ShownTask {
     for (const id of this.resets.keys()) if (!this.children.has(id)) this.resets.delete(id);
   }
 
-  async #readStreams(patiently: PatientRead, prefix: string): Promise<StoredStreams> {
-    const streams = await patiently((store) => readStreams(store, prefix));
+  async #readStreams(withRetry: RetryingRead, prefix: string): Promise<StoredStreams> {
+    const streams = await withRetry((store) => readStreams(store, prefix));
     const isNew = ([id, { child, reset }]: [string, StreamPartRecord]) =>
       child !== undefined && reset !== undefined && !this.resets.has(id);
     if (![...streams.parts].some(isNew)) return streams;
     const range = streamEntriesRange(prefix, LINKS);
-    for (const { key, modRevision } of (await patiently((store) => listAll(store, range)))
+    for (const { key, modRevision } of (await withRetry((store) => listAll(store, range)))
       .entries) {
       const { offset, part } = parseStreamEntryKey(key);
       if (streams.parts.get(part)?.reset === offset) this.resets.set(part, modRevision);
@@ -261,8 +261,8 @@ export class ShownTask {
   }
 
   /** Another task may have the id of a step, and must not be shown. */
-  async #find(patiently: PatientRead): Promise<StoredTask | undefined> {
-    const { task } = await patiently((store) => readRecords(store, this.id));
+  async #find(withRetry: RetryingRead): Promise<StoredTask | undefined> {
+    const { task } = await withRetry((store) => readRecords(store, this.id));
     if (!task || !this.#above) return task;
     const parent = this.#above.parent.task;
     const isStep = parent && task.spec.parent?.id === parent.id;

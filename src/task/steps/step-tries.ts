@@ -1,5 +1,5 @@
 /** The tries of a step's function, as its record keeps them. */
-import { briefFailure, shownFailure } from "../failure.ts";
+import { failureSummary, shownFailure } from "../failure.ts";
 import { type AttemptView, dateOf } from "../read/view.ts";
 import type { FailedTry, StepRecord } from "./step-record.ts";
 
@@ -18,7 +18,7 @@ export function failedTriesIn(record: Partial<StepRecord>): readonly FailedTry[]
   const { failedTries, failure, error = failure, tries, at = 0, since = at, until } = record;
   if (failedTries) return failedTries;
   if (!error || !tries) return [];
-  return [{ attempt: tries, since, at, ...(until && { until }), error: briefFailure(error) }];
+  return [{ attempt: tries, since, at, ...(until && { until }), error: failureSummary(error) }];
 }
 
 /** Adds a failed try, and drops an old one if there are too many. */
@@ -28,7 +28,7 @@ export function withFailedTry(
 ): FailedTry[] {
   const all = [
     ...before,
-    { ...failed, attempt: nextNumber(before), error: briefFailure(failed.error) },
+    { ...failed, attempt: nextNumber(before), error: failureSummary(failed.error) },
   ];
   return all.length > KEPT ? all.toSpliced(1, 1) : all;
 }

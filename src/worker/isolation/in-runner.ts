@@ -1,11 +1,11 @@
 import { NotInRunnerError } from "./isolation-errors.ts";
 
 /** Shared by all copies of the package. */
-const MARK = Symbol.for("etask.runner");
+const MARKER = Symbol.for("etask.runner");
 
 /** Marks this thread or process as a runner. */
 export function markRunner(): void {
-  Object.defineProperty(globalThis, MARK, { value: true });
+  Object.defineProperty(globalThis, MARKER, { value: true });
 }
 
 /**
@@ -15,7 +15,7 @@ export function markRunner(): void {
  * @throws NotInRunnerError (`NOT_IN_RUNNER`) in a runner.
  */
 export function refuseInRunner(): void {
-  if (!(MARK in globalThis)) return;
+  if (!(MARKER in globalThis)) return;
   throw new NotInRunnerError(
     "A worker cannot be started in an isolated runner. The runner loads the module that defines " +
       "the task, so move the code that starts workers to another module.",

@@ -181,7 +181,7 @@ export class DryHost implements StepsHost {
 
   /** The engine waits, because I/O of the handler may yet end a divergence. */
   #holdDivergence(): void {
-    this.restartTimeout(findDivergence(this.workflow)?.patienceMs);
+    this.restartTimeout(findDivergence(this.workflow)?.timeoutMs);
     this.#onIdle();
   }
 

@@ -30,10 +30,10 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** The members of an attempt that record whether it has begun. */
 export interface OnceRun
-  extends Pick<StepsRun, "attempt" | "spec" | "signal" | "aborted" | "marks" | "lose"> {
+  extends Pick<StepsRun, "attempt" | "spec" | "signal" | "aborted" | "tracksWrite" | "lose"> {
   readonly workflow: Workflow | undefined;
   readonly agentCalls: { readonly facts: { readonly agent: string } | undefined } | undefined;
-  readonly marked: Promise<void> | undefined;
+  readonly stateWritten: Promise<void> | undefined;
   readonly isSpent: boolean;
   hasBegun: boolean;
 }
@@ -44,14 +44,14 @@ export interface OnceRun
  * @throws the reason of the attempt's signal if it must stop, or has lost its task.
  */
 export async function markBegun(run: OnceRun, deps: AttemptRunDeps): Promise<void> {
-  await run.marked;
-  if (!run.attempt.state.began && !run.aborted) await run.marks(marked(run, deps));
+  await run.stateWritten;
+  if (!run.attempt.state.began && !run.aborted) await run.tracksWrite(writeBegun(run, deps));
   if (!run.attempt.state.began && !run.aborted) run.lose("start");
   run.signal.throwIfAborted();
   run.hasBegun = true;
 }
 
-async function marked(
+async function writeBegun(
   { attempt, spec }: OnceRun,
   { store, runtime, giveUp, leaseTtlMs = 1 }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {

@@ -103,10 +103,10 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   hasBegun: boolean;
   /** Its handler only waits until an agent is back. */
   isAtRest = false;
-  /** Resolves when no write of the task's state is under way; see {@link marks}. */
-  marked: Promise<void> | undefined;
+  /** Resolves when no write of the task's state is under way; see {@link tracksWrite}. */
+  stateWritten: Promise<void> | undefined;
   /** Such a write has had no answer, so a refused outcome does not prove that the task is lost. */
-  isMarkInDoubt = false;
+  isWriteInDoubt = false;
   readonly #deps: AttemptRunDeps;
   readonly #events: AttemptRunEvents;
   readonly #abort = new AttemptAbort();
@@ -207,7 +207,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.stepsRead = undefined;
     await Promise.all([
       journal.load(begun),
-      state.logged && hasSteps(state) && journal.patiently(() => this.output.recall()),
+      state.logged && hasSteps(state) && journal.withRetry(() => this.output.recall()),
     ]);
   }
 
@@ -277,14 +277,14 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * The task's state is being rewritten; `done` resolves to the attempt as it is after that, or to
    * `undefined` if the write was refused. Resolves when {@link attempt} is up to date.
    */
-  marks(done: Promise<Attempt | undefined>): Promise<void> {
-    const marking = async () => {
+  tracksWrite(done: Promise<Attempt | undefined>): Promise<void> {
+    const writing = async () => {
       this.attempt = (await done) ?? this.attempt;
     };
-    this.marked = marking().catch(() => {
-      this.isMarkInDoubt = true;
+    this.stateWritten = writing().catch(() => {
+      this.isWriteInDoubt = true;
     });
-    return this.marked;
+    return this.stateWritten;
   }
 
   /**
@@ -317,7 +317,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   async lostBy(attempt: Attempt): Promise<boolean> {
-    await this.marked;
+    await this.stateWritten;
     return this.attempt === attempt;
   }
 
@@ -362,7 +362,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     if (workflow) this.#abandon(workflow);
     if (workflow?.loop.isWorking) this.abort("cancelled");
     const kept = await steps.close(outcome);
-    await this.marked;
+    await this.stateWritten;
     this.stepsEnded = steps.journal.areTasksOver;
     this.#keeps = kept.length > 0;
     const hasFailed = !["asleep", "released", "succeeded"].includes(outcome.kind);

@@ -20,7 +20,7 @@ import type { Isolation, ReservedRunner } from "../isolation/isolation.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { unlessInterrupted } from "../steps/interrupted.ts";
 import { readOut } from "../steps/map/map-results.ts";
-import { isTerminated, possibleMarks } from "../steps/no-undo-check.ts";
+import { isTerminated, possibleMarkers } from "../steps/no-undo-check.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
 import { markBegun } from "./at-most-once.ts";
@@ -98,7 +98,7 @@ export async function runStages(
     if (isStopped) return { kind: "released" };
     const refused = refusedStart(run, spec, deps);
     if (refused) return refused;
-    const isLate = needsBeginMark(run, task, runner) && !(await markBegunInTime(run, deps));
+    const isLate = needsBeginMarker(run, task, runner) && !(await markBegunInTime(run, deps));
     if (isLate || run.reservation?.begin() === false) return { kind: "released" };
     if (!middlewareContext) armLimits(run, deps);
     const context = middlewareContext ?? new AttemptContext(run, spec, deps);
@@ -144,7 +144,7 @@ function requireTask({ task }: AttemptRun, { name }: SpecRecord): RegisteredTask
 /** The store refuses to take any other task below one that has ended. */
 function mayBeMarked({ attempt }: AttemptRun, spec: SpecRecord): boolean {
   const isUnguarded = spec.hookOf !== undefined || isUndoing(attempt.state);
-  return isUnguarded && possibleMarks(spec).length > 0;
+  return isUnguarded && possibleMarkers(spec).length > 0;
 }
 
 /** Whether the steps of earlier attempts must be read before the handler is called. */
@@ -168,7 +168,7 @@ function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outc
  * Whether the store must record the begin of an `atMostOnce` task before its handler is called. A
  * task that calls an agent begins when the agent accepts the call, unless it runs in a runner.
  */
-function needsBeginMark(run: AttemptRun, task: RegisteredTask, runner: Runner): boolean {
+function needsBeginMarker(run: AttemptRun, task: RegisteredTask, runner: Runner): boolean {
   return run.isAtMostOnce && (runner !== undefined || !task.callsAgent);
 }
 

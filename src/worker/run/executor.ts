@@ -36,7 +36,7 @@ import { publish } from "../../base/events/events.ts";
 import { isStoryFollowed } from "../../base/events/story.ts";
 import type { Interruption } from "../../base/process/interruption.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
-import { isBudget } from "../../broker/limits/budget-book.ts";
+import { isBudget } from "../../broker/limits/budget-cache.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { EpochStore } from "../../store/epoch-store.ts";
@@ -68,11 +68,11 @@ import { AttemptRun } from "./attempt-run.ts";
 import { readSpec, readStepsBesideSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
 import { tellStart } from "./attempt-story.ts";
+import { awakeTimeoutOf, playsCanvas } from "./awake-timeout.ts";
 import { definedSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { KeyWaits } from "./key-waits.ts";
 import { storeForSteps } from "./missing-key.ts";
 import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
-import { patienceOf, playsCanvas } from "./patience.ts";
 import { keepLateEnd } from "./program-end.ts";
 import { withDeployBackoff } from "./rolling-deploy.ts";
 import { Suspicion } from "./strays.ts";
@@ -297,7 +297,7 @@ export class Executor {
     return new AttemptSteps(worker, run, {
       store: storeForSteps(run, this.#deps, this.keyWaits),
       isStrict: (replayOptionOf(run.task).replay ?? this.#deps.replay) === "strict",
-      patienceMs: patienceOf(run, this.#deps),
+      awakeTimeoutMs: awakeTimeoutOf(run, this.#deps),
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
       wake: (awakeMs) => void this.abandonedHandlers.wake(run.attempt, awakeMs),
       verdict: (end, tries, retry, isUndo = false) =>

@@ -23,7 +23,7 @@ export async function lateReturn(
   if (!spec.parent || !attempt.state.undo) return undefined;
   const above = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), overKey(id)]);
   const [own, ...others] = await mapConcurrent([taskKey(spec.id, "cancel"), ...above], (key) =>
-    journal.patiently(() => store.get(key)),
+    journal.withRetry(() => store.get(key)),
   );
   if (!own && !others.some(Boolean)) return undefined;
   const cancelRequest = own && readOr(own, decodeCancel);

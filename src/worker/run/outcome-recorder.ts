@@ -19,11 +19,11 @@ import {
   endAttempt,
 } from "../../broker/moves/finish.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
-import type { ParentSeen } from "../../broker/moves/parent-news.ts";
+import type { ParentSeen } from "../../broker/moves/parent-update.ts";
 import { Parents } from "../../broker/moves/parents.ts";
 import { endPreemption, freePermits, permitsIn } from "../../broker/moves/permits.ts";
 import { givesBack } from "../../broker/moves/take.ts";
-import { zombieKey, zombieWrites } from "../../broker/moves/zombie-marks.ts";
+import { zombieKey, zombieWrites } from "../../broker/moves/zombie-markers.ts";
 import { sweepUnkept } from "../../broker/sweep-entries.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -44,14 +44,14 @@ import { bellKey } from "../../task/keys/step-keys.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
 import { hasSteps, hasYielded, isDeferred, loopRound } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
 import { toRunning } from "../../task/records/next-state.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { isRoutinePause } from "../../task/steps/paused.ts";
 import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
-import type { StepNews } from "../steps/step-news.ts";
+import type { StepNotifier } from "../steps/step-notifier.ts";
 import type { RetryHandoff } from "../take/arbiter/retry-handoff.ts";
 import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
@@ -77,9 +77,9 @@ export interface OutcomeRecorderDeps extends StartOverDeps {
   readonly takenBatches: TakenBatches;
   readonly settings: QueueSettingsView;
   /** `undefined`: no statistics are kept. */
-  readonly book: MinuteStatistics | undefined;
+  readonly statistics: MinuteStatistics | undefined;
   readonly recent: RecentOutcomes | undefined;
-  readonly news: StepNews;
+  readonly notifier: StepNotifier;
   readonly retries: Pick<RetryHandoff, "ending">;
   /** Commits the ends of tasks, and takes the tasks that become ready as a result. */
   next(): Pick<NextTaker, "commit" | "passPermit">;
@@ -120,7 +120,7 @@ export class OutcomeRecorder {
     const decided = stays ? given : withProgramExit(run, onlyOnce(run, asBegun(run, given)));
     const closing = run.close(decided);
     const writes = Array.isArray(closing) ? closing : await closing;
-    if (run.marked) await run.marked;
+    if (run.stateWritten) await run.stateWritten;
     if (stays) return this.#handOver(run, writes, []);
     const paying = run.reservation?.settle(decided);
     const paid = paying && (await paying);
@@ -190,7 +190,7 @@ export class OutcomeRecorder {
     const { parent } = attempt.ready;
     if (!parent || outcome.kind !== "succeeded") return end();
     const ended = this.parents.exclusively(parent.id, attempt.id, end);
-    this.#deps.news.succeeds(taskKey(attempt.id, "state"), ended);
+    this.#deps.notifier.succeeds(taskKey(attempt.id, "state"), ended);
     return ended;
   }
 
@@ -212,7 +212,7 @@ export class OutcomeRecorder {
       run.ended?.({ outcome: "released" });
       return { ...attempt, accepted };
     }
-    if (!run.isMarkInDoubt) this.#freeLater(run, permitsIn(run.attempt.state));
+    if (!run.isWriteInDoubt) this.#freeLater(run, permitsIn(run.attempt.state));
     releaseReservation(run, undefined);
     return false;
   }
@@ -223,11 +223,11 @@ export class OutcomeRecorder {
     if (ended && run.spec?.hookOf) this.#noteHooked(run.spec.hookOf.id);
     if (ended?.parent) this.#noteParent(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
-    const mayHaveMark = (facts.leavesPermits || !ended) && markOf(run) !== undefined;
+    const mayHaveMarker = (facts.leavesPermits || !ended) && markerOf(run) !== undefined;
     // If the task may still run under this worker, a rescuer must find it under `hand/`.
-    if (ended || !run.isMarkInDoubt) {
+    if (ended || !run.isWriteInDoubt) {
       const hand = attempt.state.hand as number;
-      if (left.length > 0 || mayHaveMark) this.#freeLater(run, left);
+      if (left.length > 0 || mayHaveMarker) this.#freeLater(run, left);
       else this.#tidy(takenBatches.ended(hand, attempt.id, ended !== undefined));
     }
     releaseReservation(run, ended && outcome);
@@ -247,8 +247,8 @@ export class OutcomeRecorder {
   #noteParent({ attempt: { id, ready } }: AttemptRun, { kind }: Outcome, parent: ParentSeen): void {
     this.#stepsEnded.note(id, parent, kind === "succeeded");
     if (isDeferred(parent.state)) this.#deps.deferredRuns.note(parent.id);
-    this.#deps.news.wrote(taskKey(id, "state"));
-    if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.news.wrote(bellKey(parent.id));
+    this.#deps.notifier.wrote(taskKey(id, "state"));
+    if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.notifier.wrote(bellKey(parent.id));
   }
 
   #publishOutcome(
@@ -257,7 +257,7 @@ export class OutcomeRecorder {
     endedAt: number,
   ): void {
     const { attempt, spec, ended } = run;
-    const { worker, book } = this.#deps;
+    const { worker, statistics } = this.#deps;
     const { id, ready, state, position } = attempt;
     const { takenAt = 0 } = state;
     const ranMs = Math.max(0, endedAt - takenAt);
@@ -268,7 +268,7 @@ export class OutcomeRecorder {
     const [{ name }, { queue }] = [ready, position];
     const failure = "error" in outcome ? outcome.error : undefined;
     const times = { ranMs, lastedMs: lastedMs(run, ending, endedAt), ...waited };
-    book?.note({ name, queue, failure, ...times }, ending);
+    statistics?.note({ name, queue, failure, ...times }, ending);
     const routine = isRoutine(outcome, endedAt - (state.pausedAt ?? endedAt));
     const end = routine ? undefined : successOrFailure(outcome);
     if (end) this.#deps.recent?.note(spec ?? ready, run.agentCalls?.facts?.agent, end, endedAt);
@@ -329,9 +329,9 @@ export class OutcomeRecorder {
         await untilAnswered(() => endPreemption(store, its, left), runtime, giveUp);
       }
       await handlerDone;
-      const mark = markOf(run);
-      if (mark !== undefined) {
-        const part = { guards: [], writes: [del(mark)] };
+      const marker = markerOf(run);
+      if (marker !== undefined) {
+        const part = { guards: [], writes: [del(marker)] };
         await untilAnswered(() => store.commit([part]), runtime, giveUp);
       }
       await untilAnswered(() => freePermits(store, its, left), runtime, giveUp, mayPass);
@@ -349,8 +349,8 @@ export class OutcomeRecorder {
 
   #facts(run: AttemptRun, also: readonly Write[]): FinishFacts {
     const { spec, task, specBytes, cancelRequest, attempt } = run;
-    const mark = run.handlerEnded ? [] : zombieWrites(spec ?? attempt.ready, attempt.state);
-    const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length + mark.length > 0;
+    const marker = run.handlerEnded ? [] : zombieWrites(spec ?? attempt.ready, attempt.state);
+    const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length + marker.length > 0;
     const hand = leavesPermits ? [] : this.#deps.takenBatches.ending(attempt.state.hand as number);
     return {
       at: this.#deps.runtime.clock.now(),
@@ -364,7 +364,7 @@ export class OutcomeRecorder {
       stepsEnded: run.stepsEnded,
       leavesPermits,
       acknowledge: cancelRequest !== undefined,
-      also: also.length + mark.length === 0 ? hand : [...also, ...mark, ...hand],
+      also: also.length + marker.length === 0 ? hand : [...also, ...marker, ...hand],
     };
   }
 
@@ -470,7 +470,7 @@ async function handOver(
   const attempt = run.ending();
   const task = indexedTask(attempt, run.spec);
   // A first step would have to move the task to another batch. The replay finds it again.
-  if (formOf(task, attempt.state) !== formOf(task, run.attempt.state)) return run.attempt;
+  if (formatOf(task, attempt.state) !== formatOf(task, run.attempt.state)) return run.attempt;
   const witness = taskKey(attempt.id, "state");
   const state = toRunning(attempt.state, runtime.clock.now());
   const part = {
@@ -487,6 +487,6 @@ function hasPayload(outcome: Outcome): boolean {
   return outcome.kind === "succeeded" || (outcome.kind === "snoozed" && !!outcome.again);
 }
 
-function markOf({ spec, attempt }: AttemptRun): string | undefined {
+function markerOf({ spec, attempt }: AttemptRun): string | undefined {
   return zombieKey(spec ?? attempt.ready, attempt.state);
 }

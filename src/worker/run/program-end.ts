@@ -19,7 +19,7 @@ import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** How long the write of a late end waits for the store. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** Notes the exit of a stopped program, if that is what the handler has thrown. */
 export function noteExit(run: AttemptRun, thrown: unknown): void {
@@ -43,7 +43,7 @@ export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promis
   // The worker may have stopped meanwhile, so neither its store nor its `giveUp` will do.
   const store = encodingStore(deps.lastingStore ?? deps.store, deps.coder);
   const giveUp = new AbortController();
-  const cancel = deps.runtime.clock.after(PATIENCE_MS, () => giveUp.abort());
+  const cancel = deps.runtime.clock.after(TIMEOUT_MS, () => giveUp.abort());
   const lasting = { ...deps, store, giveUp: giveUp.signal };
   try {
     if (hasResult) await keepLateResult(run, outcome.result, lasting);

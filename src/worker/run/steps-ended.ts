@@ -12,7 +12,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import type { ParentSeen } from "../../broker/moves/parent-news.ts";
+import type { ParentSeen } from "../../broker/moves/parent-update.ts";
 import { keyUnchanged } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { clampPercent, progressWrite, STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";

@@ -15,9 +15,9 @@ import { checkAgainMs } from "../steps/kinds/function.ts";
 import { type OpenUndo, openUndos } from "../steps/kinds/turn-undos.ts";
 
 /** Outlasts a lost connection to a database. The chat's next turn waits meanwhile. */
-const ANSWER_PATIENCE_MS = 3_000;
+const ANSWER_TIMEOUT_MS = 3_000;
 /** Longer, because the failure of the app's own undo needs a person. */
-const UNDO_PATIENCE_MS = 30_000;
+const UNDO_TIMEOUT_MS = 30_000;
 /** A replay that takes longer is abandoned. It may wait a minute for a branch's I/O. */
 const HANG_MS = 90_000;
 const DELAY_MS_MIN = 1_000;
@@ -46,13 +46,13 @@ export async function replayTurn(
   const thrown = end?.thrown;
   if (thrown && host.aborted) return judge(thrown.error);
   // Other branches may go on, but the replay would wait up to a minute for one that has ended.
-  const bound = { ms: ANSWER_PATIENCE_MS, clock: host.runtime.clock };
+  const bound = { ms: ANSWER_TIMEOUT_MS, clock: host.runtime.clock };
   await (needsOwnUndo() ? undos.finishReplay() : within(undos.finishReplay(), bound));
   if (flow.isClosed) return { kind: "released" };
   undos.endReplay();
   const mayRecover = thrown ? !hintsOf(thrown.error).final : needsOwnUndo();
-  const patienceMs = needsOwnUndo() ? UNDO_PATIENCE_MS : ANSWER_PATIENCE_MS;
-  const later = end && mayRecover && (await replayLater(flow, missing(), patienceMs));
+  const timeoutMs = needsOwnUndo() ? UNDO_TIMEOUT_MS : ANSWER_TIMEOUT_MS;
+  const later = end && mayRecover && (await replayLater(flow, missing(), timeoutMs));
   if (later) return later;
   const failure = thrown ? failureOf(thrown.error) : NOT_REACHED;
   for (const undo of missing()) if (undo.savesAnswer) await giveUp(flow, undo, failure);
@@ -72,13 +72,13 @@ export async function giveUpFailedSaves(flow: Workflow): Promise<boolean> {
 async function replayLater(
   flow: Workflow,
   missing: readonly OpenUndo[],
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<Outcome | undefined> {
   const undo = missing.find(({ record }) => !record.done);
   if (!undo) return undefined;
   const now = flow.host.runtime.clock.now();
   const { firstAt = now, at: _at, fence: _fence, generation: _old, ...facts } = undo.record;
-  if (now - firstAt >= patienceMs) return undefined;
+  if (now - firstAt >= timeoutMs) return undefined;
   if (undo.record.firstAt === undefined) {
     await flow.journal.write(attachedKey(undo.key, "undo"), { ...facts, firstAt });
   }

@@ -33,7 +33,7 @@ export async function undoAttempt(
   const { store, attempt, spec, runtime } = host;
   const { at, cancel, error, reason = "error" } = spec.ending as EndingRecord;
   // The Beat deletes this key when all of the workflow's tasks have ended.
-  const hasOpenTasks = () => journal.patiently(() => store.get(overKey(attempt.id)));
+  const hasOpenTasks = () => journal.withRetry(() => store.get(overKey(attempt.id)));
   if (!journal.areTasksOver && (await hasOpenTasks())) {
     const delayMs = checkAgainMs(runtime.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };

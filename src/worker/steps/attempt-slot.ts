@@ -1,7 +1,7 @@
 /**
  * A handler that is waiting for steps may still have a branch doing I/O, so it releases its slot
- * but stays in memory ("rests"). After `patienceMs` without activity, the task goes to sleep. If a
- * branch continues after that, the task is woken with a larger `patienceMs`.
+ * but stays in memory ("rests"). After `awakeTimeoutMs` without activity, the task goes to sleep.
+ * If a branch continues after that, the task is woken with a larger `awakeTimeoutMs`.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { CancelTimer } from "../../base/time/clock.ts";
@@ -21,7 +21,7 @@ const READ_MS = 500;
 /** With too many steps to watch, completions within this window share one read. */
 const TOGETHER_MS = 20;
 const TIMER_MS_MAX = 86_400_000;
-/** Margin added to `patienceMs` when a branch continues after its task went to sleep. */
+/** Margin added to `awakeTimeoutMs` when a branch continues after its task went to sleep. */
 const SLACK_MS = 1_000;
 /** A wait is written for readers once it has lasted this long, unless it ends as soon again. */
 const SHOWN_AFTER_MS = 1_000;
@@ -56,30 +56,30 @@ export class AttemptSlot implements HostSlot {
   restMs(idleMs: number): number {
     if (this.#isEvicted || this.#run.aborted) return 0;
     const inTest = this.#deps.rehearsal?.awakeMs(this.#owner.workflow?.steps.size ?? 0) ?? 0;
-    const leftMs = Math.max(inTest, this.#owner.options.patienceMs) - idleMs;
+    const leftMs = Math.max(inTest, this.#owner.options.awakeTimeoutMs) - idleMs;
     return Math.max(leftMs, this.#owner.rehearsed?.call.doesIo ? 1 : 0);
   }
 
   async wait({ waits, ms, rests, wakeup }: Pause): Promise<boolean> {
     const { clock } = this.#deps.runtime;
     const until = clock.monotonic() + ms;
-    const notifyMs = await this.#owner.journal.patiently(() => this.#progress.awake(this.#steps));
+    const notifyMs = await this.#owner.journal.withRetry(() => this.#progress.awake(this.#steps));
     const showMs = this.#note(rests ? waits.awake : undefined);
     const keys = [...waits.tasks.keys()].map((id) => taskKey(id, "state"));
     if (waits.needsBell) keys.push(bellKey(this.#run.attempt.id));
     const watches = waits.tasks.size <= TASKS_MAX;
-    let hasNews = false;
+    let isDirty = false;
     const timers: CancelTimer[] = [];
     const hear = () => {
-      hasNews = true;
+      isDirty = true;
       wakeup.wake();
     };
     // Each read fetches all open steps, so wait briefly to collect several completions.
     const listenSoon = () => {
-      if (!hasNews) timers.push(clock.after(TOGETHER_MS, hear));
-      hasNews = true;
+      if (!isDirty) timers.push(clock.after(TOGETHER_MS, hear));
+      isDirty = true;
     };
-    const unsubscribe = this.#deps.news.listen(
+    const unsubscribe = this.#deps.notifier.listen(
       keys,
       watches ? waits.seenAt : undefined,
       watches ? hear : listenSoon,
@@ -90,7 +90,7 @@ export class AttemptSlot implements HostSlot {
     await wakeup.waitFor(leftMs, clock, this.#deps.giveUp);
     for (const cancel of timers) cancel();
     unsubscribe();
-    return hasNews;
+    return isDirty;
   }
 
   /** Notes the current wait, and takes back an earlier one. Returns when to show it. */
@@ -124,12 +124,12 @@ export class AttemptSlot implements HostSlot {
   }
 
   beforeSleep(): Promise<{ readonly share?: number }> {
-    return this.#owner.journal.patiently(() => this.#progress.asleep(this.#steps));
+    return this.#owner.journal.withRetry(() => this.#progress.asleep(this.#steps));
   }
 
   onLateActivity(idleMs: number): void {
     if (!this.#isLeftBehind)
-      this.#owner.options.wake(2 * Math.max(idleMs, this.#owner.options.patienceMs) + SLACK_MS);
+      this.#owner.options.wake(2 * Math.max(idleMs, this.#owner.options.awakeTimeoutMs) + SLACK_MS);
     this.#isLeftBehind = true;
   }
 

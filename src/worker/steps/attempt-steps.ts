@@ -91,7 +91,7 @@ export class AttemptSteps implements StepsHost {
     if (budgets.length === 0) return undefined;
     // The worker's view may lack a pause or a lower number that was confirmed a moment ago.
     const refresh = async ({ name }: { readonly name: string }) => {
-      const entry = await this.journal.patiently(() => store.get(limitKey(name)));
+      const entry = await this.journal.withRetry(() => store.get(limitKey(name)));
       if (entry) permits.note(new Map([[entry.key, entry]]), entry.modRevision);
     };
     return {
@@ -203,7 +203,7 @@ export class AttemptSteps implements StepsHost {
   }
 
   ownSuccess(key: string): StateSeen | undefined {
-    return this.#deps.news.successAt(key);
+    return this.#deps.notifier.successAt(key);
   }
 
   delivers(): void {

@@ -15,7 +15,7 @@ import { decodeState } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 
 /** The ids at which a mark may apply to this task. A hook stands where its failed task does. */
-export function possibleMarks({ id, parent, hookOf }: SpecRecord): string[] {
+export function possibleMarkers({ id, parent, hookOf }: SpecRecord): string[] {
   const names = (hookOf?.id ?? (parent ? id : "")).split("/");
   return names.slice(1).map((_, index) => names.slice(0, index + 1).join("/"));
 }
@@ -27,7 +27,7 @@ export function isTerminated(
   spec: SpecRecord,
 ): Promise<boolean> {
   const check = async () => {
-    await mapConcurrent(possibleMarks(spec), (id) => terminateBelow(store, runtime.clock, id));
+    await mapConcurrent(possibleMarkers(spec), (id) => terminateBelow(store, runtime.clock, id));
     const entry = await store.get(taskKey(spec.id, "state"));
     const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
     const own = attempt.state;

@@ -2,9 +2,9 @@
  * Commits the writes of a workflow under its attempt's fence.
  *
  * The first write also notes in the task's state that there are steps. This may change the form of
- * the task (`task/records/form.ts`): it moves into a batch of its own, which only workers that know
- * steps rescue. It also moves the attempt's fence, so other writes wait for it, or are repeated.
- * The same happens for the first step that has an undo.
+ * the task (`task/records/task-format.ts`): it moves into a batch of its own, which only workers
+ * that know steps rescue. It also moves the attempt's fence, so other writes wait for it, or are
+ * repeated. The same happens for the first step that has an undo.
  *
  * The worker learns of a cancel by a watch, which may be late. So each record is also guarded by
  * the absence of a cancel. If that guard fails, the record is written without it, and the cancel is
@@ -31,9 +31,9 @@ import { overKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasSteps, UNDO } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
-import { formOf } from "../../task/records/form.ts";
 import { toRunning } from "../../task/records/next-state.ts";
 import type { InFlightRecord, SpecRecord } from "../../task/records/records.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
 import type { HostCommits, NewTask, Started } from "./engine/host.ts";
 import type { StepsRun, StepsWorker } from "./steps-run.ts";
@@ -155,7 +155,7 @@ export class StepCommits implements HostCommits {
       return (await this.#run.lostBy(attempt)) ? undefined : this.#held(part, send);
     }
     const marked = this.#mark(attempt, held, send);
-    this.#marking = this.#run.marks(marked).then(() => {
+    this.#marking = this.#run.tracksWrite(marked).then(() => {
       this.#marking = undefined;
     });
     await this.#marking;
@@ -172,16 +172,16 @@ export class StepCommits implements HostCommits {
     const spec = this.#run.spec as SpecRecord;
     const undo = this.#hasUndo && { undo: UNDO.declared };
     const marked = attemptWith(attempt, { ...withSteps(attempt), ...undo }).state;
-    const [before, form] = [formOf(spec, attempt.state), formOf(spec, marked)];
-    const moves = form !== before;
+    const [before, format] = [formatOf(spec, attempt.state), formatOf(spec, marked)];
+    const moves = format !== before;
     const hand = moves ? takenBatches.begin() : (attempt.state.hand as number);
     const state = toRunning(marked, marked.at, { hand });
     const taken: InFlightRecord = { queues: { [position.queue]: [id] } };
     const witness = taskKey(id, "state");
     const writes = [
       put(witness, encodeState(spec, state)),
-      ...(moves ? [put(inFlightKey(worker, hand), form.encode(taken))] : []),
-      ...(moves ? permitsMoved(attempt, state, form) : []),
+      ...(moves ? [put(inFlightKey(worker, hand), format.encode(taken))] : []),
+      ...(moves ? permitsMoved(attempt, state, format) : []),
       ...(moves ? deadlinesMoved([spec, attempt.state], [spec, marked]) : []),
       ...part.writes,
     ];

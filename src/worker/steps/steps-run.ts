@@ -26,7 +26,7 @@ import type { HostStreams, StepsDeps } from "./engine/host.ts";
 import type { AwakeWait } from "./engine/waits.ts";
 import type { InputCheck } from "./input-check.ts";
 import type { Rehearsal } from "./rehearsal.ts";
-import type { StepNews } from "./step-news.ts";
+import type { StepNotifier } from "./step-notifier.ts";
 
 /** The attempt whose handler requests steps; see `run/attempt-run.ts`. */
 export interface StepsRun {
@@ -49,7 +49,7 @@ export interface StepsRun {
   readonly streams: HostStreams | undefined;
   usesStreams(prefix: string): HostStreams;
   forgetShown(isMeant: (step: string) => boolean): Promise<void>;
-  marks(done: Promise<Attempt | undefined>): Promise<void>;
+  tracksWrite(done: Promise<Attempt | undefined>): Promise<void>;
   lostBy(attempt: Attempt): Promise<boolean>;
   stepsAt(percent: number, goesOn: boolean): boolean;
   waits(wait: AwakeWait | undefined): void;
@@ -72,7 +72,7 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly takenBatches: TakenBatches;
   readonly awake: AwakeHandlers;
   readonly inputCheck: InputCheck;
-  readonly news: StepNews;
+  readonly notifier: StepNotifier;
   readonly parents: Pick<Parents, "runsHere">;
   readonly settings: Pick<QueueSettings, "of">;
   readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;
@@ -86,7 +86,7 @@ export interface StepsOptions {
   /** The store as the engine reads it: decoded. */
   readonly store: StepsDeps["store"];
   /** How long its handler stays awake while it waits for steps and nothing changes. */
-  readonly patienceMs: number;
+  readonly awakeTimeoutMs: number;
   /** The task or its app has `replay: "strict"`. */
   readonly isStrict: boolean;
   /** A place in the queue for the next task that it starts. */

@@ -228,7 +228,7 @@ export class AttemptStreams implements HostStreams {
   }
 
   get hasNewRefusal(): boolean {
-    return this.#refusals.get(undefined)?.hasNews === true && !this.#isUndoing;
+    return this.#refusals.get(undefined)?.hasNewRefusal === true && !this.#isUndoing;
   }
 
   requireHandled(call?: RunningTry): Promise<void> | undefined {

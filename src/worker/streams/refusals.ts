@@ -26,7 +26,7 @@ function thenOfFollowed(this: Promise<unknown>, ...handlers: []): Promise<unknow
 /** The refused writes of one try of a step, or of one call of a handler. */
 export class Refusals {
   /** Whether a write was refused since the last check. */
-  hasNews = false;
+  hasNewRefusal = false;
   readonly #loose: LooseFailures;
 
   constructor(attempt?: Attempt) {
@@ -35,7 +35,7 @@ export class Refusals {
 
   /** The promise for a write that may be refused. */
   follow(write: Promise<void>): Promise<void> {
-    this.hasNews = true;
+    this.hasNewRefusal = true;
     let refusal: unknown;
     const given = write.catch((error) => {
       refusal = error;
@@ -47,7 +47,7 @@ export class Refusals {
 
   /** @throws the first refusal that nobody has handled, as a final error. */
   async requireHandled(clock: Clock): Promise<void> {
-    this.hasNews = false;
+    this.hasNewRefusal = false;
     // Node reports unhandled rejections only when no code is running.
     await nextTurn(clock);
     try {

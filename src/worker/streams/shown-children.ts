@@ -2,7 +2,7 @@
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { LINKS } from "../../task/keys/stream-keys.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
-import { type PatientRead, ShownTask } from "../../task/steps/shown-tasks.ts";
+import { type RetryingRead, ShownTask } from "../../task/steps/shown-tasks.ts";
 import type { StreamPartRecord } from "../../task/steps/stream-records.ts";
 import type { StreamLog, StreamLogDeps, StreamLogRun } from "./stream-log.ts";
 
@@ -35,11 +35,11 @@ export async function listPartsBelow(
   );
   if (links.length === 0) return;
   await log.flush();
-  const patiently: PatientRead = (read) => untilAnswered(() => read(store), runtime, giveUp);
-  const { task } = await patiently(() => readRecords(store, attempt.id));
+  const withRetry: RetryingRead = (read) => untilAnswered(() => read(store), runtime, giveUp);
+  const { task } = await withRetry(() => readRecords(store, attempt.id));
   if (!task) return;
   const own = new ShownTask(attempt.id, task);
-  await own.refresh(patiently);
+  await own.refresh(withRetry);
   for (const link of links) {
     const child = own.children.get(link.id);
     const below = child?.task && child.parts;

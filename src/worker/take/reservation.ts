@@ -68,7 +68,7 @@ export class Reservation implements SlotWaiter {
   #stopKeepingLease: (() => void) | undefined;
   /** Under a rate limit or a budget: its lead, and when it was picked and taken. */
   readonly #dated:
-    | { readonly leadMs: number; readonly pickedAt: number; takenAt: number }
+    | { readonly marginMs: number; readonly pickedAt: number; takenAt: number }
     | undefined;
   /** When the handler began, by the monotonic clock; only under a rate limit or a budget. */
   #beganAt: number | undefined;
@@ -80,7 +80,7 @@ export class Reservation implements SlotWaiter {
     this.#putBack = putBack;
     if (!hasDatedStart(entry)) return;
     const pickedAt = deps.runtime.clock.monotonic();
-    this.#dated = { leadMs: deps.permits.leads.of(entry.record), pickedAt, takenAt: pickedAt };
+    this.#dated = { marginMs: deps.permits.margins.of(entry.record), pickedAt, takenAt: pickedAt };
   }
 
   /** Whether it is still open whether this worker gets the task. */
@@ -135,10 +135,10 @@ export class Reservation implements SlotWaiter {
     const { start } = this.#attempt as Attempt;
     if (!start || !this.#dated || this.#stage !== "taken") return false;
     const { runtime, permits } = this.#deps;
-    const { leadMs, pickedAt, takenAt } = this.#dated;
+    const { marginMs, pickedAt, takenAt } = this.#dated;
     const setupMs = runtime.clock.monotonic() - takenAt;
-    permits.leads.measured(this.entry.record, {
-      leadMs,
+    permits.margins.measured(this.entry.record, {
+      marginMs,
       takeMs: takenAt - pickedAt,
       setupMs,
       batchMs: this.#batch?.waitMs,

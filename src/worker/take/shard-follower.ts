@@ -103,19 +103,19 @@ export class ShardFollower {
   #apply({ events, revision }: WatchBatch): void {
     const { runtime, changed, seen } = this.#deps;
     this.revision = revision;
-    let isNews = false;
+    let isNew = false;
     let count = 0;
     for (const event of events) {
       const matters = this.#feed.apply(event);
-      isNews ||= matters;
+      isNew ||= matters;
       if (event.type === "put") continue;
       this.#forgetHidden(event.key);
       if (matters) count += 1;
       else if (this.skipped > 0) this.skipped -= 1;
     }
     if (count > 0) this.takenByOthers = { at: runtime.clock.monotonic(), count };
-    if (isNews) seen(revision);
-    if (isNews) changed();
+    if (isNew) seen(revision);
+    if (isNew) changed();
   }
 
   /** Replaces the content of the window. Until the head has been read, the old one is in use. */

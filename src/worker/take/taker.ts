@@ -21,7 +21,7 @@ import { startedTogether } from "../../broker/moves/suspects.ts";
 import { takenTogether } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
 import { Helping, type HelpingDeps } from "./arbiter/helping.ts";
-import type { OwnMark } from "./arbiter/own-mark.ts";
+import type { OwnBusyFlag } from "./arbiter/own-busy-flag.ts";
 import { PermitAsks } from "./limits/permit-asks.ts";
 import { freeSlotsIn, fullQueues, hasSlotForIdle, isStrict } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
@@ -42,7 +42,7 @@ type Created = "batches" | "guards" | "helping" | "probation" | "strictTakes";
 
 /** Dependencies of a {@link Taker}. */
 export interface TakerDeps extends Omit<PartsDeps, Created> {
-  readonly mark: OwnMark;
+  readonly busyFlag: OwnBusyFlag;
   /** The longest delay of the event loop in the last sample of the host. */
   eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
@@ -86,7 +86,7 @@ export class Taker {
     this.next = new NextTaker({
       ...this.#deps,
       picker: this.#picker,
-      occupied: () => this.#updateMark(true),
+      occupied: () => this.#updateBusyFlag(true),
       isOpen: () => this.#isTaking && deps.settings.known,
     });
   }
@@ -144,7 +144,7 @@ export class Taker {
     if (mayTake) this.#fill(signal);
 
     this.#helping.update(mayTake);
-    this.#updateMark(this.#takes.size > takesBefore);
+    this.#updateBusyFlag(this.#takes.size > takesBefore);
     if (!settings.known) return;
 
     if (canPreempt()) this.#preemptIdleTasks();
@@ -221,15 +221,18 @@ export class Taker {
   }
 
   /** Tells the other workers whether this one has room. `isTaking`: a take has just begun. */
-  #updateMark(isTaking: boolean): void {
-    const { mark, slots, hasHeadroom } = this.#deps;
-    if (!mark.isShared || this.#helping.delaysTake) return;
+  #updateBusyFlag(isTaking: boolean): void {
+    const { busyFlag, slots, hasHeadroom } = this.#deps;
+    if (!busyFlag.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
     const takesIdle = hasHeadroom() && hasSlotForIdle(this.#deps);
     // With quick handlers, slots are filled and freed faster than a mark reaches the others.
     const isQuick = slots.takenMax > slots.capacity;
     const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
-    mark.set(mark.leavesIdleTasks(takesIdle) ? { queues, idle: 1 } : { queues }, joinsCommit);
+    busyFlag.set(
+      busyFlag.leavesIdleTasks(takesIdle) ? { queues, idle: 1 } : { queues },
+      joinsCommit,
+    );
   }
 
   /** Stops the idle tasks of this worker whose slots or permits other tasks wait for. */

@@ -10,12 +10,12 @@ import type { Clock } from "../../base/time/clock.ts";
 import { hasDatedStart, isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { Registry } from "../../task/define/registry.ts";
-import { LEAD_MS_MAX } from "./limits/start-leads.ts";
+import { MARGIN_MS_MAX } from "./limits/start-margins.ts";
 import type { Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
 
 /** A batch that waited for longer than a start can be dated ahead would be late every time. */
-const DATED_WAIT_MS_MAX = LEAD_MS_MAX / 2;
+const DATED_WAIT_MS_MAX = MARGIN_MS_MAX / 2;
 
 /** Context of {@link TaskBatches}. */
 interface TaskBatchesDeps {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { warning, withKeys } from "../../../src/diagnosis/finding.ts";
 import { defineTask, snooze, type TaskView } from "../../../src/index.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
-import { PAUSE_MARKS, pauseCauseOf, snoozesOf } from "../../../src/task/records/current.ts";
+import { PAUSE_MARKERS, pauseCauseOf, snoozesOf } from "../../../src/task/records/current.ts";
 import { diagnose } from "../../support/diagnose.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -48,7 +48,7 @@ test("facts: a failed task states its cause, and whether a retry is dangerous", 
   expect(JSON.stringify(redacted)).not.toContain("s3cret");
 });
 
-test.each(Object.values(PAUSE_MARKS))("facts: a snooze for %j is no pause", async (reason) => {
+test.each(Object.values(PAUSE_MARKERS))("facts: a snooze for %j is no pause", async (reason) => {
   await using world = createWorld();
   const task = defineTask({ name: "poll", run: () => snooze("1m", reason) });
   const app = await world.app([task]);

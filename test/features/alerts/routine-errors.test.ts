@@ -12,7 +12,7 @@ import {
 import { createMetrics } from "../../../src/metrics/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { RepeatedReads } from "../../../src/store/repeated-reads.ts";
-import { sampleBriefly } from "../../../src/store/sampling.ts";
+import { useSmallSamples } from "../../../src/store/sampling.ts";
 import { OutcomeUnknownError } from "../../../src/task/failure.ts";
 import { failedKey, failedRange } from "../../../src/task/keys/keyspace.ts";
 import { withoutPayloads } from "../../../src/task/read/without-payloads.ts";
@@ -269,7 +269,7 @@ test("routine errors: a periodic check reads a burst of them in parts", async ()
   const found: number[] = [];
   for (let round = 0; round < 4; round += 1) {
     view.beginRound();
-    sampleBriefly(view);
+    useSmallSamples(view);
     found.push((await readAlerting(view, failedRange("q"), 1_000)).entries.length);
   }
   expect(found).toEqual([0, 0, 0, 1]);

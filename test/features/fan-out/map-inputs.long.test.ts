@@ -10,7 +10,7 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import { FinalError } from "../../../src/task/failure.ts";
 import { ADMISSION_KEY } from "../../../src/task/keys/keyspace.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
-import { WITH_STEPS } from "../../../src/task/records/form.ts";
+import { WITH_STEPS } from "../../../src/task/records/task-format.ts";
 import { decodeStep } from "../../../src/task/steps/step-record.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

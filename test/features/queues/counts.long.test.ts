@@ -5,8 +5,8 @@ import { readScale } from "../../../src/probe/scale.ts";
 import { del, put, type Write } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { failedKey } from "../../../src/task/keys/keyspace.ts";
-import { formOf } from "../../../src/task/records/form.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { formatOf } from "../../../src/task/records/task-format.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
@@ -54,7 +54,7 @@ test("counts: reads are bounded, a small queue is not hidden, and a probe reads 
   const writes = Array.from({ length: 40_000 }, (_, n) => {
     const task = { id: `t${n}`, name: "n", queue: "huge", priority: 5 };
     return [
-      put(formOf(task as never).dueKey(now + 7_200_000 + n, task.id), encodeRecord(task)),
+      put(formatOf(task as never).dueKey(now + 7_200_000 + n, task.id), encodeRecord(task)),
       put(failedKey("huge", now - n, task.id), encodeRecord(letter)),
     ];
   });

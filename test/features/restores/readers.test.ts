@@ -13,7 +13,7 @@ import { encodeRecord } from "../../../src/task/records/records.ts";
 import { type Restore, restorable } from "../../support/restorable.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { serveFeed } from "../dashboard/served-feed.ts";
-import { brief, collect, type Event, shownAfter, storedOf, text } from "../streams/support.ts";
+import { collect, type Event, shownAfter, storedOf, summary, text } from "../streams/support.ts";
 
 const WAYS: readonly (readonly [string, Restore])[] = [
   ["a failover", {}],
@@ -104,7 +104,7 @@ describe.each(WAYS)("after %s", (_, way) => {
       await world.clock.advance(20_000);
       await say("Pay.", "");
       await world.drive(live.ended);
-      expect(brief(live.events)).toEqual(["Do ", "not ", "reset", "Pay."]);
+      expect(summary(live.events)).toEqual(["Do ", "not ", "reset", "Pay."]);
     },
   );
 
@@ -159,7 +159,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     await world.drive(app.tasks.cancel(isShown ? `${handle.id}/booking` : handle.id));
     await world.drive(handle.settle());
     const late = await collect(handle.stream(text, { follow: false }));
-    expect(brief(late)).toEqual(["Told."]);
+    expect(summary(late)).toEqual(["Told."]);
     expect(await storedOf(handle, late[0]?.cursor)).toEqual(["reset"]);
     await back(way);
     await expect(storedOf(handle, late[0]?.cursor)).rejects.toMatchObject(LOST);
@@ -181,7 +181,7 @@ test("a reader goes on if the history cannot be proven, but has lost nothing", a
     say(word);
   }
   await world.drive(live.ended);
-  expect(brief(live.events)).toEqual(["Do ", "not ", "pay."]);
+  expect(summary(live.events)).toEqual(["Do ", "not ", "pay."]);
 });
 
 test("a cursor into what an older worker has written and deleted stays valid", async () => {
@@ -240,7 +240,7 @@ test("followStream takes back what was lost, and starts over", async () => {
     await world.drive(handle.signal(go));
     await world.drive(handle.result());
   }
-  expect(brief(events)).toEqual(["Do ", "not ", "reset", "reset", "Do ", "pay."]);
+  expect(summary(events)).toEqual(["Do ", "not ", "reset", "reset", "Do ", "pay."]);
   expect(shownAfter(events)).toEqual(["Do ", "pay."]);
   const resumed = followStream<string>(fed.url, token, text.name, { after: events[2]?.cursor });
   await expect(collect(resumed)).rejects.toMatchObject({ status: 410 });

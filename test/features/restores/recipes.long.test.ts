@@ -6,9 +6,9 @@ import { type App, createApp, defineTask, FinalError } from "../../../src/index.
 import { del, put } from "../../../src/store/part.ts";
 import { readTask, type StoredTask } from "../../../src/task/read/task-reader.ts";
 import { currentState } from "../../../src/task/records/current.ts";
-import { WITH_STEPS } from "../../../src/task/records/form.ts";
 import { entriesOf } from "../../../src/task/records/index-entries.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
+import { WITH_STEPS } from "../../../src/task/records/task-format.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { makeSandbox } from "../cli/command.ts";
 
@@ -16,7 +16,7 @@ const PAGE = readFileSync(new URL("../../../docs/operating/restore.md", import.m
 const SECTIONS = PAGE.split(/^## /m).slice(1);
 const IN_BLOCK = /^npx etask (.*)$/gm;
 const IN_TEXT = /`etask (.*?)`/g;
-const PATIENCE = { timeout: HANG_MS };
+const LONG_WAIT = { timeout: HANG_MS };
 
 function commandsOf(heading: string, pattern = IN_BLOCK): string[] {
   const section = SECTIONS.find((text) => text.startsWith(`${heading}\n`)) ?? "";
@@ -71,7 +71,7 @@ async function createBackup() {
   await worker.start();
   for (const id of ["order-7", "order-8", "order-9"]) {
     await shop.order.delay(undefined, { id });
-    await expect.poll(() => app.tasks.get(`${id}/ship`), PATIENCE).toBeDefined();
+    await expect.poll(() => app.tasks.get(`${id}/ship`), LONG_WAIT).toBeDefined();
   }
   await (await shop.invoice.delay(undefined)).settle();
   await worker.stop();
@@ -106,7 +106,7 @@ async function createBackup() {
     async work() {
       await using restored = await open();
       await restored.createWorker({ queues: ["default", "depot"] }).start();
-      await expect.poll(() => openTasks(restored), PATIENCE).toEqual([]);
+      await expect.poll(() => openTasks(restored), LONG_WAIT).toEqual([]);
       return calls.toSorted();
     },
   };

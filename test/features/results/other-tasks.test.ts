@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { defineTask, type TaskContext } from "../../../src/index.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
-import { brief, collect, text } from "../streams/support.ts";
+import { collect, summary, text } from "../streams/support.ts";
 
 const speak = defineTask({
   name: "speak",
@@ -33,7 +33,7 @@ test.each(["speak", "show"])("result and stream of %s: no other task is received
     }
   };
   const handle = await app.tasks.enqueue(name, "mine", { id: "job1" });
-  const waits = Promise.all([handle.result(), collect(handle.stream(text)).then(brief)]);
+  const waits = Promise.all([handle.result(), collect(handle.stream(text)).then(summary)]);
   await world.clock.settle();
   await writer.app.tasks.enqueue(name, "other", { id: "job10" });
   await world.drive(writer.app.createWorker().start());

@@ -12,7 +12,7 @@ import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { KEY_A, withKeys } from "../encryption/keys.ts";
-import { brief, collect, type Event, keysUnder, shownAfter, storedOf, text } from "./support.ts";
+import { collect, type Event, keysUnder, shownAfter, storedOf, summary, text } from "./support.ts";
 
 type Handler = (ctx: TaskContext, input: number, world: World) => unknown;
 
@@ -76,7 +76,7 @@ test.each([{}, withKeys(KEY_A)])(
       await say(ctx, "after");
     }, keys);
     await world.until(() => live.length === 3);
-    expect(brief(live)).toEqual(["before", "c1", "g1"]);
+    expect(summary(live)).toEqual(["before", "c1", "g1"]);
     expect(await end()).toEqual(["before", "c1", "g1", "g2", "c2", "after"]);
     const steps = live.map(({ step }) => step);
     expect(steps).toEqual([undefined, "tool 1", "tool 1", "tool 1", "tool 1", undefined]);
@@ -99,7 +99,7 @@ test("the cursor does not grow with the children", async () => {
   const live = await world.drive(reading);
   expect(new Set(live.map(({ part }) => part)).size).toBe(200);
   expect(Math.max(...live.map(({ cursor }) => cursor.length))).toBeLessThan(130);
-  expect(await storedOf(handle, live[99]?.cursor)).toEqual(brief(live.slice(100)));
+  expect(await storedOf(handle, live[99]?.cursor)).toEqual(summary(live.slice(100)));
 });
 
 const CASES: Record<string, [Handler, string[]]> = {
@@ -155,7 +155,7 @@ test("a manual retry resets the children that it forgets, and keeps the others",
     await show(ctx, "b", words);
     if (words !== "new") throw new FinalError("no");
   });
-  expect(brief(await world.drive(reading))).toEqual(["a", "old", "g1", "g2"]);
+  expect(summary(await world.drive(reading))).toEqual(["a", "old", "g1", "g2"]);
   words = "new";
   await world.drive(handle.retry({ from: "b" }));
   expect(await end()).toEqual(["a", "new"]);
@@ -170,7 +170,7 @@ test("a failed child that runs again without the mark is no longer shown", async
   streams = false;
   await world.drive(handle.retry());
   expect(await end()).toEqual([]);
-  expect(brief(live)).toEqual(["a", "reset"]);
+  expect(summary(live)).toEqual(["a", "reset"]);
 });
 
 test.each([
@@ -200,7 +200,7 @@ test("a reader gets all resets while a forgotten child is partly removed", async
   };
   await world.until(() => writer.away);
   const events = live.slice(0, 3);
-  expect(brief(events)).toEqual(["a", "g1", "g2"]);
+  expect(summary(events)).toEqual(["a", "g1", "g2"]);
   await collect(handle.stream(text, { after: events[2]?.cursor, follow: false }), events);
   expect(shownAfter(events)).toEqual([]);
   writer.trouble = undefined;
@@ -255,7 +255,7 @@ test("a reader whose watch has gone silent finds the first child, and follows it
   await world.until(() => store.watchCount > watchCount);
   store.late = undefined;
   await world.until(() => live.length === 2);
-  expect(brief(live)).toEqual(["a", "b"]);
+  expect(summary(live)).toEqual(["a", "b"]);
 });
 
 test("a workflow that shows no child stores no stream", async () => {

@@ -18,7 +18,7 @@ import { extent } from "../../support/extent.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
-import { brief, collect, type Event, shownAfter, text } from "./support.ts";
+import { collect, type Event, shownAfter, summary, text } from "./support.ts";
 
 const LEAVES = [
   "say",
@@ -186,7 +186,7 @@ test.each(SEEDS)(
     }
     worker.store.trouble = undefined;
     const output = (await world.drive(handle.result())) as Output;
-    const shown = brief(await collect(handle.stream(text)));
+    const shown = summary(await collect(handle.stream(text)));
     expect(shown.toSorted()).toEqual(chunksIn(output).sort());
     // A manual retry runs an undone step after the later ones that it keeps.
     if (retries === 0) expectOrder(output, shown);

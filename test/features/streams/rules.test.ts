@@ -18,7 +18,7 @@ import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { KEY_A, withKeys } from "../encryption/keys.ts";
-import { brief, collect, type Event, keysUnder, shownAfter, storedOf, text } from "./support.ts";
+import { collect, type Event, keysUnder, shownAfter, storedOf, summary, text } from "./support.ts";
 
 type Options = Partial<AppOptions> & { isLossy?: boolean };
 type Handler = (ctx: TaskContext, input: number, world: World) => unknown;
@@ -45,7 +45,7 @@ async function start(handler: Handler, { tasks = [], ...options }: Options = {})
   reading.catch(() => {});
   await world.clock.settle();
   await world.drive(writer.app.createWorker({ awake: 0 }).start());
-  const end = async () => brief(await world.drive(reading));
+  const end = async () => summary(await world.drive(reading));
   const resume = () =>
     world.drive(collect(handle.stream(text, { after: live.at(-1)?.cursor }), live));
   return { world, app, store, writer: writer.store, handle, reader, live, end, resume };
@@ -80,7 +80,7 @@ test("a reader misses nothing in an outage, or if its watch has gone silent", as
   await world.until(() => store.watchCount > watchCount);
   store.late = undefined;
   await world.until(() => live.length === 4);
-  expect(brief(live)).toEqual([..."abcd"]);
+  expect(summary(live)).toEqual([..."abcd"]);
 });
 
 test("a plain task's attempt is reset when it is repeated, but not if it ended the task", async () => {
@@ -109,7 +109,7 @@ test("after a crash the part is reset, even if the next attempt writes nothing",
   await world.until(() => live.length === 1);
   await kill();
   await startMortalWorker(world, [job]);
-  expect(brief(await world.drive(reading))).toEqual(["half", "reset"]);
+  expect(summary(await world.drive(reading))).toEqual(["half", "reset"]);
 });
 
 test("a caught failure is reset before its fallback writes, and replays repeat nothing", async () => {
@@ -278,7 +278,9 @@ test("a fast writer is batched and waits for the store; readers share a watch", 
   writer.away = false;
   expect(await end()).toEqual(["first", ...words]);
   expect(writer.commits.length).toBeLessThan(40);
-  expect(brief(await world.drive(collect({ [Symbol.asyncIterator]: () => slow })))).toEqual(words);
+  expect(summary(await world.drive(collect({ [Symbol.asyncIterator]: () => slow })))).toEqual(
+    words,
+  );
   await world.clock.settle();
   expect(store.watches).not.toContain("stream/job#");
 });
@@ -364,7 +366,7 @@ test("endless polling keeps a bounded number of resets, and all that counts", {
   expect((await keysUnder(world.store, "stream/")).length).toBeLessThan(2_010);
   await expect(storedOf(handle, live[1]?.cursor)).rejects.toMatchObject({ code: "HISTORY_LOST" });
   const late = await collect(handle.stream(text));
-  expect(brief(late)).toEqual(["first", "poll"]);
+  expect(summary(late)).toEqual(["first", "poll"]);
   expect(await storedOf(handle, late[0]?.cursor)).toEqual(["poll"]);
 });
 

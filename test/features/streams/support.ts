@@ -23,13 +23,13 @@ export function shownAfter(events: readonly Event[]): string[] {
 }
 
 /** The values of the events, with "reset" for each reset. */
-export function brief(events: readonly Event[]): string[] {
+export function summary(events: readonly Event[]): string[] {
   return events.map((event) => (event.type === "chunk" ? event.value : "reset"));
 }
 
 /** What a reader gets that starts now and does not wait. */
 export async function storedOf(handle: TaskHandle, after?: string): Promise<string[]> {
-  return brief(await collect(handle.stream(text, { after, follow: false })));
+  return summary(await collect(handle.stream(text, { after, follow: false })));
 }
 
 export async function keysUnder(store: Store, prefix: string): Promise<string[]> {

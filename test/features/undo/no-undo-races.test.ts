@@ -4,7 +4,7 @@ import { terminateBelow, terminatePart } from "../../../src/broker/moves/termina
 import { defineTask, FinalError } from "../../../src/index.ts";
 import { noUndoKey } from "../../../src/task/keys/step-keys.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
-import { noUndoWrites } from "../../../src/task/steps/no-undo-mark.ts";
+import { noUndoWrites } from "../../../src/task/steps/no-undo-marker.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 test("no undo: a running undo is told to stop, also after a cancel that let it go on", async () => {

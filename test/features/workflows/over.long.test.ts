@@ -8,9 +8,9 @@ import { deadlineWrite } from "../../../src/task/indexes/deadline-entries.ts";
 import { parseTaskKey, taskKey } from "../../../src/task/keys/keyspace.ts";
 import { OVER_RANGE, overKey } from "../../../src/task/keys/step-keys.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
-import { WITH_STEPS } from "../../../src/task/records/form.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
 import type { StateRecord } from "../../../src/task/records/state-record.ts";
+import { WITH_STEPS } from "../../../src/task/records/task-format.ts";
 import { overWrite } from "../../../src/task/steps/over.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

@@ -170,7 +170,10 @@ test("tidy: only src/task/ knows what older versions must not touch", () => {
     .flatMap((source) =>
       importsOf(source)
         .filter(({ target }) => target === "src/task/apart.ts")
-        .map(({ line, target }) => `${source.path}:${line} imports ${target}: see form.ts there`),
+        .map(
+          ({ line, target }) =>
+            `${source.path}:${line} imports ${target}: see task-format.ts there`,
+        ),
     );
   expectNone(findings);
 });

@@ -10,19 +10,19 @@ import { openMemoryHarness } from "../../support/store-harness.ts";
 import { changed, wrongStores } from "../../support/wrong-stores.ts";
 
 /** A wrong store may never answer. Stores that must pass get the limit for hangs instead. */
-const PATIENCE_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 
 async function fails(
   run: (harness: StoreHarness) => Promise<void>,
   wrap: (store: Store) => Store,
-  patienceMs: number,
+  timeoutMs: number,
   namespaceBytes = 0,
 ): Promise<boolean> {
   await using inner = await openMemoryHarness();
   const another = async () => wrap(await inner.another());
   const harness = { ...inner, namespaceBytes, store: wrap(inner.store), another };
   const given = new AbortController();
-  const late = systemClock.sleep(patienceMs, given.signal).then(
+  const late = systemClock.sleep(timeoutMs, given.signal).then(
     () => true,
     () => false,
   );
@@ -38,10 +38,10 @@ async function fails(
 /** The first case that such a store fails, if any. */
 async function firstFailure(
   wrap: (store: Store) => Store,
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<string | undefined> {
   for (const [name, run] of Object.entries(storeCases)) {
-    if (await fails(run, wrap, patienceMs)) return name;
+    if (await fails(run, wrap, timeoutMs)) return name;
   }
   return undefined;
 }
@@ -74,6 +74,6 @@ describe("the conformance suite", () => {
   });
 
   test.each(Object.entries(wrongStores))("notices a store that %s", async (_name, change) => {
-    assert.notEqual(await firstFailure((store) => changed(store, change), PATIENCE_MS), undefined);
+    assert.notEqual(await firstFailure((store) => changed(store, change), TIMEOUT_MS), undefined);
   });
 });

@@ -11,7 +11,7 @@ import {
 import { defineSignal, defineTask } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
-import { withMark } from "../../../src/task/records/moved-mark.ts";
+import { withMarker } from "../../../src/task/records/moved-marker.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
@@ -26,7 +26,7 @@ class Folder extends PassingStore {
 
 async function mark({ store, drive }: World): Promise<void> {
   const { revision, unmarked } = await drive(readSourceMeta(store));
-  await drive(replaceMeta(store, revision, withMark(unmarked, TO, "c1")));
+  await drive(replaceMeta(store, revision, withMarker(unmarked, TO, "c1")));
 }
 
 test("copy: after the mark and the wait, running and new producers say where the store is", async () => {
@@ -52,7 +52,7 @@ test("copy: the mark keeps all of meta, and only its latest writer can replace i
   await world.app();
   const before = await readSourceMeta(world.store);
   await mark(world);
-  const { mark: found, unmarked, revision } = await readSourceMeta(world.store);
+  const { marker: found, unmarked, revision } = await readSourceMeta(world.store);
   expect(found).toMatchObject({ movedTo: TO, copyId: "c1" });
   expect(String(unmarked)).toBe(String(Buffer.from(before.unmarked)));
   const late = world.drive(replaceMeta(world.store, before.revision, unmarked));

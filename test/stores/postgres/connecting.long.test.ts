@@ -21,7 +21,7 @@ import { handOver, type PostgresServer } from "../../support/postgres-server.ts"
 import { SETUPS } from "./setups.ts";
 import { noteWatch, putText } from "./support.ts";
 
-const PATIENT = { timeout: HANG_MS };
+const LONG_WAIT = { timeout: HANG_MS };
 const ROTATE = "alter role shop password 'renewed'";
 
 const withoutPassword = (url: string) => url.replace(":secret", "");
@@ -37,7 +37,7 @@ async function keepLease(given: string | StoreConfig, server: PostgresServer) {
   const keeper = await startLeaseKeeper(store, { clock: systemClock, random: systemRandom });
   // Renewed much more often than needed, so that no load lets it expire.
   keeper.keep({ ...(await store.grant(60_000)), ttlMs: 600 }, 0);
-  await expect.poll(() => keeper.lastAnsweredAt(), PATIENT).toBeGreaterThan(0);
+  await expect.poll(() => keeper.lastAnsweredAt(), LONG_WAIT).toBeGreaterThan(0);
   return {
     [Symbol.asyncDispose]: () => keeper.stop(),
     /** Runs `sql`, ends all connections, and blocks this thread until the lease is renewed. */
@@ -46,7 +46,10 @@ async function keepLease(given: string | StoreConfig, server: PostgresServer) {
         "select pg_terminate_backend(pid, 9000) from pg_stat_activity where usename = 'shop'";
       execFileSync(findPostgres("psql").file, ["-X", "-c", sql, "-c", cut, server.url]);
       const cutAt = systemClock.monotonic();
-      while (keeper.lastAnsweredAt() < cutAt && systemClock.monotonic() < cutAt + PATIENT.timeout) {
+      while (
+        keeper.lastAnsweredAt() < cutAt &&
+        systemClock.monotonic() < cutAt + LONG_WAIT.timeout
+      ) {
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
       }
       return keeper.lastAnsweredAt() >= cutAt;
@@ -108,7 +111,7 @@ describe.each(SETUPS)("$name", (setup) => {
     await using store = await openStore(`postgres://shop:secret@/shop?${query}`);
     noteWatch(store, await putText(store, "a"));
     const listeners = () => other.server.sql("select from pg_stat_activity where usename = 'shop'");
-    await expect.poll(listeners, PATIENT).toHaveLength(1);
+    await expect.poll(listeners, LONG_WAIT).toHaveLength(1);
   });
 
   test("commands, workers and isolated handlers use the configuration of --app", async () => {
@@ -165,7 +168,7 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     const store = postgresStore({ connectionString: withoutPassword(db.url), password });
     await using lease = await keepLease(store, db.server);
     password.mockClear().mockReturnValue("renewed");
-    await expect.poll(() => password.mock.calls.length, PATIENT).toBeGreaterThan(0);
+    await expect.poll(() => password.mock.calls.length, LONG_WAIT).toBeGreaterThan(0);
     expect(lease.reconnectsWhileBlocked(ROTATE)).toBe(true);
   });
 
@@ -194,7 +197,7 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     await copies.replace({ cert: STRANGERS.clientCert, key: STRANGERS.clientKey });
     await writeFile(join(db.server.data, "ca.crt"), await readFile(STRANGERS.ca));
     await db.server.sql("select pg_reload_conf()");
-    await expect.poll(() => write(url), PATIENT).toBeGreaterThan(0);
+    await expect.poll(() => write(url), LONG_WAIT).toBeGreaterThan(0);
     expect(ofFiles.reconnectsWhileBlocked()).toBe(true);
 
     onTestFinished(() => {

@@ -8,27 +8,27 @@ const HOUR = 3_600_000;
 const go = defineSignal<number>("go");
 
 /** Where the task's entries stand, and the versions of their records, all that `work` writes. */
-async function formsIn(world: World, work: () => Promise<void>): Promise<string[]> {
-  const forms = new Set<string>();
+async function formatsIn(world: World, work: () => Promise<void>): Promise<string[]> {
+  const formats = new Set<string>();
   const over = new AbortController();
   const { revision } = await world.store.range({ start: "", end: "~" }, { limit: 1 });
   const watching = (async () => {
     const options = { after: revision, signal: over.signal };
     for await (const { events } of world.store.watch({ start: "", end: "~" }, options)) {
       for (const event of events) {
-        const form = event.type === "put" && formOf(event.key, event.entry.value);
-        if (form) forms.add(form);
+        const format = event.type === "put" && formatOf(event.key, event.entry.value);
+        if (format) formats.add(format);
       }
     }
   })().catch(() => {});
   await work();
   over.abort();
   await watching;
-  return [...forms].sort();
+  return [...formats].sort();
 }
 
 /** Without what time and chance decide; `undefined` for what belongs to no task. */
-function formOf(key: string, value: Uint8Array): string | undefined {
+function formatOf(key: string, value: Uint8Array): string | undefined {
   const [kind = "", ...rest] = key.split("/");
   const version = /^\{"v":(\d+)/.exec(Buffer.from(value).toString())?.[1] ?? "none";
   const [queue, shard = ""] = rest;
@@ -86,7 +86,7 @@ test("compat: tasks with steps and limits stand where older processes do not loo
   // A worker of the same app would take new tasks as they are enqueued.
   const host = await world.app([leaf, flow, order, saga]);
   const app = await world.app([leaf, flow, order, saga]);
-  const forms = await formsIn(world, async () => {
+  const formats = await formatsIn(world, async () => {
     await host.createWorker({ concurrency: 4, awake: 0 }).start();
     const [flows, others] = [
       [
@@ -113,5 +113,5 @@ test("compat: tasks with steps and limits stand where older processes do not loo
     await app.tasks.retry("flow.2");
     await clock.advance(2 * HOUR);
   });
-  await expect(`${forms.join("\n")}\n`).toMatchFileSnapshot("apart-writes.txt");
+  await expect(`${formats.join("\n")}\n`).toMatchFileSnapshot("apart-writes.txt");
 });

@@ -6,7 +6,7 @@ const TASKS = 1_000;
 const CONCURRENCY = 20;
 
 /** The figures do not depend on how busy the machine is; how soon they are there does. */
-const PATIENCE = { timeout: 180_000 };
+const LONG_WAIT = { timeout: 180_000 };
 
 /** What each of 1,000 tasks costs so many workers, and how many they end in a second. */
 async function throughput(workers: number) {
@@ -22,7 +22,7 @@ async function throughput(workers: number) {
 
 test(
   "scale: 8 workers lose hardly a race, watch no more than one does, and are faster",
-  PATIENCE,
+  LONG_WAIT,
   async () => {
     const one = await throughput(1);
     const eight = await throughput(8);
@@ -37,7 +37,7 @@ test(
 
 test.each([1, 2, 3])(
   "scale: 8 workers share a backlog evenly, and are 6 times as fast as one (seed %i)",
-  PATIENCE,
+  LONG_WAIT,
   async (seed) => {
     await using fleet = createFleet(seed);
     const producer = await fleet.join();
@@ -55,7 +55,7 @@ test.each([1, 2, 3])(
   },
 );
 
-test("scale: a task costs a worker no more when 20 times as many wait", PATIENCE, async () => {
+test("scale: a task costs a worker no more when 20 times as many wait", LONG_WAIT, async () => {
   const costs = async (backlog: number) => {
     await using fleet = createFleet();
     const producer = await fleet.join();
@@ -76,7 +76,7 @@ test("scale: a task costs a worker no more when 20 times as many wait", PATIENCE
 
 test(
   "scale: idle workers write nothing, and the Beat beside them a heartbeat in 10 s",
-  PATIENCE,
+  LONG_WAIT,
   async () => {
     await using fleet = createFleet();
     const workers = await fleet.startWorkers(4, CONCURRENCY);
@@ -96,7 +96,7 @@ test(
 
 test(
   "scale: 2,000 waiting handles share one watch, and cost no reads while they wait",
-  PATIENCE,
+  LONG_WAIT,
   async () => {
     const count = 2_000;
     await using fleet = createFleet();

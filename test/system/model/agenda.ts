@@ -24,7 +24,7 @@ export interface Timing {
   /** It takes a worker for workflows, so it may wait for the end of a gap. */
   readonly needsWorker?: boolean;
   /** An engine may have done it in the same moment, just before its cause in the model. */
-  readonly mayLead?: boolean;
+  readonly mayPrecede?: boolean;
   /** Once this holds, it need not happen. If the record lacks it, `otherwise` happens instead. */
   readonly unless?: () => boolean;
   readonly otherwise?: () => void;
@@ -97,11 +97,11 @@ export class Agenda {
   }
 
   /** The next entry with this key, if it is in time. */
-  find(key: Key, { ms = 0, isExact, needsWorker, mayLead }: Timing = {}): Entry | undefined {
+  find(key: Key, { ms = 0, isExact, needsWorker, mayPrecede }: Timing = {}): Entry | undefined {
     const from = this.now + ms;
     const until = isExact ? from : this.#latest(from, needsWorker);
     const fits = (entry: Entry) =>
-      entry.at >= from && (mayLead || entry.order >= this.#order) && !this.#taken.has(entry);
+      entry.at >= from && (mayPrecede || entry.order >= this.#order) && !this.#taken.has(entry);
     const entry = this.#record?.get(key)?.find(fits);
     return entry && entry.at <= until && (isExact || !this.#isOfLaterRun(entry))
       ? entry

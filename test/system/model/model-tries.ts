@@ -114,13 +114,13 @@ export class Tries {
   }
 
   #onStop(): void {
-    if (this.#state === "running") this.#abort({ needsWorker: true, mayLead: true });
+    if (this.#state === "running") this.#abort({ needsWorker: true, mayPrecede: true });
     if (this.#state !== "waiting") return;
     this.#enter("idle");
     this.#schedule();
   }
 
-  #abort(timing: { ms?: number; needsWorker?: boolean; mayLead?: boolean }): void {
+  #abort(timing: { ms?: number; needsWorker?: boolean; mayPrecede?: boolean }): void {
     const own = this.#try;
     const unless = () => own.signal.aborted;
     const tell = () => own.abort();

@@ -126,7 +126,8 @@ async function stoppedForUndo(sim: Simulation, fact: Fact): Promise<void> {
 function cleared({ agenda }: Simulation, { path }: Fact): Promise<void> {
   const [key, timing] = [`stored ${path}!undo` as const, { needsWorker: true, maySkip: true }];
   // Needless undos may be stored in any order, so the record may have it already.
-  if (!agenda.isInGap || agenda.find(key, { ...timing, mayLead: true })) return agenda.passing(key);
+  if (!agenda.isInGap || agenda.find(key, { ...timing, mayPrecede: true }))
+    return agenda.passing(key);
   return new Promise((resolve) => agenda.expect(key, timing, resolve));
 }
 

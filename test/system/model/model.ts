@@ -280,7 +280,7 @@ export class Workflow {
   cancelSoon(): void {
     // Between two rounds it is not live either, but still needs the cancel.
     const unless = () => (!this.#isLive && !this.#isRestarting) || this.#cancelled;
-    const timing = { needsWorker: true, mayLead: true, unless };
+    const timing = { needsWorker: true, mayPrecede: true, unless };
     this.#sim.agenda.expect(`cancel ${this.path}`, timing, () => this.cancel());
   }
 
@@ -427,7 +427,7 @@ export class Workflow {
     while (this.#isLeaving) {
       await this.#sim.until(() => !isBusy());
       await new Promise<void>((otherwise) => {
-        const timing = { needsWorker: true, mayLead: true, unless: isBusy, otherwise };
+        const timing = { needsWorker: true, mayPrecede: true, unless: isBusy, otherwise };
         agenda.expect(`undoing ${this.path}`, timing, () => {
           [this.#isLeaving, this.#running] = [false, new Set()];
           this.#disown();

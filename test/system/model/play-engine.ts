@@ -280,8 +280,8 @@ export async function playEngine(
     // A stop lasts as long as the functions that are running.
     await world.until(() => !stopping);
   }
-  const patience = stage.now + (program.timed ? 2_000 : 300_000);
-  while (!ended && stage.now < patience) await clock.advance(500);
+  const deadline = stage.now + (program.timed ? 2_000 : 300_000);
+  while (!ended && stage.now < deadline) await clock.advance(500);
   const { divergences } = stage.recorder;
   const observation = { lines: [...stage.lines], plan: stage.plan, divergences, ...course() };
   for (const cancel of timers) cancel();

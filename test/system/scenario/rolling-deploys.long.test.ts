@@ -12,7 +12,7 @@ const WORKERS = extent(1, 2);
 const FIRST_ORDERS = extent(450, 250);
 /** The releases after "1". Those with a suffix have a bug; see `order-worker.ts`. */
 const DEPLOYS = ["2", "2-renamed", "2", "3", "2", "3", "3-throws", "3", "3-child", "4"];
-const PATIENCE = { timeout: 300_000 };
+const LONG_WAIT = { timeout: 300_000 };
 
 const isBad = (release: string) => release.includes("-");
 
@@ -63,7 +63,9 @@ test("1,000 strict orders are charged and shipped once through ten deploys and r
     const placed = await Promise.all(ids.map((id) => app.enqueue("order", id)));
     orders.push(...placed);
     unpacked.push(...placed);
-    await expect.poll(() => new Set(fleet.ordersWith("charge")).size, PATIENCE).toBe(orders.length);
+    await expect
+      .poll(() => new Set(fleet.ordersWith("charge")).size, LONG_WAIT)
+      .toBe(orders.length);
   };
   // The newest first, so that old code meets new histories.
   const pack = (count: number) =>
@@ -89,7 +91,7 @@ test("1,000 strict orders are charged and shipped once through ten deploys and r
   }
   await pack(ORDERS);
 
-  const ends = await Promise.all(orders.map((order) => order.settle(PATIENCE)));
+  const ends = await Promise.all(orders.map((order) => order.settle(LONG_WAIT)));
   while (fleet.live.length > 0) await fleet.stopOldest();
   expect(ends.filter(({ state }) => state !== "succeeded")).toEqual([]);
   const eachOnce = Array.from({ length: ORDERS }, (_, id) => id);

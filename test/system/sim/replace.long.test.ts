@@ -78,7 +78,7 @@ test.each([
   },
   {
     name: "the forced cancel of a child counts as its stop",
-    file: "src/broker/moves/zombie-marks.ts",
+    file: "src/broker/moves/zombie-markers.ts",
     find: "return parent.claim;",
     replace: "return undefined;",
     caughtBy: "U7",

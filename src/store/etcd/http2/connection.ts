@@ -31,7 +31,7 @@ const SETTING_BYTES = 6;
  * read the preceding data, which distinguishes a slow upload from a dead server. Pings would work
  * too, but etcd limits their rate.
  */
-const MARK_BYTES = 131_072;
+const MARKER_BYTES = 131_072;
 const NO_SETTINGS = Buffer.alloc(0);
 
 /** Maximum number of CONTINUATION frames after the first frame of a header block. */
@@ -87,7 +87,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
    * Whether the server has asked us to reconnect after it had handled requests on this connection.
    */
   #moves = false;
-  /** Bytes sent since the last empty SETTINGS frame; see {@link MARK_BYTES}. */
+  /** Bytes sent since the last empty SETTINGS frame; see {@link MARKER_BYTES}. */
   #unmarked = 0;
   movedAt: number = Number.NEGATIVE_INFINITY;
   readonly holders: Holders;
@@ -166,7 +166,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
 
   #mark(bytes: number): void {
     this.#unmarked += bytes;
-    if (this.#unmarked < MARK_BYTES) return;
+    if (this.#unmarked < MARKER_BYTES) return;
     this.#unmarked = 0;
     this.#write(FRAME.settings, 0, 0, NO_SETTINGS);
   }

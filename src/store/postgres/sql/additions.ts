@@ -12,14 +12,14 @@ import { lookupsSql, viewsSql } from "./views.ts";
 /**
  * By the name that a warning uses: the SQL for the quoted schema `s`. Each object begins a line
  * with `create table|view|function|procedure ${s}.name`, without "or replace" or "if not exists".
- * `routines` are its functions that name the schema. The column `mark` shows that it is ours.
+ * `routines` are its functions that name the schema. The column `marker` shows that it is ours.
  */
 const ADDITIONS = {
-  views: { all: viewsSql, routines: lookupsSql, mark: { table: "tasks", column: "store_key" } },
+  views: { all: viewsSql, routines: lookupsSql, marker: { table: "tasks", column: "store_key" } },
   requests: {
     all: requestsSql,
     routines: requestRoutinesSql,
-    mark: { table: "requests", column: "xid" },
+    marker: { table: "requests", column: "xid" },
   },
 };
 
@@ -65,13 +65,13 @@ export function addedSql(schema: string, kind: "table" | "view"): string {
 }
 
 function additionsOf(schema: string) {
-  return Object.entries(ADDITIONS).map(([name, { all, routines, mark }]) => {
+  return Object.entries(ADDITIONS).map(([name, { all, routines, marker }]) => {
     const s = quoted(schema);
     const sql = all(s);
     const isOurs = `${hasAllSql(schema, createdBy(sql, "table|view"))} and exists (
   select from pg_class c join pg_attribute a on a.attrelid = c.oid
   where c.relnamespace = ${namespaceSql(schema)}
-    and c.relname = '${mark.table}' and a.attname = '${mark.column}')`;
+    and c.relname = '${marker.table}' and a.attname = '${marker.column}')`;
     const names = createdBy(sql, "table|view|function|procedure");
     return { name, sql, names, isOurs, routines: routines(s) };
   });

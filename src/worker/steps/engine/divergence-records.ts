@@ -112,7 +112,7 @@ export class MissingRecords {
   /** Reads whether a signal has come for an open wait before its timeout. */
   async readSignal({ key, record: { of = key, until = 0 } }: RecordedStep): Promise<void> {
     const { host, journal } = this.#flow;
-    const [first] = await journal.patiently(async () => {
+    const [first] = await journal.withRetry(async () => {
       const page = await host.store.range(mailRange(host.attempt.id, of), { limit: 1 });
       journal.sawSignals(page.revision);
       return page.entries;

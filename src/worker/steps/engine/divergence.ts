@@ -22,7 +22,7 @@ import {
   type StoredStep,
 } from "../../../task/steps/step-record.ts";
 import { isUndoOwed, undosIn } from "../../../task/steps/undo.ts";
-import { patienceForIo } from "../heuristics/late-branches.ts";
+import { timeoutForIo } from "../heuristics/late-branches.ts";
 import type { SinceMarkers } from "../kinds/since.ts";
 import { endsWithoutPause } from "../kinds/turn-undos.ts";
 import { mayLeaveOut } from "./divergence-accepted.ts";
@@ -48,7 +48,7 @@ const QUICK_TRIES_MS = 60_000;
 export interface Divergence {
   readonly error: ReplayDivergedError;
   /** How long the handler may be idle, and still request the recorded work. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   readonly facts: DivergenceFacts;
   /** Set if it holds only if this wait has an unread signal. */
   readonly inDoubt?: RecordedStep;
@@ -80,7 +80,7 @@ export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   if (undos.phase && endsWithoutPause(flow)) return undefined;
   const changedKind = flow.changedKind ?? undoOfChangedKind(flow);
   if (changedKind) {
-    return { error: changedKind, patienceMs: 0, facts: { is: "kind", name: changedKind.recorded } };
+    return { error: changedKind, timeoutMs: 0, facts: { is: "kind", name: changedKind.recorded } };
   }
   if (!host.isStrict && !undos.phase && !markers.hasUnasked) return undefined;
   const missing = flow.missing.required();
@@ -222,7 +222,7 @@ function divergence(flow: ReplayedWorkflow, work: RecordedStep, departure: Depar
   const hasJustWaited = runtime.clock.now() - pausedAt < QUICK_TRIES_MS;
   return {
     error: new ReplayDivergedError(message, departure.step, work.name),
-    patienceMs: hasJustWaited || aborted ? 0 : patienceFor(flow, work),
+    timeoutMs: hasJustWaited || aborted ? 0 : timeoutFor(flow, work),
     facts: marker === undefined ? path : { is: "since", name: marker },
     ...(flow.missing.isInDoubt(work) && { inDoubt: work }),
   };
@@ -249,7 +249,7 @@ function factsOf(flow: ReplayedWorkflow, work: RecordedStep, departure: Departur
  * After `await Promise.all([step, io])`, the next step is not late if the I/O ended first. In a
  * replay the step ends first. The I/O took no longer than the call that recorded this work had run.
  */
-function patienceFor({ history }: Engine, { record, askedAfter, created }: RecordedStep): number {
+function timeoutFor({ history }: Engine, { record, askedAfter, created }: RecordedStep): number {
   if (compare(askedAfter, START) === 0 && record.late === 0) return 0;
   const all = [...history.records.values()];
   // A later call may have recorded the end of a wait.
@@ -259,5 +259,5 @@ function patienceFor({ history }: Engine, { record, askedAfter, created }: Recor
     .filter((other) => other.record.fence === requestedBy)
     // A wait may have begun days before that call.
     .map(({ record: { since, at, fence }, created }) => (created > fence ? (since ?? at) : at));
-  return patienceForIo(Math.max(0, (record.since ?? record.at) - Math.min(...starts)));
+  return timeoutForIo(Math.max(0, (record.since ?? record.at) - Math.min(...starts)));
 }

@@ -21,9 +21,9 @@ import { recordKey } from "../../../task/keys/step-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
 import { generationOf, hasSteps, isUndoing } from "../../../task/records/current.ts";
 import { decodeState } from "../../../task/records/decode.ts";
-import { WITH_STEPS } from "../../../task/records/form.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import type { StateRecord } from "../../../task/records/state-record.ts";
+import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import { deleteDiscarded } from "../../../task/steps/discarded-signals.ts";
 import { atFirstEnd } from "../../../task/steps/first-end.ts";
 import { isForgotten, takeForgotten } from "../../../task/steps/forgotten-steps.ts";
@@ -139,12 +139,12 @@ export class Journal {
     const { store, attempt, spec } = this.#host;
     if (this.isLoaded) return;
     const read = () => readAllSteps(store, attempt.id);
-    const { records, passed } = (await begun) ?? (await this.patiently(read));
+    const { records, passed } = (await begun) ?? (await this.withRetry(read));
     const { diverged: _ofLastPause, ...findings } = passed;
     this.#passed = findings;
     await this.#remove(new Map(takeForgotten(spec, records)));
     this.#loaded = this.#passed;
-    if (!this.#host.isDry) await this.patiently(() => deleteDiscarded(store, spec));
+    if (!this.#host.isDry) await this.withRetry(() => deleteDiscarded(store, spec));
     for (const [key, stored] of records) this.#keep(key, stored);
     const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
     await mapConcurrent(tasks, ([key]) => this.readTask(key));
@@ -179,7 +179,7 @@ export class Journal {
   async #remove(forgotten: ReadonlyMap<string, StoredStep>): Promise<void> {
     if (forgotten.size === 0) return;
     const remove = () => removeForgotten(this.#host, forgotten);
-    this.#hasForgottenTasks = this.#host.isDry || !(await this.patiently(remove));
+    this.#hasForgottenTasks = this.#host.isDry || !(await this.withRetry(remove));
     const { steps, fatal = {} } = this.#passed;
     const kept = <T>(all: Readonly<Record<string, T>>) =>
       Object.fromEntries(Object.entries(all).filter(([key]) => !forgotten.has(key)));
@@ -188,7 +188,7 @@ export class Journal {
   }
 
   /** Repeats a read while the store is unavailable. */
-  patiently<T>(read: () => Promise<T>): Promise<T> {
+  withRetry<T>(read: () => Promise<T>): Promise<T> {
     return untilAnswered(read, this.#host.runtime, this.#host.giveUp);
   }
 
@@ -213,7 +213,7 @@ export class Journal {
     const { store, attempt, runtime } = this.#host;
     const id = `${attempt.id}/${key}`;
     const seenTime = runtime.clock.now();
-    const read = await this.patiently(async (): Promise<TaskRead> => {
+    const read = await this.withRetry(async (): Promise<TaskRead> => {
       const own = this.#ownSuccess(key);
       if (own) return { ...own, seenAt: own.revision, seenTime };
       const page = await store.range(keyRange(taskKey(id, "state")), { limit: 1 });
@@ -255,7 +255,7 @@ export class Journal {
 
   /** Rules out {@link mayMissSignals}. Rejects if the attempt has lost its task. */
   async confirmSignals(): Promise<void> {
-    await this.patiently(() => this.#requireHeld());
+    await this.withRetry(() => this.#requireHeld());
     this.#signalsReadAt = 0;
   }
 

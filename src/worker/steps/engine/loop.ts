@@ -213,7 +213,7 @@ export class Loop implements StepLoop {
       isDry: host.isDry === true,
       divergence: () => {
         const found = findDivergence(this.#flow);
-        return found && { ...found, holdMs: Math.ceil(found.patienceMs - idleMs) };
+        return found && { ...found, holdMs: Math.ceil(found.timeoutMs - idleMs) };
       },
       hasUnusedMarker: () => this.#flow.markers.hasUnused,
     };
@@ -341,9 +341,9 @@ export class Loop implements StepLoop {
       this.#wokeAt > 1 ? host.runtime.random : undefined,
     );
     // A remainder that is only a rounding error would never pass on a virtual clock.
-    const hasNews = await host.slot.wait({ waits, ms: Math.ceil(ms), rests, wakeup: this.#wakeup });
+    const isDirty = await host.slot.wait({ waits, ms: Math.ceil(ms), rests, wakeup: this.#wakeup });
     this.#wokeAt = host.runtime.clock.now();
-    if (hasNews) readAgain(this.#flow);
+    if (isDirty) readAgain(this.#flow);
   }
 
   async #sleep(): Promise<void> {

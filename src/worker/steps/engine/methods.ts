@@ -216,11 +216,11 @@ function requestTransaction(
   work: (tx: never, step: StepContext) => unknown,
   options: GivenOptions,
 ): Promise<never> {
-  const form = 'as in ctx.transaction("book", db, (tx) => …)';
+  const usage = 'as in ctx.transaction("book", db, (tx) => …)';
   // Only types are shown, because a database may hold a password.
   if (typeof name !== "string" || typeof work !== "function") {
     const types = [name, db, work].map((each) => typeof each).join(", ");
-    throw misused(`ctx.transaction takes a name, a database and a function, ${form}`, types);
+    throw misused(`ctx.transaction takes a name, a database and a function, ${usage}`, types);
   }
   requireKnownKeys("ctx.transaction", options, ["retry", "timeout", "undo", "undoRetry"]);
   const open = namingStep(name, () => openerOf(db));

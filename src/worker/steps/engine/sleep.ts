@@ -33,7 +33,7 @@ export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   const guards = [...sleep.guards];
   if (waits.needsBell) {
     const key = bellKey(attempt.id);
-    const notifiedAt = (await journal.patiently(() => store.get(key)))?.modRevision ?? 0;
+    const notifiedAt = (await journal.withRetry(() => store.get(key)))?.modRevision ?? 0;
     if (notifiedAt > waits.seenAt) return void readAgain(engine);
     guards.push(keyUnchanged(key, notifiedAt));
   }

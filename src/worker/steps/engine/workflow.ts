@@ -11,7 +11,7 @@ import { causesOf } from "../../../base/values/causes.ts";
 import type { ReplayDivergedError } from "../../../task/define/replay.ts";
 import { StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
-import { RACE_MARK } from "../../../task/keys/step-keys.ts";
+import { RACE_MARKER } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { currentKey } from "../../../task/steps/forgotten-steps.ts";
 import { latest, START } from "../../../task/steps/history-position.ts";
@@ -199,7 +199,7 @@ export class Workflow implements Engine {
   ): Promise<unknown> {
     const countOf = (each: string) => this.#raceCounts.get(each) ?? 0;
     const keyOf = (each: string) =>
-      this.prefix + currentKey(this.host.spec, `${RACE_MARK}${each}-${countOf(each)}`);
+      this.prefix + currentKey(this.host.spec, `${RACE_MARKER}${each}-${countOf(each)}`);
     const isRecorded = (each: string) => this.history.records.has(keyOf(each));
     const former = formerly.find(isRecorded);
     const chosen = former === undefined || isRecorded(identity) ? identity : former;

@@ -22,7 +22,7 @@ const HOLD_MS_MAX = 60_000;
 const UNKNOWN_LATE_MS = 500;
 
 /** How long a replay waits for I/O that took at most `tookMs` the first time. */
-export function patienceForIo(tookMs: number): number {
+export function timeoutForIo(tookMs: number): number {
   return Math.min(2 * tookMs + SLACK_MS, HOLD_MS_MAX);
 }
 
@@ -47,7 +47,7 @@ export class LateBranches {
       const late = record.late ?? (record.fence === 0 ? 0 : UNKNOWN_LATE_MS);
       if (late === 0 || lost.has(key)) continue;
       const after = record.askedAfter ?? endOf(record.after ?? created - 1);
-      this.#missing.push({ key, ms: patienceForIo(late), after });
+      this.#missing.push({ key, ms: timeoutForIo(late), after });
     }
     this.#missing.sort((one, other) => compare(one.after, other.after));
   }

@@ -19,7 +19,7 @@ export async function cancelTasks(engine: Engine, keys: readonly string[]): Prom
   const { store, runtime, attempt } = host;
   const reason = `Task ${attempt.id} is no longer waiting for it`;
   const cancel = (id: string) =>
-    journal.patiently(() => cancelTask(store, runtime, id, { reason }));
+    journal.withRetry(() => cancelTask(store, runtime, id, { reason }));
   await mapConcurrent(keys, async (key) => {
     if (!journal.mayRun(key)) return;
     if (journal.tasks.has(key)) await cancel(`${attempt.id}/${key}`);
@@ -39,7 +39,7 @@ export async function cancelUnstarted(
     const [first] = tasks;
     if (!first) return;
     const read = () => readRetention(store, first.spec, first.spec.queue);
-    const { failedMs } = await journal.patiently(read);
+    const { failedMs } = await journal.withRetry(read);
     const { id, heldAt, fence } = host.attempt;
     // Without the parent's state, the parts are guarded by its fence, and do not ring its bell.
     const facts = { failedMs, parent: { id, state: undefined, revision: heldAt ?? fence } };
@@ -62,6 +62,6 @@ export async function cancelUnstarted(
   }
   await cancel(waiting);
   const release = () => releaseHolds(store, `${host.attempt.id}/${key}.`);
-  if (mayHold) await journal.patiently(release);
+  if (mayHold) await journal.withRetry(release);
   return started;
 }

@@ -15,9 +15,9 @@ import { expiredFailure, type TaskFailure } from "../../../task/failure.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
 import { usesSeeds } from "../../../task/processes/known-layout.ts";
-import { formOf } from "../../../task/records/form.ts";
 import type { SpecRecord } from "../../../task/records/records.ts";
 import type { StateRecord } from "../../../task/records/state-record.ts";
+import { formatOf } from "../../../task/records/task-format.ts";
 import { seedOfChild } from "../../../task/steps/seeds.ts";
 import { tagsFollowInput, withParentTags, withTags } from "../../../task/tags.ts";
 import type { NewTask, StepsHost } from "../engine/host.ts";
@@ -135,7 +135,7 @@ export function childSpec(host: StepsHost, request: EnqueueRequest): SpecRecord 
 /** Builds the transaction part that creates a task and applies the writes in `also`. */
 export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly Write[]): NewTask {
   const spec = childSpec(host, request);
-  const part = enqueuePart(spec, formOf(spec).encode(spec));
+  const part = enqueuePart(spec, formatOf(spec).encode(spec));
   return {
     part: { ...part, writes: [...part.writes, ...also] },
     specKey: taskKey(spec.id, "spec"),

@@ -10,7 +10,7 @@ import { isAgain, isRetryAt, isSnooze, type Snooze, snooze } from "../../../task
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
 import type { StepContext, StepOptions, UndoOptions } from "../../../task/define/steps.ts";
 import { resolveTimeout } from "../../../task/define/timeout.ts";
-import { type AbortReason, briefFailure, type TaskFailure } from "../../../task/failure.ts";
+import { type AbortReason, failureSummary, type TaskFailure } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
@@ -290,7 +290,7 @@ export class FunctionWork implements StepWork {
     this.#unsettled = error;
     const refusal = this.#blocked && { refusal: this.#blocked.error };
     await this.step.save({ ...past, tries, until, failure: error, unsettled: 1, ...refusal });
-    const failing = this.#blocked ?? { tries, at: clock.now(), error: briefFailure(error) };
+    const failing = this.#blocked ?? { tries, at: clock.now(), error: failureSummary(error) };
     this.step.state = { is: "paused", until, failing };
     return undefined;
   }

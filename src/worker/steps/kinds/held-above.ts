@@ -9,10 +9,10 @@
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
-import { isBudget } from "../../../broker/limits/budget-book.ts";
+import { isBudget } from "../../../broker/limits/budget-cache.ts";
 import { BudgetCheck } from "../../../broker/limits/budget-check.ts";
-import { PermitBook } from "../../../broker/limits/permit-book.ts";
-import { awaitingClaim } from "../../../broker/moves/zombie-marks.ts";
+import { PermitCache } from "../../../broker/limits/permit-cache.ts";
+import { awaitingClaim } from "../../../broker/moves/zombie-markers.ts";
 import { CircleSearch } from "../../../broker/why/why-circle.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
@@ -100,9 +100,9 @@ export class PermitsAbove {
     const holders = Object.keys(held).filter((key) => parsePermitKey(key)?.semaphore === semaphore);
     if (holders.length === 0) return undefined;
     const { store, runtime } = this.#deps;
-    const book = new PermitBook();
-    book.set(limit.name, await store.get(limitKey(limit.name)));
-    const { count } = book.numberOf(limit);
+    const cache = new PermitCache();
+    cache.set(limit.name, await store.get(limitKey(limit.name)));
+    const { count } = cache.numberOf(limit);
     const whose = limit.key === undefined ? "" : ` for the key ${keyText(limit.key)}`;
     const lets = `${limit.name}, which allows ${count} unfinished at a time${whose}`;
     if (holders.length >= count) {

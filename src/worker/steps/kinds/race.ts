@@ -250,13 +250,13 @@ function plainRace(parts: readonly unknown[], functions: [string, () => unknown]
   );
 }
 
-const FORM = "as in ctx.race({ paid: () => ctx.waitFor(paid), late: () => ctx.sleep(…) })";
+const USAGE = "as in ctx.race({ paid: () => ctx.waitFor(paid), late: () => ctx.sleep(…) })";
 
 function requireBranches(parts: unknown): [string, () => unknown][] {
   const branches = parts instanceof Promise ? [] : Object.entries(Object(parts));
   if (typeof parts !== "object" || branches.length === 0) {
     const got = parts?.constructor === Object ? "an empty object" : shown(parts);
-    throw new InvalidOptionsError(`ctx.race takes named functions, ${FORM}; got ${got}.`);
+    throw new InvalidOptionsError(`ctx.race takes named functions, ${USAGE}; got ${got}.`);
   }
   for (const [name, run] of branches) {
     if (typeof run === "function") continue;
@@ -276,6 +276,6 @@ function requireList(parts: readonly unknown[]): void {
   const index = parts.findIndex((part) => typeof part === "function");
   if (index < 0) return;
   throw new InvalidOptionsError(
-    `Part ${index} of the list passed to ctx.race is a function. Give the branches names, ${FORM}.`,
+    `Part ${index} of the list passed to ctx.race is a function. Give the branches names, ${USAGE}.`,
   );
 }

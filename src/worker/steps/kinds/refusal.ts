@@ -1,7 +1,7 @@
 /** How a transactional step waits for a database that refuses it or is away. */
 import { publish } from "../../../base/events/events.ts";
 import { causesOf } from "../../../base/values/causes.ts";
-import { briefFailure, FinalError, failureOf } from "../../../task/failure.ts";
+import { FinalError, failureOf, failureSummary } from "../../../task/failure.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
 import type { Step } from "../engine/step.ts";
 
@@ -16,7 +16,7 @@ export class ResultErased extends FinalError {}
 /** Logs a lasting refusal, and returns what `why` and findings show of it. */
 export function reportRefusal(step: Step, refusal: unknown, tries: number): FailingStep {
   const { attempt, spec, runtime, leaseLost: lease = runtime } = step.engine.host;
-  const error = briefFailure(failureOf(reasonIn(refusal)));
+  const error = failureSummary(failureOf(reasonIn(refusal)));
   const at = runtime.clock.now();
   const byType = logged.get(lease) ?? new Map();
   const last = byType.get(spec.name);

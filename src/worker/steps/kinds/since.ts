@@ -1,6 +1,6 @@
 /** `ctx.since` (rule 13). Its answer is recorded as a marker, so every replay gets the same. */
 
-import { RACE_MARK } from "../../../task/keys/step-keys.ts";
+import { RACE_MARKER } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import {
   attachedKey,
@@ -24,7 +24,7 @@ import {
 import { attachedFacts } from "../engine/journal.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
-const MARKER = `${RACE_MARK}since.`;
+const MARKER = `${RACE_MARKER}since.`;
 
 type Marker = readonly [key: string, stored: StoredStep];
 

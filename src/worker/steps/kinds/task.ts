@@ -75,7 +75,7 @@ export class TaskWork implements StepWork {
   #input: TakenInput | undefined;
   /** The request with the headers from middleware. */
   #request: EnqueueRequest | undefined;
-  #start: (StepStart & { readonly mark: Draft }) | undefined;
+  #start: (StepStart & { readonly marker: Draft }) | undefined;
   /** Its task, if that has failed and runs again after a manual retry. */
   #failed: StoredTask | undefined;
   /** The last sleep for which it was decided whether the task starts without the handler. */
@@ -148,7 +148,7 @@ export class TaskWork implements StepWork {
     const { journal } = this.step.engine;
     const prepare = () => this.#around?.runInAsyncScope(() => this.#prepare()) as Promise<void>;
     try {
-      if (!this.#start) await journal.patiently(prepare);
+      if (!this.#start) await journal.withRetry(prepare);
     } catch (error) {
       // A replay might not get the same error from the store.
       if (error instanceof StoreError || this.#failed) throw error;
@@ -168,7 +168,7 @@ export class TaskWork implements StepWork {
     if (is === "taken") return this.#fail(idTaken(this.#id));
     if (is === "no room") this.step.state = noSpace(host);
     else {
-      journal.stored(this.#start?.mark as Draft, revision);
+      journal.stored(this.#start?.marker as Draft, revision);
       this.#saw({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
     }
   }
@@ -262,14 +262,14 @@ export class TaskWork implements StepWork {
     await new PermitsAbove(host).requirePermits(childRequest(draft, this.#id, input ?? {}));
     this.#request ??= await surrounded(host, draft, 1);
     if (!input) return;
-    const mark = journal.draft(this.step.key, {
+    const marker = journal.draft(this.step.key, {
       ...this.step.facts,
       ...(!this.#source && { direct: 1 }),
     });
     const { generation } = journal;
     const taken = { ...this.step.facts, done: 1, error: idTaken(this.#id), generation };
-    const task = newTask(host, childRequest(this.#request, this.#id, input), [mark.write]);
-    this.#start = { ...task, mark, taken: journal.draft(this.step.key, taken).write };
+    const task = newTask(host, childRequest(this.#request, this.#id, input), [marker.write]);
+    this.#start = { ...task, marker, taken: journal.draft(this.step.key, taken).write };
     this.#show();
   }
 

@@ -8,7 +8,7 @@ import { AttemptAbort } from "../../../task/attempts/attempt-abort.ts";
 import { isSnooze, thrownDirectiveText } from "../../../task/define/outcome.ts";
 import {
   type AbortReason,
-  briefFailure,
+  failureSummary,
   type TaskFailure,
   TimeoutError,
 } from "../../../task/failure.ts";
@@ -177,7 +177,7 @@ export class Tries {
     }
     host.streams?.repeats(call.key);
     const { delayMs, error } = outcome;
-    const failing = { tries: this.count, at, error: briefFailure(error) };
+    const failing = { tries: this.count, at, error: failureSummary(error) };
     const until = failing.at + delayMs;
     this.#keep({ since, at, until, error });
     await this.#step.save({

@@ -28,7 +28,7 @@ import { hasUndoBegun, type UndoResult, undosIn } from "../../../task/steps/undo
 import { attachedFacts } from "../engine/journal.ts";
 import { undoMissing } from "../engine/misuse.ts";
 import type { Engine, Step, StepSeed, StepUndos, StepWork } from "../engine/step.ts";
-import { possibleMarks } from "../no-undo-check.ts";
+import { possibleMarkers } from "../no-undo-check.ts";
 import { childId } from "./child.ts";
 import { checkAgainMs, FunctionWork } from "./function.ts";
 import { UndoReplay } from "./undo-replay.ts";
@@ -283,7 +283,7 @@ export class Undos implements StepUndos {
     const isFirst = !hasUndoBegun(record);
     if (isFirst) await journal.write(attachedKey(key, "undo"), { ...facts, begun: 1 });
     // That write has shown that this attempt holds its task, and there is none above it.
-    if (isFirst && possibleMarks(host.spec).length === 0) return true;
+    if (isFirst && possibleMarkers(host.spec).length === 0) return true;
     return !(await host.isTerminated?.());
   }
 
@@ -291,7 +291,7 @@ export class Undos implements StepUndos {
   async #keyOfTask(id: string): Promise<string> {
     const { host, journal } = this.#flow;
     const read = () => host.store.get(taskKey(id, "spec"));
-    const entry = await journal.patiently(read);
+    const entry = await journal.withRetry(read);
     const spec = entry && readOr(entry, decodeSpec);
     return spec ? idempotencyKeyOf(spec, { is: "task" }) : id;
   }

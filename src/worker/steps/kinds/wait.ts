@@ -118,7 +118,7 @@ export class WaitWork implements StepWork {
   async read({ time, once }: Reading): Promise<void> {
     const { host, journal } = this.step.engine;
     const signal = this.#signal as string;
-    const read = () => journal.patiently(() => this.#mailbox.unread(host, signal));
+    const read = () => journal.withRetry(() => this.#mailbox.unread(host, signal));
     const { entries, revision } = await once(signal, read);
     journal.sawSignals(revision);
     const [mail] = inOrder(entries);

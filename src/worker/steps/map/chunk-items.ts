@@ -12,7 +12,7 @@ import { put, type Write } from "../../../store/part.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
 import { itemKey, itemsRange } from "../../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../../task/read/task-reader.ts";
-import { WITH_STEPS } from "../../../task/records/form.ts";
+import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import type { StepsDeps } from "../engine/host.ts";
 
 /** Most items read at once; each may be as large as a payload. */

@@ -20,7 +20,7 @@ import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { indexInKey, inputsKey, inputsRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
-import { WITH_STEPS } from "../../../task/records/form.ts";
+import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
@@ -112,7 +112,7 @@ export class MapInputs {
     const { host, journal } = this.#engine;
     const source = new PageReader(host.store);
     const range = inputsRange(host.attempt.id, this.#step.key);
-    await journal.patiently(() =>
+    await journal.withRetry(() =>
       deleteRange(host.store, range, [attemptHolds(host.attempt)], source),
     );
   }
@@ -154,7 +154,7 @@ export class MapInputs {
   async #read(): Promise<void> {
     const { host, journal } = this.#engine;
     const range = inputsRange(host.attempt.id, this.#step.key);
-    const { entries } = await journal.patiently(() =>
+    const { entries } = await journal.withRetry(() =>
       host.store.range(range, { limit: PAGES_MAX }),
     );
     this.#pages = entries.map((entry) => ({

@@ -166,7 +166,7 @@ export class MapTasks {
   async #keepsSuccesses({ id, spec }: StoredTask, list: unknown): Promise<boolean> {
     const { host, journal } = this.#engine;
     if (isDeepStrictEqual(list, spec.input)) return true;
-    const { records } = await journal.patiently(() => readAllSteps(host.store, id));
+    const { records } = await journal.withRetry(() => readAllSteps(host.store, id));
     const { items = [] } = Object(records.get(chunkKey(spec))?.record.result);
     const isKept = (at: number) => isDeepStrictEqual(Object(list)[at], Object(spec.input)[at]);
     return (items as readonly unknown[]).every((item, at) => !isSuccessItem(item) || isKept(at));

@@ -11,7 +11,7 @@ import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { InvalidOptionsError, RecordMalformedError } from "../../../base/errors.ts";
 import { madeNow } from "../../../base/values/made-now.ts";
 import { requireInteger, requireOneOf } from "../../../base/values/options.ts";
-import { isBudget } from "../../../broker/limits/budget-book.ts";
+import { isBudget } from "../../../broker/limits/budget-cache.ts";
 import { StoreError } from "../../../store/store-errors.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { type MapOptions, StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";

@@ -13,7 +13,7 @@ interface PooledClient extends Pick<NodeJS.EventEmitter, "on" | "off"> {
   release(destroys: boolean): void;
 }
 
-const FORM = "as in (work) => db.transaction(work)";
+const USAGE = "as in (work) => db.transaction(work)";
 
 /**
  * Looks at `source` without calling it, because a wrong call may leave a transaction open.
@@ -52,7 +52,7 @@ export function openerOf(source: unknown): OpenTransaction {
 /** The value is not shown, because it may hold a password. */
 function wrongSource(got: string): InvalidOptionsError {
   return new InvalidOptionsError(
-    `db must be a pool of pg, the database object of a library, or a function ${FORM}; got ${got}.`,
+    `db must be a pool of pg, the database object of a library, or a function ${USAGE}; got ${got}.`,
   );
 }
 
@@ -77,7 +77,7 @@ async function onClient(client: PooledClient, work: (tx: unknown) => Promise<unk
 
 /** The error for a runner that breaks its contract. */
 export function runnerMisused(what: string, cause?: unknown): InvalidOptionsError {
-  const rule = `It must call work in a new transaction, commit, and return the result, ${FORM}.`;
+  const rule = `It must call work in a new transaction, commit, and return the result, ${USAGE}.`;
   const error = new InvalidOptionsError(`The runner of ctx.transaction ${what}. ${rule}`);
   return cause ? Object.assign(error, { cause }) : error;
 }

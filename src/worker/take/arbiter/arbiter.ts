@@ -8,15 +8,15 @@ import type { CancelTimer } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
 import { takesFrom } from "../../../task/keys/names.ts";
+import { BusyFlags } from "./busy-flags.ts";
 import { type CandidateList, Candidates, type Peer } from "./candidates.ts";
-import { FullMarks } from "./full-marks.ts";
 import { Sightings } from "./sightings.ts";
 import { StoreTimes } from "./store-times.ts";
 
 /** The least time that each earlier candidate with room gets. */
-export const PATIENCE_MS = 150;
+export const STAGGER_MS = 150;
 /** The least time for a candidate that may not want the task, or may not see it. */
-export const BRIEF_MS = 25;
+export const YIELD_MS = 25;
 /** Both are at least this many times as long as a take, so a slow store causes no races. */
 const TAKES_AWAITED = 5;
 /** Most candidates for which a worker waits that has no free slot itself. */
@@ -59,7 +59,7 @@ interface ArbiterDeps {
 
 /** The turns of one worker. */
 export class Arbiter {
-  readonly marks: FullMarks;
+  readonly busyFlags: BusyFlags;
   readonly sightings: Sightings;
   readonly storeTimes: StoreTimes;
   candidates: Candidates;
@@ -73,7 +73,7 @@ export class Arbiter {
   constructor(deps: ArbiterDeps) {
     this.#deps = deps;
     this.#ownList = [deps.worker];
-    this.marks = new FullMarks(deps.runtime, () => this.#changed());
+    this.busyFlags = new BusyFlags(deps.runtime, () => this.#changed());
     this.sightings = new Sightings(deps.runtime.clock);
     this.storeTimes = new StoreTimes(deps.runtime.clock);
     this.candidates = new Candidates(deps.worker, deps.workers);
@@ -92,7 +92,7 @@ export class Arbiter {
     const revision = Math.max(task.modRevision, since?.revision ?? 0);
     const hasCapacity = (worker: string) => this.#hasCapacity(worker, queue, idle);
     const hadCapacity = (worker: string) =>
-      hasCapacity(worker) && this.marks.of(worker).revision < revision;
+      hasCapacity(worker) && this.busyFlags.of(worker).revision < revision;
 
     // A worker that gets room later does not pass those that may be taking the task already.
     const isLate = !hadCapacity(self);
@@ -111,16 +111,16 @@ export class Arbiter {
     if (isFirst && !yields) return AT_ONCE;
 
     // The worker on which a task has failed leaves its retry to the next one, but not for long.
-    const retryMs = Math.min(this.#atLeast(BRIEF_MS), PATIENCE_MS);
-    const eachMs = task.record.attempt ? retryMs : this.patienceMs;
-    const waitMs = before * eachMs + (yields ? this.#atLeast(BRIEF_MS) : 0);
+    const retryMs = Math.min(this.#atLeast(YIELD_MS), STAGGER_MS);
+    const eachMs = task.record.attempt ? retryMs : this.staggerMs;
+    const waitMs = before * eachMs + (yields ? this.#atLeast(YIELD_MS) : 0);
     const seenAt = this.sightings.timeOf(task.modRevision);
     return { at: Math.max(seenAt, since?.at ?? seenAt) + waitMs, isFirst };
   }
 
   /** Whether it is this worker's turn at a task that it owns. If not, it is woken then. */
   isEligibleAsOwner(task: ReadyEntry): boolean {
-    if (!this.marks.isShared) return true;
+    if (!this.busyFlags.isShared) return true;
     const eligible = this.eligibility(task, this.#ownList);
     if (eligible === AT_ONCE || eligible.at <= this.#deps.runtime.clock.monotonic()) return true;
     this.wakeAt(eligible.at);
@@ -140,7 +140,7 @@ export class Arbiter {
       const first = firstWithCapacity(false) ?? self;
       if (first === self) return true;
       if (this.#leavingRetries.has(first) && firstWithCapacity(false, first) === self) return true;
-      return seeksIdle && this.marks.of(first).idle === 1 && firstWithCapacity(true) === self;
+      return seeksIdle && this.busyFlags.of(first).idle === 1 && firstWithCapacity(true) === self;
     });
   }
 
@@ -164,8 +164,8 @@ export class Arbiter {
   }
 
   /** The time that an earlier candidate gets. */
-  get patienceMs(): number {
-    return this.#atLeast(PATIENCE_MS);
+  get staggerMs(): number {
+    return this.#atLeast(STAGGER_MS);
   }
 
   /** For this long after another worker has taken a task, it may be taking the next one. */
@@ -176,7 +176,7 @@ export class Arbiter {
   workersChanged(): void {
     const { worker, workers, queues } = this.#deps;
     this.candidates = new Candidates(worker, workers);
-    this.marks.cover(this.candidates.marksRange(queues));
+    this.busyFlags.cover(this.candidates.busyFlagsRange(queues));
     this.#changed();
   }
 
@@ -211,9 +211,9 @@ export class Arbiter {
   }
 
   #hasCapacity(worker: string, queue: string, isIdle: boolean): boolean {
-    const mark = this.marks.of(worker);
-    if (takesFrom(mark.queues, queue)) return false;
-    return !isIdle || (!mark.idle && this.#deps.workers.get(worker)?.record.room?.idle === true);
+    const flag = this.busyFlags.of(worker);
+    if (takesFrom(flag.queues, queue)) return false;
+    return !isIdle || (!flag.idle && this.#deps.workers.get(worker)?.record.room?.idle === true);
   }
 
   #atLeast(ms: number): number {

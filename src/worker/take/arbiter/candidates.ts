@@ -53,7 +53,7 @@ export class Candidates {
   }
 
   /** The range with the marks of all workers that share one of these queues, if there are any. */
-  marksRange(queues: readonly string[]): KeyRange | undefined {
+  busyFlagsRange(queues: readonly string[]): KeyRange | undefined {
     const own = fullRange(queues);
     const isShared = (queue: string) => queue === ALL_QUEUES || takesFrom(queues, queue);
     const ranges = [...this.#workers]

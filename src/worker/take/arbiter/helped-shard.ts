@@ -148,7 +148,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
     const last = amongOwn(readyOrder(first.key));
     const end = window.entries.findLastIndex(({ key }) => readyOrder(key) <= last) + 1;
     // If the first task stays, its owner is not among those that take.
-    const start = now - this.#first.since < arbiter.patienceMs ? Math.floor(end / 2) : 0;
+    const start = now - this.#first.since < arbiter.staggerMs ? Math.floor(end / 2) : 0;
     const entry = window.entries[start + Math.floor(runtime.random.next() * (end - start))];
     return entry && this.#eligibility(entry).at <= now ? entry : first;
   }

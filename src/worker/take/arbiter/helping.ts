@@ -22,7 +22,7 @@ import type { Followers } from "../following.ts";
 import { freeSlotsIn, type Here } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
 import type { TaskBatches } from "../task-batches.ts";
-import { type Arbiter, PATIENCE_MS } from "./arbiter.ts";
+import { type Arbiter, STAGGER_MS } from "./arbiter.ts";
 import { aheadOfOwn, amongOwn } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
@@ -57,7 +57,7 @@ export interface HelpingDeps extends Here {
 }
 
 /** A position from which tasks may wait in a shard that is not followed. */
-interface Lead {
+interface Hint {
   readonly queue: string;
   readonly order: string;
   /** Until this monotonic time, they are left to their owner. */
@@ -75,7 +75,7 @@ export class Helping {
   readonly #deps: HelpingDeps;
   readonly #wake: () => void;
   readonly #search: ShardSearch;
-  #leads: Lead[] = [];
+  #hints: Hint[] = [];
   /** The shards of other workers as of the last search, and when the next one is due. */
   #searched: { readonly others: readonly ShardToRead[]; readonly dueAt: number } | undefined;
   /** The revision that the last search has read. */
@@ -94,8 +94,8 @@ export class Helping {
   get nothingWaits(): boolean {
     if (this.#deps.following.others.length === 0) return true;
     const now = this.#now;
-    const waits = (lead: Lead) => lead.at <= now && !isIdleOrder(lead.order) && this.#isOpen(lead);
-    return now < this.#dueAt && !this.#leads.some(waits);
+    const waits = (hint: Hint) => hint.at <= now && !isIdleOrder(hint.order) && this.#isOpen(hint);
+    return now < this.#dueAt && !this.#hints.some(waits);
   }
 
   /** Whether a task must wait for a search, which may find one that goes before it. */
@@ -105,12 +105,12 @@ export class Helping {
     if (following.others.length === 0) return false;
     const late = this.#now - GRACE_MS;
     if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= late) return false;
-    const isBefore = (lead: Lead) =>
-      lead.at <= late &&
-      lead.queue === queue &&
-      this.#mustGoBefore(lead, order) &&
-      this.#isOpen(lead);
-    if (this.#dueAt > late && !this.#leads.some(isBefore)) return false;
+    const isBefore = (hint: Hint) =>
+      hint.at <= late &&
+      hint.queue === queue &&
+      this.#mustGoBefore(hint, order) &&
+      this.#isOpen(hint);
+    if (this.#dueAt > late && !this.#hints.some(isBefore)) return false;
     this.#begin();
     arbiter.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
     this.delaysTake = true;
@@ -126,10 +126,10 @@ export class Helping {
     if (!hadCapacity || this.#searchingSince !== undefined) return;
     if (this.#dueAt <= this.#now && following.areOthersQuiet) this.#scheduleAfter(this.#now);
     let dueAt = needed.every(({ start }) => following.helped.has(start)) ? this.#dueAt : LONG_AGO;
-    const own = this.#leads.length > 0 ? this.#ownFirst() : undefined;
-    for (const lead of this.#leads) {
-      const isAbove = readyLevel(lead.order) < readyLevel(own?.get(lead.queue) ?? NO_TASK);
-      if (isAbove && this.#isOpen(lead)) dueAt = Math.min(dueAt, lead.at);
+    const own = this.#hints.length > 0 ? this.#ownFirst() : undefined;
+    for (const hint of this.#hints) {
+      const isAbove = readyLevel(hint.order) < readyLevel(own?.get(hint.queue) ?? NO_TASK);
+      if (isAbove && this.#isOpen(hint)) dueAt = Math.min(dueAt, hint.at);
     }
     if (dueAt <= this.#now) this.#begin();
     else arbiter.wakeAt(dueAt);
@@ -144,7 +144,7 @@ export class Helping {
   }
 
   /** Whether this worker may start tasks at that position when it has a slot. */
-  #isOpen({ queue, order }: Omit<Lead, "at">): boolean {
+  #isOpen({ queue, order }: Omit<Hint, "at">): boolean {
     return freeSlotsIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasHeadroom());
   }
 
@@ -152,11 +152,11 @@ export class Helping {
    * Whether a lead is worth a search before a task at `order` is taken. In a long backlog, the
    * worker passes the horizons of its last search at once, so their age can wait for the next one.
    */
-  #mustGoBefore(lead: Lead, order: string): boolean {
-    if (lead.order >= order) return false;
-    if (readyLevel(lead.order) < readyLevel(order)) return true;
-    if (lead.isHorizon && this.#isLong(lead.queue)) return false;
-    return amongOwn(lead.order) < aheadOfOwn(order);
+  #mustGoBefore(hint: Hint, order: string): boolean {
+    if (hint.order >= order) return false;
+    if (readyLevel(hint.order) < readyLevel(order)) return true;
+    if (hint.isHorizon && this.#isLong(hint.queue)) return false;
+    return amongOwn(hint.order) < aheadOfOwn(order);
   }
 
   /** Whether this worker may have more tasks in a queue than it has read. */
@@ -211,7 +211,7 @@ export class Helping {
       // A search that is under way omits this shard, and would forget its lead.
       if (this.#searchingSince !== undefined) return;
       const order = follower.window.headOrder ?? follower.window.knownBefore;
-      if (order !== undefined) this.#leads.push({ queue: shard.queue, order, at: LONG_AGO });
+      if (order !== undefined) this.#hints.push({ queue: shard.queue, order, at: LONG_AGO });
       following.stopHelping(shard);
     }
   }
@@ -239,16 +239,16 @@ export class Helping {
     if (others !== this.#searched?.others) this.#standIns = undefined;
     const own = this.#ownFirst();
     const needed = new Set(this.#neededAsStandIn());
-    this.#leads = [];
+    this.#hints = [];
     for (const head of found) {
       arbiter.sightings.note(head.revision);
-      const leads = this.#leadsIn(head);
+      const hints = this.#hintsIn(head);
       const first = own.get(head.shard.queue);
-      const goesFirst = ({ at, order }: Lead) =>
+      const goesFirst = ({ at, order }: Hint) =>
         at <= this.#now && (first === undefined || order < aheadOfOwn(first));
-      const isWanted = leads.some((lead) => goesFirst(lead) && this.#isOpen(lead));
+      const isWanted = hints.some((hint) => goesFirst(hint) && this.#isOpen(hint));
       if (isWanted || needed.has(head.shard)) following.help(head);
-      else this.#leads.push(...leads);
+      else this.#hints.push(...hints);
     }
     // Without a read, nothing tells the next search which tasks are new.
     this.#revision = found.length === 0 ? Number.POSITIVE_INFINITY : 0;
@@ -281,21 +281,21 @@ export class Helping {
   }
 
   /** The first task that is new since the last search, and the first one that may have waited. */
-  #leadsIn({ shard, entries, horizon }: SearchedShard): Lead[] {
+  #hintsIn({ shard, entries, horizon }: SearchedShard): Hint[] {
     const { runtime, knows } = this.#deps;
     const { queue, except } = shard;
-    const leads: Lead[] = [];
+    const hints: Hint[] = [];
     for (const entry of entries) {
       const task = readReady(entry);
       if (!task || !knows(task) || isTooLate(task, runtime.clock.now())) continue;
       if (except && isInShare(except, task.record.id)) continue;
       const order = readyOrder(task.key);
-      if (task.modRevision <= this.#revision) return [...leads, { queue, order, at: LONG_AGO }];
+      if (task.modRevision <= this.#revision) return [...hints, { queue, order, at: LONG_AGO }];
       // It may have been there ever since the last search.
-      if (leads.length === 0) leads.push({ queue, order, at: this.#dueAt + PATIENCE_MS });
+      if (hints.length === 0) hints.push({ queue, order, at: this.#dueAt + STAGGER_MS });
     }
     if (horizon < shard.end)
-      leads.push({ queue, order: readyOrder(horizon), at: LONG_AGO, isHorizon: true });
-    return leads;
+      hints.push({ queue, order: readyOrder(horizon), at: LONG_AGO, isHorizon: true });
+    return hints;
   }
 }

@@ -9,16 +9,16 @@ import {
   sequenceTime,
 } from "../../../task/keys/ready-keys.ts";
 
-const LEAD_MS = 2_000;
+const HEAD_START_MS = 2_000;
 
 /** The position among this worker's tasks of another worker's task; see `readyOrder`. */
 export function amongOwn(order: string): string {
-  return shifted(order, LEAD_MS);
+  return shifted(order, HEAD_START_MS);
 }
 
 /** The position up to which the tasks of other workers go before this worker's task. */
 export function aheadOfOwn(order: string): string {
-  return shifted(order, -LEAD_MS);
+  return shifted(order, -HEAD_START_MS);
 }
 
 function shifted(order: string, ms: number): string {

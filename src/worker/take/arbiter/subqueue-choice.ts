@@ -21,9 +21,9 @@ import { type CachedSubqueue, limitsNeeded } from "../limits/subqueue.ts";
 import {
   type Arbiter,
   AT_ONCE,
-  BRIEF_MS,
   type Eligibility,
   type StartableSince,
+  YIELD_MS,
 } from "./arbiter.ts";
 import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
@@ -81,17 +81,17 @@ export class SubqueueChoice {
     }
     const isShared = arbiter.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
     let chosen = isShared ? this.#next(subqueue, head, now) : { entry: head, eligible: AT_ONCE };
-    if (givesBack(head) && subqueue.since && chosen.eligible.at < subqueue.since.at + BRIEF_MS) {
+    if (givesBack(head) && subqueue.since && chosen.eligible.at < subqueue.since.at + YIELD_MS) {
       // A task of another queue may wait for the freed permit, and would stop this one for it.
       chosen = {
         entry: chosen.entry,
-        eligible: { ...chosen.eligible, at: subqueue.since.at + BRIEF_MS },
+        eligible: { ...chosen.eligible, at: subqueue.since.at + YIELD_MS },
       };
     }
     const { entry, eligible } = chosen;
     const mayPass = subqueue.isKeyed || subqueue.isScarce;
     let until = eligible.at;
-    if (this.#isLeftRetry(entry)) until = now + BRIEF_MS;
+    if (this.#isLeftRetry(entry)) until = now + YIELD_MS;
     else if (until <= now && !eligible.isFirst && mayPass && this.#isContested(now)) {
       if (subqueue.passed?.key !== head.key) subqueue.passed = { key: head.key, at: now };
       until = subqueue.passed.at + arbiter.contestedMs;
@@ -201,9 +201,9 @@ export class SubqueueChoice {
       return { entry: mayPassHead ? claimed : head, eligible: AT_ONCE };
     }
     if (subqueue.isScarce && permits.hasSpare(limits)) return { entry: head, eligible: AT_ONCE };
-    if (since && since.revision > permits.revision && now < since.at + BRIEF_MS) {
+    if (since && since.revision > permits.revision && now < since.at + YIELD_MS) {
       // The permit that another worker's take has used is not in the view yet.
-      return { entry: head, eligible: { at: since.at + BRIEF_MS, isFirst: false } };
+      return { entry: head, eligible: { at: since.at + YIELD_MS, isFirst: false } };
     }
     if (!subqueue.isScarce) return this.#among(entries, since, now);
     // Tasks that have only the contested limit wait for it too, so all use the list of their line.

@@ -33,7 +33,7 @@ interface AlternationDeps {
 export class Alternation implements KindAlternation {
   readonly #deps: AlternationDeps;
   /** How many more turns keyed tasks have had than plain ones, by level. */
-  readonly #leads = new Map<string, number>();
+  readonly #surpluses = new Map<string, number>();
   /** Whether the last choice was between both kinds. */
   #isContested = false;
 
@@ -53,25 +53,25 @@ export class Alternation implements KindAlternation {
     if (order === behindPlain(level)) return first;
     this.#isContested = (this.#deps.oldestIn(level) ?? order) < order;
     if (!this.#isContested || (first?.head && joinsBatch(first.head))) return first;
-    return this.#leadIn(level) <= 0 || joinsBatch(keyed.head) ? keyed : first;
+    return this.#surplusIn(level) <= 0 || joinsBatch(keyed.head) ? keyed : first;
   }
 
   count({ record, position }: ReadyEntry): () => void {
     const level = levelOf(position);
     const step = this.#stepOf(level, areKeyed(openLimits(record, record)));
-    this.#leads.set(level, this.#leadIn(level) + step);
+    this.#surpluses.set(level, this.#surplusIn(level) + step);
     return () => {
-      this.#leads.set(level, this.#leadIn(level) - step);
+      this.#surpluses.set(level, this.#surplusIn(level) - step);
     };
   }
 
-  #leadIn(level: string): number {
-    return this.#leads.get(level) ?? 0;
+  #surplusIn(level: string): number {
+    return this.#surpluses.get(level) ?? 0;
   }
 
   #stepOf(level: string, isKeyed: boolean): number {
     if (this.#isContested) return isKeyed ? 1 : -1;
     // A blocked task keeps the turn, or keyed tasks would get every permit of a shared limit.
-    return isKeyed || this.#leadIn(level) <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
+    return isKeyed || this.#surplusIn(level) <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
   }
 }

@@ -12,9 +12,9 @@
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Budget, Waiter } from "../../../broker/limits/budget.ts";
-import type { BudgetLimit } from "../../../broker/limits/budget-book.ts";
+import type { BudgetLimit } from "../../../broker/limits/budget-cache.ts";
 import type { BudgetChange, BudgetWriter } from "../../../broker/limits/budget-writer.ts";
-import type { PermitLack } from "../../../broker/limits/permit-book.ts";
+import type { PermitLack } from "../../../broker/limits/permit-cache.ts";
 import { type ReadyEntry, waiterOf } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 
@@ -92,7 +92,7 @@ export class BudgetRanks {
   }
 
   #lackIn(limit: BudgetLimit, waiter: Waiter): PermitLack | undefined {
-    const budget = this.#writer.book.expected(limit, this.#clock.now());
+    const budget = this.#writer.cache.expected(limit, this.#clock.now());
     const fitsAt = budget.fitsAt(limit.cost, waiter);
     if (fitsAt <= budget.now) return undefined;
     const semaphore = semaphoreOf(limit);

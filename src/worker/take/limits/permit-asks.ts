@@ -20,7 +20,7 @@
  * decide. Requests of a dead worker go with its lease.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
-import type { GivenBack, Supply } from "../../../broker/limits/permit-book.ts";
+import type { GivenBack, Supply } from "../../../broker/limits/permit-cache.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Session } from "../../../coordination/session.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../../store/part.ts";

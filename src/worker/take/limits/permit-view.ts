@@ -9,14 +9,14 @@
 
 import type { Clock } from "../../../base/time/clock.ts";
 import { hash } from "../../../base/values/hash.ts";
-import type { BudgetLimit } from "../../../broker/limits/budget-book.ts";
+import type { BudgetLimit } from "../../../broker/limits/budget-cache.ts";
 import { BudgetWriter, type BudgetWriterDeps } from "../../../broker/limits/budget-writer.ts";
 import {
-  PermitBook,
+  PermitCache,
   type PermitLack,
   type Permits,
   type Supply,
-} from "../../../broker/limits/permit-book.ts";
+} from "../../../broker/limits/permit-cache.ts";
 import { withCosts } from "../../../broker/limits/permits-of.ts";
 import { chargeTry, reserveTry, type TryCosts } from "../../../broker/limits/try-costs.ts";
 import { freeUnusedStart } from "../../../broker/moves/permits.ts";
@@ -38,7 +38,7 @@ import type { LimitNumber, LimitRecord } from "../../../task/records/limit-recor
 import { BudgetRanks, waitForCapacity, waitForRank } from "./budget-ranks.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
-import { StartLeads } from "./start-leads.ts";
+import { StartMargins } from "./start-margins.ts";
 
 /** Called when a pool may have a permit again; `undefined`: any pool. */
 export type PermitListener = (semaphore: string | undefined) => void;
@@ -47,9 +47,9 @@ export type PermitListener = (semaphore: string | undefined) => void;
 export class PermitView {
   /** The permits that idle tasks should give back. */
   readonly wants: PermitWants = new PermitWants();
-  readonly leads: StartLeads;
+  readonly margins: StartMargins;
   readonly #deps: BudgetWriterDeps;
-  readonly #book: PermitBook;
+  readonly #cache: PermitCache;
   readonly #budgets: BudgetWriter;
   readonly #ranks: BudgetRanks;
   readonly #clock: Clock;
@@ -66,13 +66,13 @@ export class PermitView {
   constructor(worker: string, deps: BudgetWriterDeps, callsAgent: (name: string) => boolean) {
     const { clock } = deps.runtime;
     this.#deps = deps;
-    this.leads = new StartLeads(clock);
+    this.margins = new StartMargins(clock);
     this.#callsAgent = callsAgent;
-    this.#book = new PermitBook(hash(worker));
-    this.#budgets = new BudgetWriter(deps, this.#book.budgets);
+    this.#cache = new PermitCache(hash(worker));
+    this.#budgets = new BudgetWriter(deps, this.#cache.budgets);
     this.#ranks = new BudgetRanks(this.#budgets, clock);
     this.#clock = clock;
-    this.#lent = new LentPermits(deps.store, clock, (limit) => this.#book.isCrowded(limit));
+    this.#lent = new LentPermits(deps.store, clock, (limit) => this.#cache.isCrowded(limit));
   }
 
   /** Whether limits and permits were read at least once. */
@@ -98,11 +98,11 @@ export class PermitView {
       // A list does not tell when settings were removed, but each removal also wrote this key. The
       // watch of permits is sure to reach its revision, and may never reach that of the list.
       prepare: async (revision: Revision) => {
-        const mark = await store.get(heartbeatOf(PERMITS_RANGE));
-        removedBy = Math.min(revision, mark?.modRevision ?? 0);
+        const heartbeat = await store.get(heartbeatOf(PERMITS_RANGE));
+        removedBy = Math.min(revision, heartbeat?.modRevision ?? 0);
       },
       reset: (entries: readonly Entry[], revision: Revision) => {
-        this.#book.resetLimits(entries, removedBy);
+        this.#cache.resetLimits(entries, removedBy);
         this.#limitsSeen = revision;
         this.#notify(undefined);
       },
@@ -110,8 +110,8 @@ export class PermitView {
         this.#limitsSeen = revision;
         for (const event of events) {
           const name = nameOfKey(event.key);
-          if (event.type === "put") this.#book.set(name, event.entry);
-          else this.#book.set(name, undefined, event.modRevision);
+          if (event.type === "put") this.#cache.set(name, event.entry);
+          else this.#cache.set(name, undefined, event.modRevision);
         }
         if (events.length > 0) this.#notify(undefined);
       },
@@ -123,10 +123,10 @@ export class PermitView {
   followPermits(store: Store, signal: AbortSignal): Promise<void> {
     const sink = {
       reset: (entries: readonly Entry[], revision: Revision) => {
-        this.#book.resetPermits(entries);
+        this.#cache.resetPermits(entries);
         this.wants.reset(entries);
         this.#permitsSeen = revision;
-        this.#book.seen(revision);
+        this.#cache.seen(revision);
         this.#notify(undefined);
       },
       apply: ({ events, revision }: WatchBatch) => {
@@ -136,13 +136,13 @@ export class PermitView {
           const budget = budgetSemaphore(event.key);
           if (budget !== undefined) {
             const entry = event.type === "put" ? event.entry : undefined;
-            this.#book.budgets.note(budget, entry, event.modRevision);
+            this.#cache.budgets.note(budget, entry, event.modRevision);
             this.#notifyBudgets([budget]);
           } else if (wanted !== undefined) this.#notify(wanted);
           else if (event.type === "put") this.#taken(event.entry);
-          else this.#notifyFreed(this.#book.freed(event.key, event.modRevision));
+          else this.#notifyFreed(this.#cache.freed(event.key, event.modRevision));
         }
-        if (this.#book.seen(revision)) this.#notify(undefined);
+        if (this.#cache.seen(revision)) this.#notify(undefined);
       },
     };
     return follow(store, PERMITS_RANGE, sink, signal);
@@ -150,7 +150,7 @@ export class PermitView {
 
   /** How many tasks with such a limit may run now, start in a period, or start per turn. */
   numberOf(limit: LimitRecord): LimitNumber {
-    return this.#book.numberOf(limit);
+    return this.#cache.numberOf(limit);
   }
 
   /**
@@ -160,18 +160,18 @@ export class PermitView {
   obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitLack | undefined {
     const semaphore = entry.position.idle && this.wants.among(limits);
     if (semaphore) return { semaphore, until: Number.POSITIVE_INFINITY };
-    const lack = this.#book.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
-    return lack && !lack.budget ? lack : this.#ranks.lack(this.#book.budgetsOf(limits), entry);
+    const lack = this.#cache.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
+    return lack && !lack.budget ? lack : this.#ranks.lack(this.#cache.budgetsOf(limits), entry);
   }
 
   /** Whether a task costs more than the whole of this budget. */
   isOverBudget(limit: LimitRecord): boolean {
-    return this.#book.isOverBudget(limit);
+    return this.#cache.isOverBudget(limit);
   }
 
   /** Notes that the first task of a line waits for a budget; see `budget-ranks.ts`. */
   waits(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
-    this.#ranks.wait(this.#book.budgetsOf(limits), entry, lack);
+    this.#ranks.wait(this.#cache.budgetsOf(limits), entry, lack);
   }
 
   /** See {@link BudgetRanks.rankOf}. */
@@ -183,14 +183,14 @@ export class PermitView {
   deleted(key: string, entry: ReadyEntry | undefined): void {
     this.#ranks.forget(key);
     if (!entry) return;
-    this.#ranks.left(this.#book.budgetsOf(openLimits(entry.record, entry.record)), entry);
+    this.#ranks.left(this.#cache.budgetsOf(openLimits(entry.record, entry.record)), entry);
   }
 
   /** Charges the reserved costs of a task. Returns whether they fit; throws what the store does. */
   async charge(entry: ReadyEntry): Promise<boolean> {
     const { costs } = entry.permits ?? {};
     if (!costs) return true;
-    const fits = await costs.charge(this.#ranks.waiterOf(entry), this.leads.of(entry.record));
+    const fits = await costs.charge(this.#ranks.waiterOf(entry), this.margins.of(entry.record));
     this.#notifyBudgets(costs.semaphores);
     return fits;
   }
@@ -198,9 +198,9 @@ export class PermitView {
   /** Charges a try of a step; `undefined` if it must wait. Throws what the store does. */
   chargeTry(attempt: Attempt, cost: number): Promise<TryCosts | undefined> | undefined {
     const budgets = this.budgetsOf(attempt);
-    if (budgets.some((limit) => this.#book.isPaused(limit, this.#clock.now()))) return undefined;
+    if (budgets.some((limit) => this.#cache.isPaused(limit, this.#clock.now()))) return undefined;
     const reserve = () => reserveTry(this.#budgets, budgets, cost);
-    return chargeTry(reserve, attempt, this.#clock, this.leads.of(attempt.ready)).finally(() =>
+    return chargeTry(reserve, attempt, this.#clock, this.margins.of(attempt.ready)).finally(() =>
       this.#notifyBudgets(budgets.map(semaphoreOf)),
     );
   }
@@ -214,17 +214,17 @@ export class PermitView {
 
   /** The budgets of an attempt's task. */
   budgetsOf({ ready }: Attempt): readonly BudgetLimit[] {
-    return this.#book.budgetsOf(ready.limits ?? []);
+    return this.#cache.budgetsOf(ready.limits ?? []);
   }
 
   /** The pools of which idle tasks have permits that they would give back. */
   get preemptible(): ReadonlySet<string> {
-    return this.#book.preemptible;
+    return this.#cache.preemptible;
   }
 
   /** The permits of a limit that are available to tasks that are not idle. */
   supply(limit: LimitRecord): Supply {
-    return this.#book.supply(limit, this.#clock.now());
+    return this.#cache.supply(limit, this.#clock.now());
   }
 
   /** Whether this worker has a spare permit for a task with these limits. */
@@ -234,15 +234,15 @@ export class PermitView {
 
   /** How many more tasks with these limits could start. */
   available(limits: readonly LimitRecord[]): number {
-    return this.#book.available(limits, this.#clock.now());
+    return this.#cache.available(limits, this.#clock.now());
   }
 
   /** Reserves the permits that a task needs; `undefined` if they are not available. */
   reserve(limits: readonly LimitRecord[], entry: ReadyEntry): Permits | undefined {
     const lender = this.#lenderTo(entry);
-    const leadMs = this.leads.of(entry.record);
-    const permits = this.#book.reserve(limits, this.#clock.now(), leadMs, lender);
-    return withCosts(permits, this.#budgets, entry.record, this.#book.budgetsOf(limits));
+    const marginMs = this.margins.of(entry.record);
+    const permits = this.#cache.reserve(limits, this.#clock.now(), marginMs, lender);
+    return withCosts(permits, this.#budgets, entry.record, this.#cache.budgetsOf(limits));
   }
 
   /**
@@ -253,15 +253,15 @@ export class PermitView {
     return givesBack(entry) || this.#callsAgent(entry.record.name) ? undefined : this.#lent;
   }
 
-  /** See {@link PermitBook.passed}. */
+  /** See {@link PermitCache.passed}. */
   passed(limit: LimitRecord, key: string, revision: Revision): Permits | undefined {
-    return this.#book.passed(limit, key, revision, this.#clock.now());
+    return this.#cache.passed(limit, key, revision, this.#clock.now());
   }
 
   /** Releases reserved permits that no task got. */
   release(permits: Permits | undefined): void {
     if (!permits) return;
-    this.#book.settle(permits);
+    this.#cache.settle(permits);
     this.back(permits.lent);
     this.#notifyWanted(permits);
     const { costs } = permits;
@@ -286,8 +286,8 @@ export class PermitView {
   /** Notes that a task got its permits at `revision`. */
   taken(permits: Permits, revision: Revision): void {
     // The view may already have seen these permits come and go.
-    const isNews = revision > (this.#permitsSeen ?? 0);
-    if (this.#book.settle(permits, isNews ? revision : undefined)) this.#notifyWanted(permits);
+    const isNew = revision > (this.#permitsSeen ?? 0);
+    if (this.#cache.settle(permits, isNew ? revision : undefined)) this.#notifyWanted(permits);
     for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.got();
   }
 
@@ -307,17 +307,17 @@ export class PermitView {
     for (const [key, entry] of found) {
       if (parsePermitKey(key)) {
         if (revision <= (this.#permitsSeen ?? revision)) continue;
-        if (entry) this.#book.taken(entry);
-        else this.#notifyFreed(this.#book.freed(key, revision));
+        if (entry) this.#cache.taken(entry);
+        else this.#notifyFreed(this.#cache.freed(key, revision));
       } else if (revision > (this.#limitsSeen ?? revision)) {
-        if (entry) this.#book.set(nameOfKey(key), entry);
-        else this.#book.missing(nameOfKey(key), revision);
+        if (entry) this.#cache.set(nameOfKey(key), entry);
+        else this.#cache.missing(nameOfKey(key), revision);
       }
     }
   }
 
   #taken(permit: Entry): void {
-    const semaphore = this.#book.taken(permit) ?? "";
+    const semaphore = this.#cache.taken(permit) ?? "";
     this.#lent.fills(semaphore);
     // A task that waits for the pool may request this permit, or no longer count on it.
     if (this.preemptible.has(semaphore) || this.wants.any(semaphore)) this.#notify(semaphore);

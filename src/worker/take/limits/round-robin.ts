@@ -34,7 +34,7 @@ export interface SubqueueName {
   /** Prefix of the keys of all its tasks. */
   readonly key: string;
   /** Distinguishes it from every other line. */
-  readonly mark: string;
+  readonly tieBreak: string;
   readonly rotation: Rotation;
   /** See {@link areKeyed}. */
   readonly isKeyed: boolean;
@@ -87,7 +87,7 @@ export class RoundRobin {
     rotation.subqueues += 1;
     this.#rotations.set(group, rotation);
     this.#named += 1;
-    return { key, mark: this.#named.toString(36), rotation, isKeyed };
+    return { key, tieBreak: this.#named.toString(36), rotation, isKeyed };
   }
 
   /** Removes a line that is empty or forgotten. */
@@ -158,9 +158,12 @@ export class RoundRobin {
  * The position of a line: `order`, that of its first task, or that of its last turn if later, or
  * its lot. Of lines that share their turns, the one with the oldest task is first.
  */
-export function sortKeyOf(order: string, { mark, rotation: { after, lot } }: SubqueueName): string {
+export function sortKeyOf(
+  order: string,
+  { tieBreak, rotation: { after, lot } }: SubqueueName,
+): string {
   const level = readyLevel(order);
-  if (lot !== undefined && after === "") return `${level}${lot}${order}${mark}`;
+  if (lot !== undefined && after === "") return `${level}${lot}${order}${tieBreak}`;
   const since = order.slice(level.length);
-  return `${level}${after > since ? after : ""}${since}${mark}`;
+  return `${level}${after > since ? after : ""}${since}${tieBreak}`;
 }

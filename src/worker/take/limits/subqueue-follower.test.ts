@@ -3,8 +3,8 @@ import type { Clock } from "../../../base/time/clock.ts";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
 import { put } from "../../../store/part.ts";
 import { subqueueKey, subqueueOf } from "../../../task/keys/limit-keys.ts";
-import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
+import { formatOf } from "../../../task/records/task-format.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { Arbiter } from "../arbiter/arbiter.ts";
@@ -37,7 +37,7 @@ test("line follower: other work has its turn after a few lines of a page", async
     const sequence = String(at).padStart(26, "0");
     const record = { id: `${at}`, name: "order", limits };
     const key = subqueueKey(subqueueOf(limits), { queue: "default", priority: 5, sequence });
-    return { guards: [], writes: [put(key, formOf(record).encode(record))] };
+    return { guards: [], writes: [put(key, formatOf(record).encode(record))] };
   });
   await store.commit(parts);
   const runtime = { clock, random: createSeededRandom(1) };

@@ -9,7 +9,7 @@ import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
-import { BRIEF_MS } from "../arbiter/arbiter.ts";
+import { YIELD_MS } from "../arbiter/arbiter.ts";
 import { mayHavePermits } from "./keys-only.ts";
 import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
@@ -111,7 +111,7 @@ export class SubqueueSelector {
     // read every line, only to leave it too.
     const semaphore = table.choice.usedUpByLeft(limitsNeeded(head));
     if (semaphore !== undefined) {
-      table.block(subqueue, { semaphore, until: this.#deps.clock.now() + BRIEF_MS });
+      table.block(subqueue, { semaphore, until: this.#deps.clock.now() + YIELD_MS });
       return "continue";
     }
     table.waits.reached(subqueue);
@@ -129,7 +129,7 @@ export class SubqueueSelector {
       subqueue,
       semaphore === undefined ? { name: "left" } : { name: "blocked", position, semaphore },
     );
-    if (semaphore !== undefined) index.blocked.wakeAt(semaphore, this.#deps.clock.now() + BRIEF_MS);
+    if (semaphore !== undefined) index.blocked.wakeAt(semaphore, this.#deps.clock.now() + YIELD_MS);
   }
 
   /** Whether a task costs more than a whole budget. If so, that budget is remembered. */

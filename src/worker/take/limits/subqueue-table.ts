@@ -99,7 +99,7 @@ export class SubqueueTable {
   positionOf(subqueue: CachedSubqueue): string {
     const { head, headOrder = "" } = subqueue.feed.window;
     const rank = head && subqueue.isKeyed ? this.#deps.permits.rankOf(head) : undefined;
-    return rank === undefined ? sortKeyOf(headOrder, subqueue) : `${rank}${subqueue.mark}`;
+    return rank === undefined ? sortKeyOf(headOrder, subqueue) : `${rank}${subqueue.tieBreak}`;
   }
 
   /** The position by age of the oldest keyed task of a priority, even if its line is blocked. */
@@ -200,18 +200,26 @@ export class SubqueueTable {
 
   #evict(old: CachedSubqueue, state: SubqueueState): void {
     this.#remove(old);
-    const { key, mark, rotation, isKeyed, age } = old;
-    const subqueue: Subqueue = { key, mark, rotation, isKeyed, age, state: LOADING };
+    const { key, tieBreak, rotation, isKeyed, age } = old;
+    const subqueue: Subqueue = { key, tieBreak, rotation, isKeyed, age, state: LOADING };
     this.evicted.set(key, subqueue);
     this.evictedIndex.move(subqueue, state);
   }
 
-  #cache({ key, mark, rotation, isKeyed, age }: Subqueue): CachedSubqueue {
+  #cache({ key, tieBreak, rotation, isKeyed, age }: Subqueue): CachedSubqueue {
     const { store, knows } = this.#deps;
     const changed = () => this.#loaded(subqueue, []);
     const feed = new ReadyFeed({ store, knows, changed }, prefixRange(key), CAPACITY_MIN);
     feed.restart();
-    const subqueue: CachedSubqueue = { key, mark, rotation, isKeyed, age, state: LOADING, feed };
+    const subqueue: CachedSubqueue = {
+      key,
+      tieBreak,
+      rotation,
+      isKeyed,
+      age,
+      state: LOADING,
+      feed,
+    };
     this.cached.set(key, subqueue);
     return subqueue;
   }
@@ -233,7 +241,7 @@ export class SubqueueTable {
   };
 
   #setAge(subqueue: Subqueue, order: string | undefined): void {
-    const age = order === undefined ? undefined : `${order}${subqueue.mark}`;
+    const age = order === undefined ? undefined : `${order}${subqueue.tieBreak}`;
     if (age === subqueue.age) return;
     if (subqueue.age !== undefined) this.#ages.delete(subqueue.age);
     if (age !== undefined) this.#ages.set(age, true);

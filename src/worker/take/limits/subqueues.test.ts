@@ -6,8 +6,8 @@ import { del, put } from "../../../store/part.ts";
 import type { Entry } from "../../../store/store.ts";
 import { semaphoreOf, subqueueKey, subqueueOf } from "../../../task/keys/limit-keys.ts";
 import { SEQUENCE_LENGTH, sequenceFloor } from "../../../task/keys/ready-keys.ts";
-import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
+import { formatOf } from "../../../task/records/task-format.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { Arbiter } from "../arbiter/arbiter.ts";
@@ -35,7 +35,7 @@ function entryOf(
   const record = { id, name: "order", limits };
   return {
     key: subqueueKey(subqueueOf(limits), { queue: "default", ...order }),
-    value: formOf(record).encode(record),
+    value: formatOf(record).encode(record),
     createRevision: modRevision,
     modRevision,
     version: 1,

@@ -2,7 +2,7 @@
 import { commonMessage } from "../../base/text/common-message.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { ENCRYPTED, type Envelope, isEnvelope } from "../../base/values/envelope.ts";
-import { briefFailure, type TaskFailure } from "../failure.ts";
+import { failureSummary, type TaskFailure } from "../failure.ts";
 import type { LogRecord } from "../records/records.ts";
 import { UNDOS_GIVEN_UP } from "../steps/paused.ts";
 import type { UserField } from "./user-fields.ts";
@@ -77,9 +77,9 @@ function isAboutKey({ name: _, message, code, ...rest }: TaskFailure): boolean {
 
 /** The plain part of a failure. Similar messages get the same digest, so they are still grouped. */
 function summary(failure: TaskFailure): TaskFailure {
-  const brief = briefFailure(failure);
-  const hex = digestOf(commonMessage(brief.message)).slice(0, DIGEST_LENGTH);
+  const short = failureSummary(failure);
+  const hex = digestOf(commonMessage(short.message)).slice(0, DIGEST_LENGTH);
   // Grouping ignores words with digits.
   const digest = hex.replace(/\d/g, (digit) => "ghjkmnpqrs".charAt(Number(digit)));
-  return { ...brief, message: `${ENCRYPTED} (group ${digest})` };
+  return { ...short, message: `${ENCRYPTED} (group ${digest})` };
 }

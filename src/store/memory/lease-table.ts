@@ -16,7 +16,7 @@ interface LeaseRecord {
  * A lease lives until `onEnd` was called for it, however late its timer fires: it never expires
  * early.
  */
-export class LeaseBook {
+export class LeaseTable {
   readonly #clock: Clock;
   readonly #onEnd: (keys: readonly string[]) => void;
   readonly #leases = new Map<LeaseId, LeaseRecord>();

@@ -20,7 +20,7 @@ interface Known {
 }
 
 /** A local, possibly stale cache of budgets, with the costs that are about to be charged. */
-export class BudgetBook {
+export class BudgetCache {
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
   readonly #known = new Map<string, Known>();
   readonly #reserved = new Map<string, number>();

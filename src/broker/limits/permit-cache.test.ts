@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import { PermitBook } from "./permit-book.ts";
+import { PermitCache } from "./permit-cache.ts";
 
 const LIMIT: LimitRecord = { name: "order", key: "a", kind: "running", count: 5 };
 
@@ -15,61 +15,61 @@ function settings(count: number, modRevision: number) {
 }
 
 test("permit book: a number counts only once all permits are known that were given before", () => {
-  const book = new PermitBook();
-  book.seen(10);
-  book.set("order", settings(1, 12));
-  expect(book.obstacle([LIMIT], 0)).toEqual({
+  const cache = new PermitCache();
+  cache.seen(10);
+  cache.set("order", settings(1, 12));
+  expect(cache.obstacle([LIMIT], 0)).toEqual({
     semaphore: "order/a",
     until: Number.POSITIVE_INFINITY,
   });
   // It was given while the number was higher, and one may be out.
-  book.taken(entry("permit/order/a#4", { id: "t", worker: "w" }, 11));
-  expect(book.seen(12)).toBe(true);
-  expect(book.reserve([LIMIT], 0)).toBeUndefined();
-  book.freed("permit/order/a#4", 13);
-  expect(book.seen(13)).toBe(false);
-  expect(book.reserve([LIMIT], 0)?.wanted).toMatchObject([{ key: "permit/order/a#0" }]);
+  cache.taken(entry("permit/order/a#4", { id: "t", worker: "w" }, 11));
+  expect(cache.seen(12)).toBe(true);
+  expect(cache.reserve([LIMIT], 0)).toBeUndefined();
+  cache.freed("permit/order/a#4", 13);
+  expect(cache.seen(13)).toBe(false);
+  expect(cache.reserve([LIMIT], 0)?.wanted).toMatchObject([{ key: "permit/order/a#0" }]);
 });
 
 test("permit book: after its settings are removed, a limit waits until earlier permits are known", () => {
-  const book = new PermitBook();
-  book.set("order", settings(9, 8));
-  book.seen(10);
-  book.set("order", undefined, 12);
-  expect(book.obstacle([LIMIT], 0)).toEqual({
+  const cache = new PermitCache();
+  cache.set("order", settings(9, 8));
+  cache.seen(10);
+  cache.set("order", undefined, 12);
+  expect(cache.obstacle([LIMIT], 0)).toEqual({
     semaphore: "order/a",
     until: Number.POSITIVE_INFINITY,
   });
-  expect(book.seen(12)).toBe(true);
-  expect(book.obstacle([LIMIT], 0)).toBeUndefined();
+  expect(cache.seen(12)).toBe(true);
+  expect(cache.obstacle([LIMIT], 0)).toBeUndefined();
 });
 
 test("permit book: a past start that is removed while somebody asks for it is known to be gone", () => {
   const limit: LimitRecord = { name: "call", key: "a", kind: "starts", count: 1, perMs: 1_000 };
   const removals = [
-    (book: PermitBook) => book.freed("permit/call/a#0", 12),
-    (book: PermitBook) => book.resetPermits([]),
+    (cache: PermitCache) => cache.freed("permit/call/a#0", 12),
+    (cache: PermitCache) => cache.resetPermits([]),
   ];
   for (const remove of removals) {
-    const book = new PermitBook();
-    book.seen(10);
-    book.taken(entry("permit/call/a#0", { id: "t", worker: "w", at: 5, perMs: 1_000 }, 9));
-    const asked = book.reserve([limit], 2_000);
+    const cache = new PermitCache();
+    cache.seen(10);
+    cache.taken(entry("permit/call/a#0", { id: "t", worker: "w", at: 5, perMs: 1_000 }, 9));
+    const asked = cache.reserve([limit], 2_000);
     expect(asked?.wanted).toMatchObject([{ revision: 9 }]);
-    remove(book);
+    remove(cache);
     // It was refused, because the permit was not as it was seen.
-    if (asked) book.settle(asked);
-    expect(book.reserve([limit], 2_000)?.wanted).toMatchObject([{ revision: 0 }]);
+    if (asked) cache.settle(asked);
+    expect(cache.reserve([limit], 2_000)?.wanted).toMatchObject([{ revision: 0 }]);
   }
 });
 
 test("permit book: a past start that somebody asked for in vain counts again for a longer time", () => {
   const limit: LimitRecord = { name: "call", key: "a", kind: "starts", count: 1, perMs: 1_000 };
-  const book = new PermitBook();
-  book.seen(10);
-  book.taken(entry("permit/call/a#0", { id: "t", worker: "w", at: 500, perMs: 1_000 }, 9));
-  const asked = book.reserve([limit], 2_000);
-  if (asked) book.settle(asked);
-  expect(book.obstacle([limit], 2_000)).toBeUndefined();
-  expect(book.obstacle([{ ...limit, perMs: 5_000 }], 2_000)?.until).toBe(5_500);
+  const cache = new PermitCache();
+  cache.seen(10);
+  cache.taken(entry("permit/call/a#0", { id: "t", worker: "w", at: 500, perMs: 1_000 }, 9));
+  const asked = cache.reserve([limit], 2_000);
+  if (asked) cache.settle(asked);
+  expect(cache.obstacle([limit], 2_000)).toBeUndefined();
+  expect(cache.obstacle([{ ...limit, perMs: 5_000 }], 2_000)?.until).toBe(5_500);
 });

@@ -10,27 +10,27 @@ import {
   readyKey,
   shardsOf,
 } from "../keys/ready-keys.ts";
-import { formOf, WITH_STEPS } from "./form.ts";
 import { encodeRecord } from "./records.ts";
+import { formatOf, WITH_STEPS } from "./task-format.ts";
 
 const MINUTE = 60_000;
 const AT = 30_000_000 * MINUTE;
 const PLACE = { queue: "q", priority: 5, sequence: "0".repeat(26) };
-const PLAIN = formOf({});
+const PLAIN = formatOf({});
 const parent = { id: "p", generation: 1 };
 const limits = [{ name: "l", kind: "running", count: 1 }] as const;
 
 test("form: a task has another one from its first step on, or as a step, or with limits", () => {
-  expect(formOf({}, { attempt: 3, steps: 0 })).toBe(PLAIN);
-  for (const form of [formOf({ parent }), formOf({ limits }), formOf({}, { steps: 1 })]) {
-    expect(form).toBe(WITH_STEPS);
+  expect(formatOf({}, { attempt: 3, steps: 0 })).toBe(PLAIN);
+  for (const format of [formatOf({ parent }), formatOf({ limits }), formatOf({}, { steps: 1 })]) {
+    expect(format).toBe(WITH_STEPS);
   }
   expect(WITH_STEPS).not.toBe(PLAIN);
 });
 
 test("form: once it has ended a task with limits is swept like all others, one with steps not", () => {
-  expect(formOf({ limits }, {}, true)).toBe(PLAIN);
-  expect(formOf({ limits }, { steps: 1 }, true)).toBe(WITH_STEPS);
+  expect(formatOf({ limits }, {}, true)).toBe(PLAIN);
+  expect(formatOf({ limits }, { steps: 1 }, true)).toBe(WITH_STEPS);
 });
 
 test("form: what every version may touch has the keys and records that it always had", () => {
@@ -39,10 +39,14 @@ test("form: what every version may touch has the keys and records that it always
 });
 
 test("form: no two levels share a place, and each is read by those who know it", () => {
-  const places = LEVELS.flatMap(({ version, mark, shard }) => [version, mark, `shard ${shard}`]);
+  const places = LEVELS.flatMap(({ version, marker, shard }) => [
+    version,
+    marker,
+    `shard ${shard}`,
+  ]);
   expect(new Set(places).size).toBe(places.length);
-  for (const { mark, shard } of LEVELS) {
-    expect(isId(`${mark}a`)).toBe(mark === "");
+  for (const { marker, shard } of LEVELS) {
+    expect(isId(`${marker}a`)).toBe(marker === "");
     expect(firstShardLike(shard)).toBe(shard);
   }
   const key = WITH_STEPS.readyKey("a", PLACE);
@@ -56,14 +60,14 @@ test("form: no two levels share a place, and each is read by those who know it",
 });
 
 test("form: the ranges of a minute part what is swept with its steps from all others", () => {
-  for (const form of [PLAIN, WITH_STEPS]) {
+  for (const format of [PLAIN, WITH_STEPS]) {
     for (const id of ["a", "A/b", "9", "#shared"]) {
-      const key = form.expireKey(AT, id);
+      const key = format.expireKey(AT, id);
       const within = [false, true].map((withSteps) =>
         expireOf(AT, withSteps).some((range) => inRange(range, key)),
       );
-      expect(within).toEqual([form === PLAIN, form === WITH_STEPS]);
-      expect(mayHaveSteps(key)).toBe(form === WITH_STEPS);
+      expect(within).toEqual([format === PLAIN, format === WITH_STEPS]);
+      expect(mayHaveSteps(key)).toBe(format === WITH_STEPS);
       expect(idOfExpireKey(key)).toBe(id);
     }
   }

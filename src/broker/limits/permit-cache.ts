@@ -31,7 +31,7 @@ import {
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodePermit, isForStart, isGivenBack } from "../../task/records/decode-limit.ts";
 import { type LimitNumber, type LimitRecord, numberFor } from "../../task/records/limit-record.ts";
-import { BudgetBook, type BudgetLimit, isBudget } from "./budget-book.ts";
+import { BudgetCache, type BudgetLimit, isBudget } from "./budget-cache.ts";
 import { KnownSettings } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";
 import { type HeldPermit, Semaphore } from "./semaphore.ts";
@@ -105,8 +105,8 @@ export interface PermitLack {
 const NO_GUARDS: Guard[] = [];
 
 /** Records which permits are held, and reserves free ones for takes. */
-export class PermitBook {
-  readonly budgets: BudgetBook = new BudgetBook((limit) => this.numberOf(limit));
+export class PermitCache {
+  readonly budgets: BudgetCache = new BudgetCache((limit) => this.numberOf(limit));
   readonly #settings = new KnownSettings();
   readonly #semaphores = new Map<string, Semaphore>();
   readonly #preemptible = new Set<string>();
@@ -158,8 +158,8 @@ export class PermitBook {
     const before = this.#semaphores.get(semaphore)?.held.get(number);
     const preempt = isGivenBack(value);
     // After its own take, a worker may know only the revision of the permit.
-    const isNews = before?.revision === modRevision && preempt && !before.preempt;
-    if (before && !before.reserved && before.revision >= modRevision && !isNews) return semaphore;
+    const isNew = before?.revision === modRevision && preempt && !before.preempt;
+    if (before && !before.reserved && before.revision >= modRevision && !isNew) return semaphore;
     // Permits without a start count until they are given back.
     const { at } = (isForStart(value) && readOr({ key, value }, decodePermit)) || {};
     const contested = before?.reserved ?? before?.contested;
@@ -301,13 +301,13 @@ export class PermitBook {
   }
 
   /**
-   * Reserves a permit of each limit; `undefined` if one has none. Start times are recorded `leadMs`
-   * in the future, and the handler must begin within that time.
+   * Reserves a permit of each limit; `undefined` if one has none. Start times are recorded
+   * `marginMs` in the future, and the handler must begin within that time.
    */
   reserve(
     limits: readonly LimitRecord[],
     now: number,
-    leadMs = 0,
+    marginMs = 0,
     lender?: Lender,
   ): Permits | undefined {
     const choices: Choice[] = [];
@@ -327,8 +327,8 @@ export class PermitBook {
       const spare = number === "spare" && lender?.take(semaphore, this.numberOf(limit).count);
       if (spare) lent.push(spare);
       if (typeof number !== "number") continue;
-      if (perMs !== undefined) startBy = now + leadMs;
-      const startRecord = perMs === undefined ? undefined : { at: now + leadMs, perMs };
+      if (perMs !== undefined) startBy = now + marginMs;
+      const startRecord = perMs === undefined ? undefined : { at: now + marginMs, perMs };
       const key = permitKey(semaphore, number);
       const lentFor = lender && this.#isQuiet(limit) ? limit : undefined;
       wanted.push({ key, revision, semaphore, number, kind: limit.kind, lentFor, startRecord });

@@ -7,7 +7,7 @@ import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
 /** Deletes the mark of a task that ends without having done its work. */
-export function markDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
+export function markerDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   if (!isFinal(to.state) || !task.replace) return [];
   if (mayHaveWorked(to, Boolean(from.began))) return [];
   return [del(replacedKey(claimKey("unique", task.name, task.replace.key), task.id))];

@@ -20,17 +20,17 @@ import type { FullRecord } from "../../../task/records/member-records.ts";
 const DELAY_MS = 5;
 
 /** A worker's mark, and the revision at which it was written. */
-export interface FullMark extends FullRecord {
+export interface BusyFlag extends FullRecord {
   readonly revision: Revision;
 }
 
-const NEVER_FULL: FullMark = { queues: [], revision: 0 };
+const NEVER_FULL: BusyFlag = { queues: [], revision: 0 };
 
 /** The marks of a worker and its peers. */
-export class FullMarks implements FollowerSink {
+export class BusyFlags implements FollowerSink {
   readonly #runtime: Runtime;
   readonly #changed: () => void;
-  readonly #marks = new Map<string, FullMark>();
+  readonly #flags = new Map<string, BusyFlag>();
   readonly #needed = new Wakeup();
   #range: KeyRange | undefined;
   /** Aborts when the range is replaced. */
@@ -46,13 +46,13 @@ export class FullMarks implements FollowerSink {
     return this.#range !== undefined;
   }
 
-  of(worker: string): FullMark {
-    return this.#marks.get(worker) ?? NEVER_FULL;
+  of(worker: string): BusyFlag {
+    return this.#flags.get(worker) ?? NEVER_FULL;
   }
 
   /** Notes a mark, unless a later one is known. */
-  note(worker: string, mark: FullMark): void {
-    if (mark.revision > this.of(worker).revision) this.#marks.set(worker, mark);
+  note(worker: string, flag: BusyFlag): void {
+    if (flag.revision > this.of(worker).revision) this.#flags.set(worker, flag);
   }
 
   /** Sets the range to follow; `undefined`: none. */
@@ -74,7 +74,7 @@ export class FullMarks implements FollowerSink {
   }
 
   reset(entries: readonly Entry[]): void {
-    this.#marks.clear();
+    this.#flags.clear();
     for (const entry of entries) this.#add(entry);
     this.#changed();
   }
@@ -86,7 +86,7 @@ export class FullMarks implements FollowerSink {
   #applyNow(events: WatchBatch["events"]): void {
     for (const event of events) {
       if (event.type === "put") this.#add(event.entry);
-      else this.#marks.delete(workerOfFullKey(event.key));
+      else this.#flags.delete(workerOfFullKey(event.key));
     }
     this.#changed();
   }

@@ -21,10 +21,10 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
-import { WITH_STEPS } from "../../task/records/form.ts";
 import { toPending } from "../../task/records/next-state.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { WITH_STEPS } from "../../task/records/task-format.ts";
 import { moveWrites } from "./move-writes.ts";
 import { beginNext, type Sleeper, type StateSeen, stepsAfter } from "./next-steps.ts";
 
@@ -50,18 +50,18 @@ export function parentIn(id: string, entry: StateSeen | undefined): ParentSeen {
 }
 
 /** What the end of a step adds to the part that ends it. */
-export interface ParentNews {
+export interface ParentUpdate {
   readonly guards: readonly Guard[];
   readonly writes: readonly Write[];
 }
 
 /** What the end of step `id` adds for its parent. `refills`: it makes room in a map. */
-export function parentNews(
+export function parentUpdate(
   id: string,
   to: StateRecord,
   parent: ParentSeen,
   refills: boolean,
-): ParentNews {
+): ParentUpdate {
   const { state, revision } = parent;
   const guards = [keyUnchanged(taskKey(parent.id, "state"), revision)];
   const failed = to.state !== "succeeded";

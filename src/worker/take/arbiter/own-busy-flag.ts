@@ -15,26 +15,26 @@ import type { Store } from "../../../store/store.ts";
 import { fullKey } from "../../../task/keys/full-keys.ts";
 import type { FullRecord } from "../../../task/records/member-records.ts";
 import { encodeRecord } from "../../../task/records/records.ts";
-import type { FullMarks } from "./full-marks.ts";
+import type { BusyFlags } from "./busy-flags.ts";
 
 const STEADY_MS = 30;
 const FAILED_PAUSE_MS = 1_000;
 /** By then the searches of the others have found the task, so they no longer need the mark. */
 const IDLE_SEEN_MS = 120_000;
 
-/** Dependencies of an {@link OwnMark}. */
-interface OwnMarkDeps {
+/** Dependencies of an {@link OwnBusyFlag}. */
+interface OwnBusyFlagDeps {
   readonly store: Store;
   readonly clock: Clock;
   readonly session: Session;
   readonly worker: string;
   readonly queues: readonly string[];
-  readonly marks: FullMarks;
+  readonly busyFlags: BusyFlags;
 }
 
 /** The mark of one life of a worker. */
-export class OwnMark {
-  readonly #deps: OwnMarkDeps;
+export class OwnBusyFlag {
+  readonly #deps: OwnBusyFlagDeps;
   readonly #key: string;
   #wanted: FullRecord = { queues: [] };
   #cancelTimer: CancelTimer | undefined;
@@ -43,14 +43,14 @@ export class OwnMark {
   #isWriting = false;
   #hasEnded = false;
 
-  constructor(deps: OwnMarkDeps) {
+  constructor(deps: OwnBusyFlagDeps) {
     this.#deps = deps;
     this.#key = fullKey(deps.worker, deps.queues);
   }
 
   /** Whether any other worker reads the mark. */
   get isShared(): boolean {
-    return this.#deps.marks.isShared;
+    return this.#deps.busyFlags.isShared;
   }
 
   /** Whether the worker has read an idle task in one of its queues lately. */
@@ -91,24 +91,24 @@ export class OwnMark {
   }
 
   #isDue(): boolean {
-    const { marks, worker, session } = this.#deps;
-    if (this.#hasEnded || session.lost.aborted || !marks.isShared) return false;
-    const { queues, idle } = marks.of(worker);
+    const { busyFlags, worker, session } = this.#deps;
+    if (this.#hasEnded || session.lost.aborted || !busyFlags.isShared) return false;
+    const { queues, idle } = busyFlags.of(worker);
     return idle !== this.#wanted.idle || queues.join() !== this.#wanted.queues.join();
   }
 
   async #write(): Promise<void> {
-    const { store, session, marks, worker } = this.#deps;
+    const { store, session, busyFlags, worker } = this.#deps;
     this.#stopTimer();
     if (!this.#isDue()) return;
-    const mark = this.#wanted;
-    const writes = [put(this.#key, encodeRecord(mark), session.lease.id)];
+    const flag = this.#wanted;
+    const writes = [put(this.#key, encodeRecord(flag), session.lease.id)];
     this.#isWriting = true;
     // Takes and outcomes report what is wrong with the store.
     const [result] = await store.commit([{ guards: [session.alive()], writes }]).catch(() => []);
     this.#isWriting = false;
-    if (result?.applied) marks.note(worker, { ...mark, revision: result.revision });
-    const isStored = marks.of(worker).revision === result?.revision;
+    if (result?.applied) busyFlags.note(worker, { ...flag, revision: result.revision });
+    const isStored = busyFlags.of(worker).revision === result?.revision;
     if (this.#isDue()) this.#writeAfter(isStored ? STEADY_MS : FAILED_PAUSE_MS);
   }
 

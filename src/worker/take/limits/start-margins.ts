@@ -9,9 +9,9 @@ import { remember } from "../../../base/collections/remember.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import type { ReadyRecord } from "../../../task/records/records.ts";
 
-const LEAD_MS_MIN = 25;
+const MARGIN_MS_MIN = 25;
 /** The longest lead. */
-export const LEAD_MS_MAX = 10_000;
+export const MARGIN_MS_MAX = 10_000;
 /** An earlier measurement loses half of its weight in this time. */
 const HALF_LIFE_MS = 200;
 /** Delays up to this time recur. A lead for them keeps this share after each quick start. */
@@ -24,7 +24,7 @@ type Task = Pick<ReadyRecord, "id" | "name">;
 /** The way of one task from its pick to its handler. */
 export interface StartTimes {
   /** The lead that it was given. */
-  readonly leadMs: number;
+  readonly marginMs: number;
   /** Until the store had answered its take. */
   readonly takeMs: number;
   /** From then until its handler could begin. */
@@ -34,9 +34,9 @@ export interface StartTimes {
 }
 
 /** The leads of one worker, by task type. */
-export class StartLeads {
+export class StartMargins {
   readonly #clock: Clock;
-  readonly #leads = new Map<string, { readonly ms: number; readonly at: number }>();
+  readonly #margins = new Map<string, { readonly ms: number; readonly at: number }>();
   /** By id. Otherwise quicker tasks of its type would make a late task late at each turn. */
   readonly #ofLateTasks = new Map<string, number>();
 
@@ -45,22 +45,25 @@ export class StartLeads {
   }
 
   of({ id, name }: Task): number {
-    const ofType = this.#leads.get(name)?.ms ?? LEAD_MS_MIN;
+    const ofType = this.#margins.get(name)?.ms ?? MARGIN_MS_MIN;
     return Math.ceil(Math.max(ofType, this.#ofLateTasks.get(id) ?? 0));
   }
 
   /** Learns from a task that has reached its handler, in time or not. */
-  measured({ id, name }: Task, { leadMs, takeMs, setupMs, batchMs = 0 }: StartTimes): void {
+  measured({ id, name }: Task, { marginMs, takeMs, setupMs, batchMs = 0 }: StartTimes): void {
     // A take during an outage says little about the next one, so slow takes count step by step.
-    const wantedMs = Math.min(LEAD_MS_MAX, 2 * (Math.min(takeMs, 2 * leadMs) + setupMs));
-    if (takeMs + setupMs < leadMs) this.#ofLateTasks.delete(id);
+    const wantedMs = Math.min(MARGIN_MS_MAX, 2 * (Math.min(takeMs, 2 * marginMs) + setupMs));
+    if (takeMs + setupMs < marginMs) this.#ofLateTasks.delete(id);
     else remember(this.#ofLateTasks, id, wantedMs, LATE_TASKS_MAX);
 
     const at = this.#clock.monotonic();
-    const last = this.#leads.get(name) ?? { ms: 0, at };
+    const last = this.#margins.get(name) ?? { ms: 0, at };
     const weight = 0.5 ** ((at - last.at) / HALF_LIFE_MS);
     const recurringMs = Math.min(last.ms, 2 * Math.max(JITTER_MS, batchMs));
     const keptMs = Math.max(JITTER_KEPT, weight) * recurringMs;
-    this.#leads.set(name, { ms: Math.max(LEAD_MS_MIN, wantedMs, weight * last.ms, keptMs), at });
+    this.#margins.set(name, {
+      ms: Math.max(MARGIN_MS_MIN, wantedMs, weight * last.ms, keptMs),
+      at,
+    });
   }
 }

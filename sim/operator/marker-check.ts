@@ -11,7 +11,7 @@ import type { TaskStep } from "../oracle/task-step.ts";
 import type { Scene } from "./scene.ts";
 
 /** The commit of a cancel without undos. */
-export interface Mark {
+export interface Marker {
   readonly top: string;
   readonly revision: Revision;
   readonly at: number;
@@ -20,12 +20,12 @@ export interface Mark {
 /** A run of a task that was open at a mark, or a hook that its failure has started since. */
 interface MarkedRun {
   readonly id: string;
-  readonly mark: Mark;
+  readonly marker: Marker;
   endedAt?: Revision;
 }
 
 /** O1 and O4. */
-export class MarkCheck {
+export class MarkerCheck {
   readonly #scene: Scene;
   readonly #runs: MarkedRun[] = [];
 
@@ -34,8 +34,8 @@ export class MarkCheck {
   }
 
   /** The first mark on or above the run to which an attempt belongs. */
-  markOf({ id, fence }: Pick<TaskContext, "id" | "fence">): Mark | undefined {
-    return this.#runs.find((run) => run.id === id && fence <= (run.endedAt ?? fence))?.mark;
+  markerOf({ id, fence }: Pick<TaskContext, "id" | "fence">): Marker | undefined {
+    return this.#runs.find((run) => run.id === id && fence <= (run.endedAt ?? fence))?.marker;
   }
 
   step({ revision, events }: WatchBatch, moves: readonly TaskStep[]): void {
@@ -49,7 +49,7 @@ export class MarkCheck {
       scene.tell(top, "is marked");
       const ids = [...(ended.includes(top) ? [top] : []), ...scene.openBelow(top)];
       for (const id of ids) {
-        if (!this.#openRun(id)) this.#runs.push({ id, mark: { top, revision, at } });
+        if (!this.#openRun(id)) this.#runs.push({ id, marker: { top, revision, at } });
       }
     }
     for (const { id, next } of moves) {
@@ -57,7 +57,7 @@ export class MarkCheck {
       if (!run || (next && !isFinal(next.state))) continue;
       run.endedAt = revision;
       const hook = hookOfEnd(next);
-      if (hook) this.#runs.push({ id: hook, mark: run.mark });
+      if (hook) this.#runs.push({ id: hook, marker: run.marker });
     }
   }
 
@@ -76,7 +76,7 @@ export class MarkCheck {
     }
     for (const [at, each] of before.entries()) {
       const isUntouched = scene.isOpen(each) && tasks.get(each)?.stateRevision === revisions[at];
-      const isLeft = isUntouched || this.#openRun(each)?.mark.revision === revision;
+      const isLeft = isUntouched || this.#openRun(each)?.marker.revision === revision;
       // Under faults the caller may leave the rest to the Beat.
       if (!isLeft || scene.isExcused("O1", calledAt)) continue;
       scene.fail("O1", id, `its cancel has returned, and ${each} has not ended`);

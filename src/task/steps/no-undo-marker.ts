@@ -15,7 +15,7 @@ import { type CancelRecord, encodeRecord } from "../records/records.ts";
 import { overWrite } from "./over.ts";
 
 /** A mark that counts. */
-export interface NoUndoMark {
+export interface NoUndoMarker {
   /** The marked task. */
   readonly id: string;
   /** How long the handlers below it have to stop. */
@@ -30,17 +30,22 @@ export function noUndoWrites(id: string, { at, graceMs }: CancelRecord): Write[]
 }
 
 /** The mark of a task, if it has one that counts. */
-export async function readNoUndoMark(store: Store, id: string): Promise<NoUndoMark | undefined> {
-  const mark = await store.get(noUndoKey(id));
-  if (!mark) return undefined;
-  const revision = mark.modRevision;
+export async function readNoUndoMarker(
+  store: Store,
+  id: string,
+): Promise<NoUndoMarker | undefined> {
+  const marker = await store.get(noUndoKey(id));
+  if (!marker) return undefined;
+  const revision = marker.modRevision;
   const over = await store.get(overKey(id));
   if (!over || over.createRevision > revision) {
     // A removal that had read the task before its mark would leave that for good.
-    await store.commit([{ guards: [keyUnchanged(mark.key, revision)], writes: [del(mark.key)] }]);
+    await store.commit([
+      { guards: [keyUnchanged(marker.key, revision)], writes: [del(marker.key)] },
+    ]);
     return undefined;
   }
   const sameOver = { key: over.key, is: "created", createRevision: over.createRevision } as const;
-  const { graceMs = 0 } = readOr(mark, decodeCancel) ?? {};
-  return { id, graceMs, guards: [keyUnchanged(mark.key, revision), sameOver] };
+  const { graceMs = 0 } = readOr(marker, decodeCancel) ?? {};
+  return { id, graceMs, guards: [keyUnchanged(marker.key, revision), sameOver] };
 }

@@ -10,7 +10,7 @@ import { type ReadyPosition, readyKeyIn, shardOf } from "../keys/ready-keys.ts";
 import { type Counts, encodeRecord, type RecordEncoder, recordEncoder } from "./records.ts";
 
 /** The same object for all tasks that the same versions can handle. */
-export class Form {
+export class TaskFormat {
   readonly #level: Level;
   /** Encodes the task's records, and those of its index entries. */
   readonly encode: RecordEncoder;
@@ -41,7 +41,7 @@ export class Form {
    * read, but leaves one with a mark. Those that know these entries can all read version 2.
    */
   callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
-    return callKey(choice, at, id, this.#level.version > 2 ? this.#level.mark : "");
+    return callKey(choice, at, id, this.#level.version > 2 ? this.#level.marker : "");
   }
 
   /** The key by which the Beat checks it when the time has passed. */
@@ -55,22 +55,22 @@ export class Form {
   }
 
   #marked(id: string): string {
-    return `${this.#level.mark}${id}`;
+    return `${this.#level.marker}${id}`;
   }
 }
 
-const FORMS = LEVELS.map((level) => new Form(level));
+const FORMATS = LEVELS.map((level) => new TaskFormat(level));
 
 /**
  * The form of a task; `counts` are those of its state, if it has one. `ended`: the form of the
  * entries that it has after its end, when all versions can read its state.
  */
-export function formOf(task: TaskNeeds, counts?: Partial<Counts>, ended?: boolean): Form {
-  return FORMS[neededLevel(task, counts, ended)] as Form;
+export function formatOf(task: TaskNeeds, counts?: Partial<Counts>, ended?: boolean): TaskFormat {
+  return FORMATS[neededLevel(task, counts, ended)] as TaskFormat;
 }
 
 /** The form of entries that only processes of this version should handle. */
-export const NEWEST: Form = FORMS.at(-1) as Form;
+export const NEWEST: TaskFormat = FORMATS.at(-1) as TaskFormat;
 
 /** The form of step records and mail. */
-export const WITH_STEPS: Form = formOf({}, { steps: 1 });
+export const WITH_STEPS: TaskFormat = formatOf({}, { steps: 1 });

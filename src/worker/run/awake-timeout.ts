@@ -14,7 +14,7 @@ import type { AttemptRun } from "./attempt-run.ts";
  * for itself. A canvas is code of our own that waits for nothing but steps. If a branch was left
  * behind before, its handler stays awake for long enough all the same.
  */
-export function patienceOf(
+export function awakeTimeoutOf(
   { attempt, batch, spec }: AttemptRun,
   { awakeMs, settings }: { readonly awakeMs: number; readonly settings: QueueSettingsView },
 ): number {

@@ -29,7 +29,7 @@ const MISSED_MAX = 1_000;
 const SUCCESSES_MAX = { count: 1_000, bytesEach: 4_096 };
 
 /** The news about the steps of one worker's handlers. */
-export class StepNews {
+export class StepNotifier {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #listening = new Map<string, () => void>();
@@ -70,38 +70,40 @@ export class StepNews {
   }
 
   /**
-   * Calls `onNews` when one of the keys has changed, until the returned function is called. Watches
-   * them from revision `after`; without one, only what happens in this worker is heard.
+   * Calls `onChange` when one of the keys has changed, until the returned function is called.
+   * Watches them from revision `after`; without one, only what happens in this worker is heard.
    */
-  listen(keys: readonly string[], after: Revision | undefined, onNews: () => void): () => void {
+  listen(keys: readonly string[], after: Revision | undefined, onChange: () => void): () => void {
     if (keys.length === 0) return () => {};
     let over: AbortController | undefined;
     for (const key of keys) {
-      this.#listening.set(key, onNews);
-      if (this.#missed.delete(key)) onNews();
+      this.#listening.set(key, onChange);
+      if (this.#missed.delete(key)) onChange();
     }
     const afterMs = WATCH_AFTER_MS * Math.max(1, this.#listening.size / KEYS_FEW);
     const cancel = this.#runtime.clock.after(afterMs, () => {
       over = new AbortController();
-      if (after !== undefined) for (const key of keys) this.#watch(key, after, onNews, over.signal);
+      if (after !== undefined)
+        for (const key of keys) this.#watch(key, after, onChange, over.signal);
     });
     return () => {
       cancel();
       over?.abort();
-      for (const key of keys) if (this.#listening.get(key) === onNews) this.#listening.delete(key);
+      for (const key of keys)
+        if (this.#listening.get(key) === onChange) this.#listening.delete(key);
     };
   }
 
   async #watch(
     key: string,
     after: Revision,
-    onNews: () => void,
+    onChange: () => void,
     signal: AbortSignal,
   ): Promise<void> {
     // After a failure, such as lost history, the key is read again too.
     const wait = { after, signal, check: CHECK };
     await untilKeys(this.#store, [keyRange(key)], wait, firstChange).catch(() => {});
     await this.#recording.get(key);
-    if (!signal.aborted) onNews();
+    if (!signal.aborted) onChange();
   }
 }

@@ -58,11 +58,11 @@ export function zombieWrites(task: Task, running: StateRecord): Write[] {
 }
 
 /** The zombie of a mark; `undefined` if its worker is done with the attempt. */
-export async function zombieOf(store: Store, mark: Entry): Promise<Zombie | undefined> {
-  const { id, root, worker, hand } = readOr(mark, decodePermit) ?? {};
+export async function zombieOf(store: Store, marker: Entry): Promise<Zombie | undefined> {
+  const { id, root, worker, hand } = readOr(marker, decodePermit) ?? {};
   if (id === undefined || worker === undefined || hand === undefined) return undefined;
   const batch = await store.get(inFlightKey(worker, hand));
-  return batch && { id, root: root ?? id, worker, keys: [mark.key, batch.key] };
+  return batch && { id, root: root ?? id, worker, keys: [marker.key, batch.key] };
 }
 
 /** One of the zombies that keep a top-level task from starting. Its own do not. */
@@ -70,8 +70,8 @@ export async function awaitedZombie(store: Store, task: Task): Promise<Zombie | 
   const claim = awaitingClaim(task);
   if (claim === undefined) return undefined;
   for await (const { entries } of pagesOf(store, prefixRange(zombiesPrefix(claim)))) {
-    for (const mark of entries) {
-      const zombie = await zombieOf(store, mark);
+    for (const marker of entries) {
+      const zombie = await zombieOf(store, marker);
       if (zombie && zombie.id !== task.id) return zombie;
     }
   }

@@ -30,8 +30,8 @@ import type { ServedCall } from "./served-call.ts";
 /** Time for a worker to record a result that it was sent. */
 const CONFIRM_MS = 250;
 
-/** Dependencies of a {@link CallBook}. */
-interface CallBookDeps extends Runtime {
+/** Dependencies of a {@link CallRecorder}. */
+interface CallRecorderDeps extends Runtime {
   readonly store: Store;
   readonly agent: string;
   address(): string;
@@ -46,14 +46,14 @@ interface SeenRecord {
 }
 
 /** The records of one agent's calls. */
-export class CallBook {
-  readonly #deps: CallBookDeps;
+export class CallRecorder {
+  readonly #deps: CallRecorderDeps;
   /** By task, the records whose end is not stored yet. */
   readonly #open = new Map<string, SeenRecord>();
   /** By task, the last of its writes, which happen one after the other. */
   readonly #writes = new Map<string, { readonly done: Promise<unknown>; readonly hurry: Wakeup }>();
 
-  constructor(deps: CallBookDeps) {
+  constructor(deps: CallRecorderDeps) {
     this.#deps = deps;
   }
 

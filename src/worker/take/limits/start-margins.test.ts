@@ -1,35 +1,35 @@
 import { expect, test } from "vitest";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
-import { StartLeads } from "./start-leads.ts";
+import { StartMargins } from "./start-margins.ts";
 
 const ROW = { id: "r", name: "rows" };
 const MAIL = { id: "m", name: "mail" };
 
 function setUp() {
   const clock = createVirtualClock();
-  return { clock, leads: new StartLeads(clock) };
+  return { clock, margins: new StartMargins(clock) };
 }
 
 test("start leads: a batch that began late gives its own type twice its time, not more", () => {
-  const { leads } = setUp();
+  const { margins } = setUp();
   for (let task = 0; task < 60; task += 1) {
-    leads.measured(ROW, { leadMs: 25, takeMs: 2, setupMs: 298 });
+    margins.measured(ROW, { marginMs: 25, takeMs: 2, setupMs: 298 });
   }
-  expect([leads.of(ROW), leads.of(MAIL)]).toEqual([600, 25]);
+  expect([margins.of(ROW), margins.of(MAIL)]).toEqual([600, 25]);
 });
 
 test("start leads: a take during an outage hardly lowers the rate", () => {
-  const { leads } = setUp();
-  leads.measured(MAIL, { leadMs: 25, takeMs: 6_000, setupMs: 0 });
-  expect(leads.of(MAIL)).toBe(100);
+  const { margins } = setUp();
+  margins.measured(MAIL, { marginMs: 25, takeMs: 6_000, setupMs: 0 });
+  expect(margins.of(MAIL)).toBe(100);
 });
 
 test("start leads: they grow to fit a slow store, and fall after one quick start", async () => {
-  const { leads, clock } = setUp();
+  const { margins, clock } = setUp();
   const take = async (takeMs: number) => {
     await clock.advance(2_000);
-    leads.measured(MAIL, { leadMs: leads.of(MAIL), takeMs, setupMs: 0 });
-    return leads.of(MAIL);
+    margins.measured(MAIL, { marginMs: margins.of(MAIL), takeMs, setupMs: 0 });
+    return margins.of(MAIL);
   };
   const learned = [];
   for (const ms of [900, 900, 900, 900, 1]) learned.push(await take(ms));
@@ -37,28 +37,28 @@ test("start leads: they grow to fit a slow store, and fall after one quick start
 });
 
 test("start leads: a late task keeps its lead while quicker ones start, until it begins", async () => {
-  const { leads, clock } = setUp();
+  const { margins, clock } = setUp();
   const slow = { ...MAIL, id: "slow" };
   const startQuickOnes = async () => {
     for (let start = 0; start < 30; start += 1) {
       await clock.advance(500);
-      leads.measured(MAIL, { leadMs: 25, takeMs: 1, setupMs: 0 });
+      margins.measured(MAIL, { marginMs: 25, takeMs: 1, setupMs: 0 });
     }
   };
-  leads.measured(slow, { leadMs: 25, takeMs: 1, setupMs: 59 });
+  margins.measured(slow, { marginMs: 25, takeMs: 1, setupMs: 59 });
   await startQuickOnes();
-  expect([leads.of(slow), leads.of(MAIL)]).toEqual([120, 25]);
-  leads.measured(slow, { leadMs: 120, takeMs: 1, setupMs: 59 });
+  expect([margins.of(slow), margins.of(MAIL)]).toEqual([120, 25]);
+  margins.measured(slow, { marginMs: 120, takeMs: 1, setupMs: 59 });
   await startQuickOnes();
-  expect(leads.of(slow)).toBe(25);
+  expect(margins.of(slow)).toBe(25);
 });
 
 test("start leads: after a full batch, the next one still has time to fill", async () => {
-  const { leads, clock } = setUp();
-  leads.measured(ROW, { leadMs: 2_000, takeMs: 0, setupMs: 1_000, batchMs: 1_000 });
+  const { margins, clock } = setUp();
+  margins.measured(ROW, { marginMs: 2_000, takeMs: 0, setupMs: 1_000, batchMs: 1_000 });
   await clock.advance(5_000);
   for (let task = 0; task < 60; task += 1) {
-    leads.measured(ROW, { leadMs: 2_000, takeMs: 1, setupMs: 0, batchMs: 1_000 });
+    margins.measured(ROW, { marginMs: 2_000, takeMs: 1, setupMs: 0, batchMs: 1_000 });
   }
-  expect(leads.of(ROW)).toBe(1_800);
+  expect(margins.of(ROW)).toBe(1_800);
 });

@@ -8,7 +8,7 @@ import { encodeRecord } from "./records.ts";
 /** The layout of a store that has moved. */
 export const LAYOUT_MOVED = 1_000;
 
-const MARK = {
+const MARKER = {
   /** The URL of the target, without credentials. */
   movedTo: "text",
   /** Also stored in an unfinished target, so that a second run recognizes it. */
@@ -17,20 +17,20 @@ const MARK = {
 } as const;
 
 /** The fields that the mark adds to `meta`. */
-export interface MovedMark extends RecordOf<typeof MARK> {}
+export interface MovedMarker extends RecordOf<typeof MARKER> {}
 
 /** Reads the mark from a `meta` with {@link LAYOUT_MOVED}. */
-export const decodeMark: Decoder<MovedMark> = decoder(COMMON, MARK);
+export const decodeMarker: Decoder<MovedMarker> = decoder(COMMON, MARKER);
 
 /** `meta` with a mark. All of its other fields are kept. */
-export function withMark(meta: Uint8Array, movedTo: string, copyId: string): Uint8Array {
+export function withMarker(meta: Uint8Array, movedTo: string, copyId: string): Uint8Array {
   const fields = decodeObject(meta);
   const formerSchema = fields.schema;
   return encodeRecord({ ...fields, schema: LAYOUT_MOVED, movedTo, copyId, formerSchema });
 }
 
-/** `meta` as it was before {@link withMark}. */
-export function withoutMark(meta: Uint8Array): Uint8Array {
+/** `meta` as it was before {@link withMarker}. */
+export function withoutMarker(meta: Uint8Array): Uint8Array {
   const { movedTo: _to, copyId: _id, formerSchema, ...fields } = decodeObject(meta);
   return encodeRecord({ ...fields, schema: formerSchema });
 }
