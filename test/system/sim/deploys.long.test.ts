@@ -108,7 +108,7 @@ test.each<KnownBug>([
     old: [prices, ...ORDER],
     code: [prices, { is: "since", name: "bank", fresh: [pay], old: [charge] }, night, ship],
     file: `${ENGINE}/own-reads.ts`,
-    find: "if (isInTurn) this",
+    find: "if (isReacting) this",
     replace: "if (false) this",
   },
   {

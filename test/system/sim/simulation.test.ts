@@ -56,8 +56,8 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
       NO_AUDIT,
       {
         file: "src/broker/moves/forgotten.ts",
-        find: "  const newsAt = await newsOf(store, id, state.asleep);",
-        replace: '  const newsAt = id === "" ? await newsOf(store, id, state.asleep) : undefined;',
+        find: "if (await shouldWake(store, id, state.asleep))",
+        replace: 'if (id === "" && (await shouldWake(store, id, state.asleep)))',
       },
     ],
   });
@@ -67,9 +67,9 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
 });
 
 test("simulation: one line is enough for a feature that older versions must not touch", async () => {
-  const last = '{ version: 3, mark: ",", shard: 70, needs: beginsOnce },';
+  const last = '{ version: 3, marker: ",", shard: 70, needs: beginsOnce },';
   // As if only the next version knew how to run steps that are tasks.
-  const next = `{ version: 4, mark: "-", shard: 60, needs: ({ parent }, _counts, ended) =>
+  const next = `{ version: 4, marker: "-", shard: 60, needs: ({ parent }, _counts, ended) =>
     parent !== undefined && !ended },`;
   const run = await simulationWith({
     name: "one level more",
