@@ -41,7 +41,7 @@ function setup() {
   lagging.lagsAt = storage.revision;
   storage.commit(write(2));
   const store = withFreshReads(lagging);
-  return { lagging, store, value: async () => (await store.get("k"))?.value[0] };
+  return { storage, lagging, store, value: async () => (await store.get("k"))?.value[0] };
 }
 
 test.each<[string, (store: Store) => Promise<unknown>]>([
@@ -79,10 +79,28 @@ test("fresh reads: two wrappers of one store share what they have seen", async (
 });
 
 test("fresh reads: a restored store without epochs fails one read, and then works", async () => {
+  const { storage, lagging, value } = setup();
+  await value();
+  storage.restore(lagging.lagsAt, lagging.lagsAt);
+  await expect(value()).rejects.toMatchObject({ code: "STORE_UNAVAILABLE", applied: "no" });
+  expect(await value()).toBe(1);
+});
+
+test("fresh reads: a long lag of a store without epochs does not pass for a restore", async () => {
   const { lagging, value } = setup();
   await value();
-  lagging.staleReads = Number.POSITIVE_INFINITY;
-  await expect(value()).rejects.toMatchObject({ code: "STORE_UNAVAILABLE", applied: "no" });
+  lagging.staleReads = 2 * STALE_ANSWERS_MAX + 1;
+  await expect(value()).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
+  await expect(value()).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
+  expect(await value()).toBe(2);
+});
+
+test("fresh reads: a process that may only read follows a restore too", async () => {
+  const { storage, lagging, value } = setup();
+  lagging.commit = () => Promise.reject(new Error("This user may only read."));
+  await value();
+  storage.restore(lagging.lagsAt, lagging.lagsAt);
+  await expect(value()).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
   expect(await value()).toBe(1);
 });
 

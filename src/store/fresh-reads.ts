@@ -7,12 +7,12 @@
  * (`read-since.ts`), or an event that arrives while the read is under way.
  *
  * A restore makes all reads older. A store with epochs notices that, and each epoch has its own
- * revision. For other stores, a read that fails lowers the revision to that of its answers.
+ * revision. For other stores, a read that fails lowers the revision if a commit confirms that.
  */
 import { mapIterable } from "../base/async/map-iterable.ts";
 import type { Epoch } from "./epochs.ts";
 import { isKey } from "./limits.ts";
-import type { Part } from "./part.ts";
+import { del, keyAbsent, type Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import { type KeyRange, keyRange } from "./range.ts";
 import type {
@@ -75,7 +75,7 @@ class FreshReadsStore extends PassingStore {
     }
     // A proxy may have hidden a restore from the driver.
     if (this.epochs) await this.epochs.prove();
-    else seen.revision = newest;
+    else await this.#forgetIfRestored(seen, newest);
     if (seen !== this.#seen()) return this.range(range, options);
     throw staleRead(newest, least);
   }
@@ -100,6 +100,17 @@ class FreshReadsStore extends PassingStore {
       if (batch.revision > after) raise(seen, batch.revision);
       return batch;
     });
+  }
+
+  /** Reads may only lag, but a commit cannot. This one changes nothing, whatever the key holds. */
+  async #forgetIfRestored(seen: Seen, readAt: Revision): Promise<void> {
+    const before = seen.revision;
+    const results = await this.below
+      .commit([{ guards: [keyAbsent("unused")], writes: [del("unused")] }])
+      // A process that may only read has to believe its reads.
+      .catch((error: unknown) => (isUnavailable(error) ? Promise.reject(error) : []));
+    const revision = results[0]?.revision ?? readAt;
+    if (revision < before && seen.revision === before) seen.revision = revision;
   }
 
   /** Take it before a call, so that an answer from before a restore stays in its own epoch. */
