@@ -48,7 +48,7 @@ export class BrowserCalls {
     return this.#limit && runs && runs !== "browser" ? this.#limit.pass(run) : run();
   }
 
-  /** The chunk, with a mark if it shows a call that the page must not run before it is asked. */
+  /** The chunk, with a flag if it shows a call that the page must not run before it is asked. */
   marked(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
     const isCall = chunk.type === "tool-input-available";
     const inBrowser = isCall && this.#runs(chunk.toolCallId) === "browser";

@@ -16,7 +16,7 @@ import type { Worker } from "../worker/worker.ts";
 /** A worker with running tasks needs longer, and finishes them beside the new one. */
 const STOP_WAIT_MS = 1_000;
 
-/** The place of a call in the user's code. */
+/** The location of a call in the user's code. */
 export interface Site {
   readonly file: string;
   readonly position: number;

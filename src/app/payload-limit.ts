@@ -7,9 +7,9 @@ import { isOpenStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreConfig } from "../store/store-url.ts";
 
-/** Room for the rest of a payload's record, and of its commit, such as a log and a report. */
+/** Space for the rest of a payload's record, and of its commit, such as a log and a report. */
 const RESERVED = { value: 150_000, commit: 262_144 };
-/** The share of that room that is left with a codec, because base64 adds a third. */
+/** The share of that space that is left with a codec, because base64 adds a third. */
 const ENCODED_SHARE = 700 / 1_024;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if such a payload may not fit the store. */

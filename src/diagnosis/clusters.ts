@@ -136,7 +136,7 @@ function keyOf({ kind, subject }: FailureCluster): string {
   return `failures ${kind} ${subject}`;
 }
 
-/** A cluster explains the failures of its types in its place, and others there with its code. */
+/** A cluster explains failures at its location that have one of its types, or its error code. */
 function factsOf(
   cluster: FailureCluster,
   alike: readonly FailureCluster[],
@@ -157,7 +157,7 @@ function factsOf(
   return { explains, traits, failure: error };
 }
 
-/** The last error of a task in the cluster's place. A later attempt may have run elsewhere. */
+/** The last error of a task at the cluster's location. A later attempt may have run elsewhere. */
 function failureIn({ attempts, error }: TaskView, { kind, subject, rows }: FailureCluster) {
   const isThere = ({ agent = subject, worker }: AttemptView) =>
     rows.some((row) => row.worker.id === worker) && (kind !== "node" || agent === subject);

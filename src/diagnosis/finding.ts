@@ -182,8 +182,8 @@ export function problem(
 }
 
 /**
- * Some findings of a long list, and one that counts the others. Codes take turns, and of each the
- * newest come first, so that known problems do not hide a new one.
+ * Shortens a long list of findings, and adds one that counts the rest. It picks round-robin by
+ * code, the newest first, so that known problems do not hide a new one.
  */
 export function firstFindings(findings: readonly Finding[], noun: string): Finding[] {
   const newestFirst = findings.toSorted((a, b) => Number(b.since ?? 0) - Number(a.since ?? 0));

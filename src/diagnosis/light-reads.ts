@@ -1,4 +1,4 @@
-/** Bounds a brief sample by its records: a task that has failed often costs as much as ten. */
+/** Bounds a small sample by its records: a task that has failed often costs as much as ten. */
 import { usesSmallSamples } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { readOutlines } from "../task/read/outline.ts";

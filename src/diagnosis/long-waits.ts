@@ -31,8 +31,8 @@ export async function hasWaitedTooLong(
 }
 
 /**
- * Whether a limit explains the age of a task, although it has room at this moment: it has just
- * freed a permit, or a rate has let through more tasks than there are slots.
+ * Whether a limit explains the age of a task, although the limit is not full at this moment: it has
+ * just freed a permit, or a rate has let through more tasks than there are slots.
  */
 function isLetThrough({ spec, state }: StoredTask, group: Waiting): boolean {
   const { reason, names, isQueueLimited = false } = group;

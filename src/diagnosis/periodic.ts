@@ -1,7 +1,7 @@
 /**
  * # The diagnosis that the log, the alerts and the metrics of an app share
  *
- * It runs when one of them asks, at most once in {@link ROUND_MS}, and takes brief samples.
+ * It runs when one of them asks, at most once in {@link ROUND_MS}, and takes small samples.
  *
  * Some things are not sampled, such as workers, nodes and schedules, and a single task can have
  * megabytes. So what a round receives is charged to a budget. While that is overdrawn, a round
@@ -219,7 +219,7 @@ export async function logFindings(
 ): Promise<void> {
   let known = new Map<string | undefined, Finding>();
   const handover = await beat.handover?.();
-  // Brief leaders share one period. If each began with a round, each would repeat all findings.
+  // Short leaderships share one period, or each would begin by repeating all findings.
   const passedMs = handover?.mayBeShort ? handover.ledMs % LOG_EVERY_MS : 0;
   for (await pause(beat, LOG_EVERY_MS - passedMs, signal); !signal.aborted; ) {
     if (hasListeners("etask:beat:finding")) {

@@ -22,11 +22,11 @@ import { type IndexedRetry, readFront, recentSurvey } from "./retry-index.ts";
 
 /** Up to this many retries are all read. Of more, as many of the first, and as many others. */
 const READS_MAX = { full: 300, small: 50 };
-/** Of each type: its oldest tasks, and as many others in turn. */
+/** Of each type: its oldest tasks, and as many others, which rotate from check to check. */
 const OLDEST_OF_TYPE = { full: 25, small: 3 };
 /** Entries that are read of the index of paused workflows. */
 const PAUSED_PAGE = { full: 300, small: 16 };
-/** Running tasks whose steps are read: the oldest, and others in turn. */
+/** Running tasks whose steps are read: the oldest, and a rotating few of the others. */
 const RUNNING = { oldest: 25, others: 5 };
 
 /** A task that is being retried. */

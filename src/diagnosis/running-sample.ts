@@ -13,7 +13,7 @@ import type { TimesByType } from "../task/read/usual-times.ts";
 import type { Scene } from "./finding.ts";
 import { readExisting } from "./light-reads.ts";
 
-/** Most tasks that are read: the oldest, and others. Brief samples reach those in later checks. */
+/** Most tasks that are read: the oldest, and others. Small samples reach those in later checks. */
 const OLDEST_MAX = { full: 200, small: 40 };
 const OTHERS_MAX = { full: 100, small: 0 };
 
@@ -28,7 +28,7 @@ export interface RunningSample {
   readonly more: boolean;
 }
 
-/** The late tasks of each type take turns with the unread ones. Pass the oldest first. */
+/** Picks round-robin among the unread tasks and each type's late ones. Pass the oldest first. */
 export async function sampleRunning(
   { store, now }: Scene,
   running: readonly RunningTask[],

@@ -21,7 +21,7 @@ const DEFERRED_MAX = 20;
 /** Waiting tasks, and the traits that lead to the finding about what holds them up. */
 export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
 
-/** Tasks behind a full limit get the reason of one whose line is stalled, if there is one. */
+/** Tasks behind a full limit get the reason of one whose subqueue is stalled, if there is one. */
 export async function withStalledSubqueue(
   { store, now, see }: Scene,
   work: HeldWork,

@@ -2,7 +2,7 @@
  * Decides what a webhook is told, and when. It counts rounds, so no clock has to be right.
  *
  * An alert is `new` in its first round, then `warning` or `error`, and `resolved` once its finding
- * has stayed away. It is news while that differs from what the webhook has confirmed.
+ * has stayed away. It is unposted while that differs from what the webhook has confirmed.
  */
 import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
@@ -234,7 +234,7 @@ export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] 
   return wait === 0 && (spent <= (BURST - 1) * PACE || unposted.some(isNewKind)) ? unposted : [];
 }
 
-/** The ledger after the webhook has confirmed the news. It keeps the sentence for the end. */
+/** The ledger after a confirmed post. Open alerts keep their first sentence for the last post. */
 export function afterPost(ledger: AlertLedger): AlertLedger {
   const alerts = ledger.alerts.map((alert) => {
     if (!isUnposted(alert)) return alert;

@@ -48,7 +48,10 @@ interface PostAnswer extends Pick<HttpAnswer, "status" | "header"> {
   readonly body: Buffer | undefined;
 }
 
-/** One alert. `all` has the news' causes, and `quotes` are by id. Users' names mention nobody. */
+/**
+ * Builds one post. `all` has the causes of the `unposted` alerts, and `quotes` are by alert id. A
+ * name such as `@channel` in the text notifies nobody.
+ */
 export function alertOf(
   title: string,
   unposted: readonly LedgerEntry[],

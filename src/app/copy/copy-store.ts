@@ -5,15 +5,15 @@
  * So entries are copied as they are stored, with their revisions, and no codec is involved.
  *
  * 1. **Mark** the source, which closes it. Then claim the target, which closes that.
- * 2. **Wait** until running producers have noticed the mark.
+ * 2. **Wait** until running producers have noticed the marker.
  * 3. **Copy** page by page, in place of what an earlier run has left.
- * 4. **Verify** each page. Then write the mark again: if that is the first revision since the copy
- *    began, the source is unchanged, and nobody has lifted the mark.
+ * 4. **Verify** each page. Then write the marker again: if that is the first revision since the copy
+ *    began, the source is unchanged, and nobody has lifted the marker.
  * 5. **Open** the target.
  *
- * A run may die anywhere. The next one finds the copy's id in the mark and in the target, and
- * begins again at 1. Every run writes the mark with a guard, so only the latest can open the target
- * or lift the mark.
+ * A run may die anywhere. The next one finds the copy's id in the marker and in the target, and
+ * begins again at 1. Every run writes the marker with a guard, so only the latest can open the
+ * target or lift the marker.
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CopyTarget, TargetState } from "../../store/postgres/copy-target.ts";
@@ -68,7 +68,7 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
   requireSameTarget(copy, meta);
   if (isFinished(await target.state(META_KEY), meta)) return undefined;
   const run = { copyId: meta.marker?.copyId ?? random.hex(16), runId: random.hex(16) };
-  // Producers fail for good at the mark, so whatever can be checked is checked before it.
+  // Producers fail for good at the marker, so whatever can be checked is checked before it.
   await target.claim(run, META_KEY, { dryRun: true });
   await requireStopped(source, clock);
   if (copy.dryRun) return measureSource(source, meta);
@@ -77,7 +77,7 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
   const markedAt = await replaceMeta(source, meta.revision, marked);
   await target.claim(run, META_KEY);
   await waitForProducers(copy);
-  // One may have started just before the mark.
+  // One may have started just before the marker.
   await requireStopped(source, clock);
 
   // A lease that expired during the copy would look like a write.
@@ -96,7 +96,7 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
 }
 
 /**
- * Empties an unfinished target, and lifts the mark. Returns false if the source has none. With
+ * Empties an unfinished target, and lifts the marker. Returns false if the source has none. With
  * `force`, the target is neither asked nor changed.
  *
  * @throws StoreRefusedError (`STORE_REFUSED`) when the copy has finished.

@@ -1,4 +1,4 @@
-/** The source of a copy: its mark, the processes that use it, and its entries page by page. */
+/** The source of a copy: its marker, the processes that use it, and its entries page by page. */
 import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, keyRange, pagesOf, prefixRange } from "../../store/range.ts";
@@ -12,7 +12,7 @@ import { readMeta, StoreMovedError } from "../../task/records/meta.ts";
 import { decodeMarker, type MovedMarker, withoutMarker } from "../../task/records/moved-marker.ts";
 import { decodeObject } from "../../task/records/record-members.ts";
 
-/** After this time every producer has noticed the mark, and its earlier commits have landed. */
+/** After this time every producer has noticed the marker, and its earlier commits have landed. */
 export const NOTICE_MS: number = LAYOUT_VALID_MS + 2_000;
 
 /** An embedded store ends expired leases only while it is open, twice a second. */
@@ -23,7 +23,7 @@ const EVERYTHING = prefixRange("");
 /** The `meta` of a source. */
 export interface SourceMeta {
   readonly revision: Revision;
-  /** The value without a mark. */
+  /** The value without a marker. */
   readonly unmarked: Uint8Array;
   readonly marker: MovedMarker | undefined;
 }
@@ -108,7 +108,7 @@ async function liveProcesses(source: Store): Promise<string[]> {
 
 /**
  * The current entries, in pages that the store bounds in number and in bytes. Their ranges cover
- * all keys. `meta` has no mark, and entries on a lease are left out: they belong to a process.
+ * all keys. `meta` has no marker, and entries on a lease are left out: they belong to a process.
  */
 export async function* sourcePages(source: Store, meta: SourceMeta): AsyncGenerator<SourcePage> {
   let { start } = EVERYTHING;

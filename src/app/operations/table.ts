@@ -58,7 +58,7 @@ import {
 } from "./fields.ts";
 import type { CallContext, OperatedApp, Operation } from "./operation.ts";
 
-/** How long to wait for news. */
+/** How long to wait for a change. */
 export interface PollOptions {
   /** Default 30 s, at most 5 minutes. */
   readonly timeout?: Duration;

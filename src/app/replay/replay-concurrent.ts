@@ -8,7 +8,7 @@ const IDLE_BYTES_MAX = 16_777_216;
 
 /**
  * Replays a few workflows at a time. The engine waits a second or more before it reports a
- * divergence, so a replay that is idle frees its lane, as long as memory allows.
+ * divergence, so a replay that is idle lets the next one start, as long as memory allows.
  */
 export async function replayConcurrent(
   ids: readonly string[],

@@ -89,7 +89,7 @@ export async function replayAll(
     stop.abort();
     forgetSignal?.();
     await standIns[Symbol.asyncDispose]();
-    // Node reports the unhandled rejections of the last handlers only after this turn.
+    // Node reports the last unhandled rejections only after this turn of the event loop.
     await nextTurn(clock);
     forgetStrays();
   }
@@ -109,7 +109,7 @@ async function* pagesOf(app: HandlerApp, selection: Selection): AsyncGenerator<r
     });
     yield page.items;
     cursor = page.cursor;
-    // An embedded store can answer without giving other work a turn.
+    // An embedded store can answer without yielding to the event loop.
     await nextTurn(clock);
   } while (cursor !== undefined);
 }

@@ -1,9 +1,9 @@
 /**
- * Finds what a line is really waiting for. The search goes from a waiting task to the holders of
- * its full limits, and from a sleeping workflow to its steps, until it meets a task that cannot go
- * on. A task that sleeps, runs normally or waits for a planned reboot can go on.
+ * Finds the root cause of a wait. The search goes from a waiting task to the holders of its full
+ * limits, and from a sleeping workflow to its steps, until it meets a task that cannot go on. A
+ * task that sleeps, runs normally or waits for a planned reboot can go on.
  *
- * It visits each task and limit once, so a circle ends it. Deadlocks are found by `why-circle.ts`.
+ * It visits each task and limit once, so it ends on a cycle. `why-circle.ts` finds deadlocks.
  */
 import { ageText } from "../../base/time/duration.ts";
 import { sampleSize } from "../../store/sampling.ts";

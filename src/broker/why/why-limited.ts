@@ -22,7 +22,7 @@ import { RESTART_HITS } from "./rules.ts";
 import { behind, insteadOfRaising } from "./too-long.ts";
 import { CircleSearch } from "./why-circle.ts";
 
-/** A waiting task, and the number of tasks `before` it in its line. */
+/** A waiting task, and the number of tasks `before` it in its subqueue. */
 interface Limited {
   readonly id: string;
   readonly limits: readonly LimitRecord[];
@@ -198,7 +198,7 @@ function aboutOf(name: string, key: string | undefined): WhyLimit {
   return key === undefined ? { name } : { name, key: keyText(key) };
 }
 
-/** Why a budget keeps a task from starting, with `before` tasks ahead of it in its line. */
+/** Why a budget keeps a task from starting, with `before` tasks ahead of it in its subqueue. */
 function whyBudget(
   budget: Budget,
   { name, key, cost }: BudgetLimit,

@@ -189,7 +189,7 @@ interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
   readonly sort: "free" | "limit" | "paused" | "over";
 }
 
-/** The waiting tasks that were read. Unless `isComplete`, some lines have none among them. */
+/** The waiting tasks that were read. Unless `isComplete`, some subqueues have none among them. */
 interface Sample {
   readonly seen: readonly Seen[];
   readonly isComplete: boolean;
@@ -235,7 +235,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
   return groups.flat();
 }
 
-/** The line of one key can stall while an older one moves. */
+/** The subqueue of one key can stall while an older one moves. */
 async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: Seen) {
   const keysOf = ({ limits }: Seen) => JSON.stringify(limits.map(({ key }) => key));
   const byAge = tasks.toSorted((a, b) => a.readyAt - b.readyAt);
@@ -250,7 +250,7 @@ async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: See
   return (await readWaiting(store, some)).flatMap(({ id }) => id || []);
 }
 
-/** The same for keys whose lines may not have been read, but whose permits are held. */
+/** The same for keys whose subqueues may not have been read, but whose permits are held. */
 async function firstOfUnseen(store: Store, { queue, limits }: Seen): Promise<string[]> {
   const keyed = limits.filter((limit) => hasHolders(limit) && limit.key !== undefined);
   const subqueues = await mapConcurrent(keyed, (limit) =>
@@ -260,7 +260,7 @@ async function firstOfUnseen(store: Store, { queue, limits }: Seen): Promise<str
   return heads.flatMap(({ id }) => id || []);
 }
 
-/** Keys do not tell names, so some of the unread tasks are read, evenly spread over the lines. */
+/** The tasks' types. A keys-only entry has no name, so an even spread of those is read. */
 async function namesOf(store: Store, tasks: readonly Seen[], first: Seen): Promise<string[]> {
   const step = Math.ceil(tasks.length / NAMED_MAX);
   const some = tasks.filter(({ unread }, at) => unread === undefined || at % step === 0);
@@ -268,7 +268,7 @@ async function namesOf(store: Store, tasks: readonly Seen[], first: Seen): Promi
   return [...new Set(read.flatMap(({ name }) => name || []))];
 }
 
-/** All tasks of a short queue; of a long one the first of each shard and line. */
+/** All tasks of a short queue; of a long one the first of each shard and subqueue. */
 async function seenIn(
   store: Store,
   now: number,
@@ -305,7 +305,7 @@ async function seenInSubqueues(
   return seen.flat();
 }
 
-/** The tasks of a line have the same limits, so those that were read stand for all `count`. */
+/** Tasks of a subqueue have the same limits, so those that were read stand for all `count`. */
 function seenOf(tasks: readonly WaitingEntry[], count = tasks.length): Seen[] {
   const each = Math.max(1, count / tasks.length);
   return tasks.flatMap((task) => {

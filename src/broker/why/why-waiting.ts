@@ -31,7 +31,7 @@ import { behind } from "./too-long.ts";
 import { whyLimited } from "./why-limited.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
-/** Most lines in which the tasks before a task are counted. */
+/** Most subqueues in which the tasks before a task are counted. */
 const SUBQUEUES_MAX = 128;
 
 /** What decides about all tasks of a queue. */
@@ -192,16 +192,16 @@ function strictReason(queue: string, first: string): WhyReason {
 /** The tasks that are taken before a given one. */
 interface Ahead {
   readonly count: number;
-  /** False if there are more, in lines that were not read. */
+  /** False if there are more, in subqueues that were not read. */
   readonly complete: boolean;
-  /** Number of tasks before it in its own line. */
+  /** Number of tasks before it in its own subqueue. */
   readonly inSubqueue: number;
   readonly first: string | undefined;
 }
 
 /**
- * Counts the tasks of the queue that are taken before the one with this key. Other lines count only
- * if their limits let a task start.
+ * Counts the tasks of the queue that are taken before the one with this key. Other subqueues count
+ * only if their limits let a task start.
  */
 async function tasksBefore(store: Store, now: number, key: string, queue: string): Promise<Ahead> {
   const order = readyOrder(key);
