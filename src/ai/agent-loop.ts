@@ -27,8 +27,11 @@ const STOP = new Error("The stop condition is met.");
 
 const NO_MESSAGES = "runAgent got no messages. Store the user's message before its turn starts.";
 
-/** Settings that the steps apply. The SDK would count replays and waits, or do the work again. */
-const TAKEN_OVER = {
+/**
+ * SDK settings that our steps apply instead. The SDK would count replays and waits in its timeouts,
+ * or would do recorded work again.
+ */
+const APPLIED_BY_STEPS = {
   maxRetries: 0,
   streamRetries: undefined,
   timeout: undefined,
@@ -69,7 +72,7 @@ export class AgentLoop {
     if (this.#carried.messages.length === 0) throw new FinalError(NO_MESSAGES);
     const settings = {
       ...turn.call,
-      ...TAKEN_OVER,
+      ...APPLIED_BY_STEPS,
       ...this.#tools.settings,
       ...turn.browserCalls.settings,
       toolApproval: durablePolicy(turn),
@@ -136,7 +139,7 @@ export class AgentLoop {
     return (await Promise.all(conditions.map((isMet) => isMet({ steps })))).some(Boolean);
   }
 
-  /** Shows the parts of one call. Resolves to the approvals that a person must answer. */
+  /** Writes one SDK call's parts to the chat. Resolves to the approvals that need a person. */
   async #read(parts: AsyncIterable<SdkPart>): Promise<ApprovalRequest[]> {
     const turn = this.#turn;
     const requests: ApprovalRequest[] = [];
@@ -189,7 +192,10 @@ export class AgentLoop {
   }
 }
 
-/** Approvals cannot help a response that was cut short, or a tool that has no `execute`. */
+/**
+ * Whether the loop can go on once `requests` are answered. It cannot if the response was cut short,
+ * or has called a tool without `execute`.
+ */
 function canResume({ content, toolCalls, finishReason }: Step, requests: ApprovalRequest[]) {
   const handled = new Set(requests.map(({ toolCall }) => toolCall.toolCallId));
   for (const part of content) {

@@ -58,7 +58,7 @@ async function decide(
   return asks ? "user-approval" : undefined;
 }
 
-/** The id that readers see. The SDK makes up another one in each replay. */
+/** The recorded id of an approval, which pages see. The SDK's own id differs in each replay. */
 export function approvalIdOf(
   turn: Turn,
   { approvalId, toolCall }: Omit<ApprovalRequest, "type">,
@@ -66,7 +66,7 @@ export function approvalIdOf(
   return turn.toolCalls.get(toolCall.toolCallId)?.approvalId ?? approvalId;
 }
 
-/** @throws StepMisusedError (`STEP_MISUSED`) if no page would see what a tool `needs` of it. */
+/** @throws StepMisusedError (`STEP_MISUSED`) if no page would see a tool's request for input. */
 export function requireAnswerable(turn: Turn, needs: string, instead: string): void {
   if (turn.ctx.id.includes(`/${TASK_TOOL_PREFIX}`)) {
     throw new StepMisusedError(

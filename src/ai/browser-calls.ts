@@ -72,7 +72,7 @@ export class BrowserCalls {
     this.#isDue.set(toolCallId, this.#runs(toolCallId) !== undefined);
   }
 
-  /** Resolves when the page has been asked. */
+  /** Resolves when the request for the call's output has been written to the stream. */
   ask(call: BrowserCall): Promise<void> {
     const asked = createDeferred<void>();
     this.#unasked.set(call.toolCallId, { call, asked });

@@ -15,7 +15,7 @@ export interface BrowserToolOptions {
   readonly timeout?: Duration;
 }
 
-/** By their `execute`, which a copy of a tool keeps. */
+/** The browser tools, keyed by `execute`, so that a copy of a tool is recognized too. */
 const BROWSER_TOOLS = new WeakMap<object, BrowserToolOptions>();
 
 /**

@@ -79,8 +79,8 @@ export class TurnCallbacks {
   }
 
   /**
-   * The SDK must not wait for a callback while tools run in parallel. Their results would reach the
-   * stream in an order that depends on time, and a replay would show some twice.
+   * Wraps a callback so that the SDK does not wait for it. Otherwise the order of parallel tools'
+   * results would depend on timing, and a replay would show some twice.
    */
   #queued(callback: Callback): Callback {
     return callback && ((event) => void this.#notify(callback, event));

@@ -14,7 +14,9 @@ const ATTACHMENT_BYTES_MAX = 32 * 2 ** 20;
 const GONE = { type: "text", text: "[The attached file is no longer available.]" };
 const TEMPORARY_STATUSES = [408, 409, 425, 429];
 
-/** For a URL that `allowUrl` of a chat has allowed. It has not seen where a redirect leads. */
+/**
+ * Downloads an attachment. Refuses redirects, because `allowUrl` has checked only the first URL.
+ */
 async function attachmentDownload(): Promise<ReturnType<typeof ai.createDownload>> {
   await requireFetchOption();
   return ai.createDownload({
@@ -29,7 +31,10 @@ async function attachmentDownload(): Promise<ReturnType<typeof ai.createDownload
   });
 }
 
-/** An SDK without the option `fetch` would follow redirects. It also fails on a list of URLs. */
+/**
+ * An old SDK ignores the option `fetch`, and so would follow redirects. The same versions throw
+ * when they get a list of URLs, which is how this detects them.
+ */
 async function requireFetchOption(): Promise<void> {
   try {
     await ai.createDownload()([]);
@@ -43,14 +48,14 @@ async function requireFetchOption(): Promise<void> {
 
 /** The downloads of one turn. */
 export class Downloads {
-  readonly #own: ai.Experimental_DownloadFunction | undefined;
+  readonly #custom: ai.Experimental_DownloadFunction | undefined;
   /** By URL: whether the model can fetch it. */
   readonly #wanted = new Map<string, boolean>();
   /** The URLs of earlier attachments that cannot be fetched for good, and so are left out. */
   readonly #gone = new Set<string>();
 
-  constructor(own?: ai.Experimental_DownloadFunction) {
-    this.#own = own;
+  constructor(custom?: ai.Experimental_DownloadFunction) {
+    this.#custom = custom;
   }
 
   /** The SDK's `experimental_download`, which only notes what it asks for. */
@@ -70,7 +75,7 @@ export class Downloads {
       if (!earlier.has(part)) return this.#file(part, isSupported, signal);
       if (this.#gone.has(urlOf(part))) return GONE;
       return this.#file(part, isSupported, signal).catch((error) => {
-        if (!this.#isLasting(error)) throw error;
+        if (!this.#isPermanent(error)) throw error;
         this.#gone.add(urlOf(part));
         return GONE;
       });
@@ -79,7 +84,7 @@ export class Downloads {
 
   /**
    * Calls the model. A provider that fetches files itself does not say which one is gone. So after
-   * a refusal the worker tries the earlier attachments, and asks again without those that are.
+   * a refusal the worker tries each earlier attachment, and asks again without the missing ones.
    */
   async send(model: Model, params: ModelParams & { abortSignal: AbortSignal }): Promise<Answer> {
     try {
@@ -105,17 +110,22 @@ export class Downloads {
     return isUrl ? ((await this.#file(part, false, signal)) as ModelPart) : part;
   }
 
-  /** Also a redirect, a refused address and too large a file. A network error has a cause. */
-  #isLasting(error: unknown): boolean {
+  /**
+   * Whether a download would fail again: a 4xx refusal, a redirect, a blocked address or too large
+   * a file. Of the errors without a status, only network errors have a `cause`.
+   */
+  #isPermanent(error: unknown): boolean {
     if (isRefusal(error)) return true;
-    if (this.#own || !ai.DownloadError.isInstance(error)) return false;
+    if (this.#custom || !ai.DownloadError.isInstance(error)) return false;
     return error.statusCode === undefined ? !error.cause : error.statusCode < 400;
   }
 
   async #file(part: object, isUrlSupportedByModel: boolean, abortSignal: AbortSignal) {
     const { data, mediaType } = Object(part);
     const request = { url: data.url, isUrlSupportedByModel, abortSignal };
-    const file = this.#own ? (await this.#own([request]))[0] : await downloadBySdk(part, request);
+    const file = this.#custom
+      ? (await this.#custom([request]))[0]
+      : await downloadBySdk(part, request);
     if (!file) return part;
     const isFull = /\/[^*]/.test(mediaType);
     const type = isFull ? mediaType : (file.mediaType ?? mediaType);

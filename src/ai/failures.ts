@@ -36,7 +36,7 @@ function statusOf(error: unknown): number | undefined {
 }
 
 /** A copy without the fields and causes in which the SDK keeps the request and the response. */
-function bare(error: unknown): Error {
+function withoutExchange(error: unknown): Error {
   const { name = "Error", message = error, stack } = Object(error);
   const copy = new Error(typeof message === "string" ? message : "The provider sent an error.");
   const code = chainOf(error).find((each) => typeof each.code === "string")?.code;
@@ -51,9 +51,9 @@ function textsIn(value: unknown): string[] {
   return Object.entries(node).flatMap(([key, each]) => (LABELS.includes(key) ? [] : textsIn(each)));
 }
 
-/** A bare copy without what the provider has quoted from the request. */
-function unquoted(error: unknown, { prompt }: ModelParams): Error {
-  const copy = bare(error);
+/** A copy of the error without credentials, and without passages that it quotes from the prompt. */
+function withoutPrompt(error: unknown, { prompt }: ModelParams): Error {
+  const copy = withoutExchange(error);
   let message = copy.message.slice(0, MESSAGE_LENGTH_MAX).replace(CREDENTIALS, "…");
   for (const text of prompt.flatMap(({ content }) => textsIn(content))) {
     for (const piece of text.match(QUOTABLE) ?? []) message = message.replaceAll(piece, "…");
@@ -70,7 +70,7 @@ export function storable(error: unknown): unknown {
     ai.AISDKError.isInstance(each) || EXCHANGE_FIELDS.some((field) => field in each);
   if (!chainOf(error).some(hasRequest)) return error;
   const { final, retryAfterMs, pausesLimit, noAlert } = Object(error);
-  return Object.assign(bare(error), { final, retryAfterMs, pausesLimit, noAlert });
+  return Object.assign(withoutExchange(error), { final, retryAfterMs, pausesLimit, noAlert });
 }
 
 /** Whether an error that came in place of a response shows that the provider did no work. */
@@ -88,7 +88,7 @@ export async function modelFailure(
   if (isEtaskError(error)) return error;
   const { name, isRetryable, responseHeaders, cause } = Object(error);
   const status = statusOf(error);
-  const failure = unquoted(error, params);
+  const failure = withoutPrompt(error, params);
   if (status === undefined) return Object.assign(failure, { final: NOT_SENT.test(name) });
   // The gateway keeps the response in the cause.
   const headers = responseHeaders ?? cause?.responseHeaders ?? {};

@@ -1,6 +1,7 @@
 /**
- * The results of tools that a stopped turn has not shown. Its handler writes them to the stream,
- * and does not if a child task ends after the stop, or no worker has run the handler in between.
+ * Adds missing tool results to the message of a turn that was cancelled or has failed. The handler
+ * writes results to the stream, so one is missing there if its child task ended after the stop, or
+ * if no worker ran the handler in between.
  */
 
 import { isResult } from "../client/chat-stream.ts";
@@ -21,7 +22,7 @@ export async function withLateResults(
 ): Promise<Chunk[]> {
   const chunks = [...stored];
   for (const { toolCallId } of openCalls(stored)) {
-    const result = replayed.find((chunk) => ends(chunk, toolCallId));
+    const result = replayed.find((chunk) => isResultOf(chunk, toolCallId));
     if (result) chunks.push(result);
     else if (turn.outputs.has(toolCallId)) {
       chunks.push(outputChunk(toolCallId, turn.outputs.get(toolCallId)));
@@ -54,10 +55,10 @@ function openCalls(chunks: readonly Chunk[]): Call[] {
   const results = chunks.filter(isResult);
   return chunks
     .filter((chunk) => chunk.type === "tool-input-available")
-    .filter(({ toolCallId }) => !results.some((chunk) => ends(chunk, toolCallId)));
+    .filter(({ toolCallId }) => !results.some((chunk) => isResultOf(chunk, toolCallId)));
 }
 
-function ends(chunk: Chunk, toolCallId: string): boolean {
+function isResultOf(chunk: Chunk, toolCallId: string): boolean {
   return isResult(chunk) && Object(chunk).toolCallId === toolCallId;
 }
 

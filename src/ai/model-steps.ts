@@ -24,7 +24,7 @@ interface ResponseRecord {
 }
 
 const RETRIES_DEFAULT = 4;
-/** The pauses of the SDK, so that `maxRetries` outlasts as long an outage. */
+/** The SDK's own backoff, so that a given `maxRetries` outlasts the same outage as in the SDK. */
 const PAUSES = { delay: "2s", jitter: "none" } as const;
 const CHARACTERS_PER_TOKEN = 4;
 const ANSWER_TOKENS = 1_000;
@@ -45,7 +45,7 @@ export class ModelSteps {
     this.#tools = tools;
   }
 
-  /** What the call's `output` has made of the last response. `parse` applies today's. */
+  /** The structured output of the last response. `parse` applies the current schema. */
   async output(
     last: ai.StepResult<ai.ToolSet>,
     parse: () => PromiseLike<unknown>,
@@ -55,7 +55,7 @@ export class ModelSteps {
     return restoreOutput(record, last, async () => value ?? parse());
   }
 
-  /** The model as the SDK must call it. */
+  /** Wraps a model so that each of its calls is a step. */
   durable(given: ai.LanguageModel): Model {
     const provider = globalThis.AI_SDK_DEFAULT_PROVIDER ?? ai.gateway;
     const model = ai.wrapLanguageModel({
@@ -78,11 +78,11 @@ export class ModelSteps {
     const timeout = typeof limits === "object" ? (limits.stepMs ?? limits.totalMs) : limits;
     this.#count += 1;
     const offer = { settings: turn.call, names: params.tools?.map(({ name }) => name) ?? [] };
-    let fresh: Awaited<ReturnType<typeof parsed>> | undefined;
+    let fresh: Awaited<ReturnType<typeof parseResponse>> | undefined;
     const recorded: unknown = await turn.ctx.step(
       turn.name("model", this.#count),
       async (step): Promise<unknown> => {
-        fresh = await parsed(offer, await tryModel(turn, { model, params, estimate }, step));
+        fresh = await parseResponse(offer, await tryModel(turn, { model, params, estimate }, step));
         return {
           parts: fresh.parts,
           secret: systemRandom.hex(16),
@@ -136,7 +136,7 @@ export class ModelSteps {
 }
 
 /** Parses the tool calls and the output of a new response. */
-async function parsed(offer: Offer, response: readonly ModelPart[]) {
+async function parseResponse(offer: Offer, response: readonly ModelPart[]) {
   const parts: ModelPart[] = [];
   const calls: ToolCall[] = [];
   for (const part of response) {

@@ -1,4 +1,4 @@
-/** One try of a model call: it shows the response live, and is charged for it. */
+/** One try of a model call: streams the response to pages, and charges its tokens to budgets. */
 
 import { systemClock } from "../base/time/clock.ts";
 import type { StepContext } from "../index.ts";
@@ -25,10 +25,10 @@ export async function tryModel(
 ): Promise<ModelPart[]> {
   const { abortSignal: caller, tools = {}, timeout } = turn.call;
   const { firstChunkMs, chunkMs } = typeof timeout === "object" ? timeout : {};
-  const own = new AbortController();
-  const abortSignal = AbortSignal.any([step.signal, own.signal, ...(caller ? [caller] : [])]);
+  const internal = new AbortController();
+  const abortSignal = AbortSignal.any([step.signal, internal.signal, ...(caller ? [caller] : [])]);
   const abortAfter = (ms: number | undefined) => {
-    const abort = () => own.abort(new Error(`The model sent nothing for ${ms} ms.`));
+    const abort = () => internal.abort(new Error(`The model sent nothing for ${ms} ms.`));
     return ms === undefined ? undefined : systemClock.after(ms, abort);
   };
   const recording = new Recording(turn.toolCalls.keys());
@@ -64,7 +64,7 @@ export async function tryModel(
     throw await modelFailure(failure?.error ?? error, params, turn.options.pausesLimit ?? true);
   } finally {
     cancelTimer?.();
-    own.abort();
+    internal.abort();
     if (finish) step.setCost(costOf(finish, estimate));
   }
 }
@@ -75,7 +75,7 @@ function isWhole(finish: Finish | undefined): boolean {
   return unified !== "error" && unified !== "interrupted" && (unified !== "other" || Boolean(raw));
 }
 
-/** A count that is missing or 0 was not reported, so the rest is only a lower bound. */
+/** The tokens to charge. If a count is missing or 0, it is at least the estimate. */
 function costOf(finish: Finish, estimate: number): number {
   const [input = 0, output = 0] = [finish.usage.inputTokens.total, finish.usage.outputTokens.total];
   const isReported = input > 0 && output > 0 && finish.finishReason.unified !== "interrupted";

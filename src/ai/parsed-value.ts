@@ -1,4 +1,8 @@
-/** Records what a schema has made of a model's JSON text, and restores it in a replay. */
+/**
+ * Records the value that a schema has parsed from a model's JSON text, so that a replay gets the
+ * same value even if the schema has changed. The record is JSON, plus the paths of the parts that
+ * JSON cannot hold, such as dates. "Shown" means as pages see it in the chat.
+ */
 
 import { digestOf } from "../base/values/digest.ts";
 import { jsonCopy } from "./sdk.ts";

@@ -1,7 +1,9 @@
 /**
- * Makes the SDK take each tool call from its record. The SDK has no way to pass a parsed call, but
- * asks `repairToolCall` about one that it cannot parse. So it gets each call without its input, and
- * the answer puts the text back, with a tool that has no schema and the recorded settings.
+ * Makes the SDK use the recorded form of each tool call, instead of parsing the call again.
+ *
+ * The SDK accepts no parsed calls, but calls `repairToolCall` for one that it cannot parse. So it
+ * gets each call with a placeholder that is not JSON. Our `repairToolCall` then restores the input,
+ * and installs a tool that has the recorded settings and no schema.
  */
 
 import type { ai, ModelPart, SdkPart } from "./sdk.ts";
@@ -10,12 +12,12 @@ import { durableExecute, durableTools, type RepairRequest, repaired } from "./to
 import type { Turn } from "./turn.ts";
 
 /** A model may name a tool `__proto__`, so an assignment will not do. */
-const ORDINARY = { writable: true, enumerable: true, configurable: true };
+const AS_IF_ASSIGNED = { writable: true, enumerable: true, configurable: true };
 
 /** The tools of one turn, as the SDK sees them. */
 export class RecordedTools {
   readonly #turn: Turn;
-  readonly #today: ai.ToolSet;
+  readonly #current: ai.ToolSet;
   /** The SDK keeps these two objects, and looks up a tool whenever it needs one. */
   readonly #tools: ai.ToolSet = Object.create(null);
   readonly #refiners: Record<string, () => Promise<unknown>> = Object.create(null);
@@ -26,7 +28,7 @@ export class RecordedTools {
 
   constructor(turn: Turn) {
     this.#turn = turn;
-    this.#today = durableTools(turn);
+    this.#current = durableTools(turn);
     this.reset();
   }
 
@@ -42,16 +44,16 @@ export class RecordedTools {
     };
   }
 
-  /** Returns to today's tools, for the next model call. */
+  /** Goes back to the tools of the current code, for the next model call. */
   reset(): void {
     for (const name of Object.keys(this.#tools)) delete this.#tools[name];
     for (const name of Object.keys(this.#refiners)) delete this.#refiners[name];
-    Object.assign(this.#tools, this.#today);
+    Object.assign(this.#tools, this.#current);
     Object.assign(this.#refiners, this.#turn.call.experimental_refineToolInput);
     this.#calls.clear();
   }
 
-  /** The part that the SDK must get for a call. */
+  /** Registers a call, and returns its part with the placeholder as input. */
   add(call: ToolCall): ModelPart {
     const input = `call ${this.#calls.size}`;
     this.#calls.set(input, call);
@@ -64,7 +66,7 @@ export class RecordedTools {
     const id = part.type === "tool-input-start" ? part.id : Object(part).toolCallId;
     const tools = this.#shown.get(id) ?? this.#turn.call.tools ?? {};
     if (part.type !== "tool-input-start") return { part, tools };
-    // The SDK has added these from today's tool.
+    // The SDK has added these fields from the current tool, which may have changed.
     const { title: _title, toolMetadata: _metadata, dynamic, ...live } = part;
     return { part: { ...live, ...(part.providerExecuted && dynamic && { dynamic }) }, tools };
   }
@@ -99,18 +101,21 @@ export class RecordedTools {
   #install({ part: { toolName }, record }: ToolCall, active: ai.ToolSet): void {
     const { runs, type, title, metadata, supportsDeferredResults } = record.tool ?? {};
     for (const tools of [this.#tools, active]) {
-      const today = toolNamed(tools, toolName) ?? toolNamed(this.#today, toolName);
-      const execute = runs && (today?.execute ?? durableExecute(this.#turn, toolName));
+      const current = toolNamed(tools, toolName) ?? toolNamed(this.#current, toolName);
+      const execute = runs && (current?.execute ?? durableExecute(this.#turn, toolName));
       const recorded = { type, title, metadata, supportsDeferredResults, execute };
-      const value = { ...today, ...recorded, inputSchema: undefined };
-      Object.defineProperty(tools, toolName, { value, ...ORDINARY });
+      const value = { ...current, ...recorded, inputSchema: undefined };
+      Object.defineProperty(tools, toolName, { value, ...AS_IF_ASSIGNED });
       // The provider's own dynamic tools are not in the set.
       if (!record.tool && !record.error) delete tools[toolName];
     }
   }
 }
 
-/** With tool callers, the SDK runs a copy of the tools that no recorded tool can enter. */
+/**
+ * Fails the turn if a called tool is gone. With `experimental_toolCallers`, the SDK runs a private
+ * copy of the tools, into which no recorded tool can be installed.
+ */
 async function requireTool(turn: Turn, { offer, part, record }: ToolCall): Promise<void> {
   const { toolName } = part;
   const isActive = offer.names.includes(toolName);

@@ -4,7 +4,7 @@ import { ai, jsonCopy, type ModelPart, type SdkCall, type SdkPart } from "./sdk.
 
 type Delta = Extract<ModelPart, { type: "text-delta" | "reasoning-delta" }>;
 
-/** The chunks that a try writes while the model answers. The others follow its record. */
+/** The types of chunks that are written while the model answers; all others wait for its step. */
 export const LIVE: RegExp =
   /^(start-step|custom|source.*|(text|reasoning|tool-input)-(start|delta|end))$/;
 const WORDS = /^(text|reasoning)-(start|delta|end)$/;
@@ -73,7 +73,7 @@ export class Recording {
 
   /** Adds a part, and returns it as readers must see it. */
   add(given: ModelPart): ModelPart {
-    const part = this.#withOwnId(given);
+    const part = this.#withUniqueId(given);
     const key = "id" in part ? `${part.type.split("-")[0]} ${part.id}` : "";
     const earlier = this.#deltas.get(key);
     if (isDelta(part) && earlier) {
@@ -88,8 +88,8 @@ export class Recording {
     return part;
   }
 
-  /** These ids identify steps and the parts of a message, but some providers repeat them. */
-  #withOwnId(part: ModelPart): ModelPart {
+  /** Gives each tool call a unique id: ids name steps, but some providers repeat them. */
+  #withUniqueId(part: ModelPart): ModelPart {
     if ("providerExecuted" in part && part.providerExecuted) return part;
     if (part.type === "tool-input-start") {
       const id = this.#unused(part.id);

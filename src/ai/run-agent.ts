@@ -67,7 +67,7 @@ export async function runAgent(
   checkOptions(options);
   requireSdk();
   const id = await ctx.step(stepName(options, "start"), (step) => step.id);
-  const turn = new Turn(ctx, await sdkCallOf(before(id, call)), options, id);
+  const turn = new Turn(ctx, await sdkCallOf(withoutOwnMessage(id, call)), options, id);
   const loop = new AgentLoop(turn);
   const message = new SavedMessage(turn, loop.chunks);
   beginMessage(message);
@@ -75,7 +75,7 @@ export async function runAgent(
   try {
     const result = await turn.watch(loop.run()).catch(async (error) => {
       await turn.call.onError?.({ error });
-      // Callers catch this one by its class, and it has the model's answer instead of the prompt.
+      // This error is not copied: callers catch it by its class, and it does not hold the prompt.
       throw ai.NoObjectGeneratedError.isInstance(error) ? error : storable(error);
     });
     return { ...result, message: await message.finish() };
@@ -85,7 +85,7 @@ export async function runAgent(
 }
 
 /** The call with the history as it was before this turn, which may have saved its message since. */
-function before(id: string, call: object): object {
+function withoutOwnMessage(id: string, call: object): object {
   const { messages } = Object(call);
   const own = Array.isArray(messages) ? messages.findIndex((each) => each?.id === id) : -1;
   return own < 0 ? call : { ...call, messages: messages.slice(0, own) };

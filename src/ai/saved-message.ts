@@ -16,18 +16,18 @@ export class SavedMessage {
   readonly turn: Turn;
   /** Whether `runAgent` has neither returned nor thrown. */
   isRunning = true;
-  readonly #own: Chunks;
+  readonly #loopChunks: Chunks;
   /** The chunks of the finished message. */
-  #whole: ai.UIMessageChunk[] | undefined;
+  #finished: ai.UIMessageChunk[] | undefined;
   /** The number of chunks that were added after that. */
   #added = 0;
   #saving: Promise<unknown> = Promise.resolve();
   #partial: Promise<void> | undefined;
 
-  /** `own` is the loop's list of chunks, which grows. */
-  constructor(turn: Turn, own: Chunks) {
+  /** `loopChunks` is the loop's own list, which keeps growing. */
+  constructor(turn: Turn, loopChunks: Chunks) {
     this.turn = turn;
-    this.#own = own;
+    this.#loopChunks = loopChunks;
   }
 
   /** Has the message saved as far as it got, if the workflow is cancelled or fails. */
@@ -35,15 +35,15 @@ export class SavedMessage {
     const { turn } = this;
     if (!turn.options.save) return;
     const undo = async () => {
-      if (this.#whole && this.#added === 0) return;
+      if (this.#finished && this.#added === 0) return;
       if (await this.#wouldShorten()) return;
-      const stored = await turn.transcript.partial(this.#own);
-      const message = await this.#messageOf(await withLateResults(turn, stored, this.#own));
+      const stored = await turn.transcript.partial(this.#loopChunks);
+      const message = await this.#messageOf(await withLateResults(turn, stored, this.#loopChunks));
       const hasContent = message.parts.some(({ type }) => !["step-start", "custom"].includes(type));
       if (hasContent) await turn.options.save?.(message);
     };
     const undoing = { undo, undoIfUnsure: true, undoRetry: SAVE_RETRY } as const;
-    // A manual retry repeats an undone step. Nothing depends on this one, so the rest stays.
+    // An empty step that only carries the undo. A manual retry repeats it, and nothing else.
     this.#partial = turn.ctx.step(turn.name("partial"), () => {}, undoing);
     this.#partial.catch(() => {});
   }
@@ -52,14 +52,14 @@ export class SavedMessage {
   async finish(): Promise<ai.UIMessage> {
     const { ctx, transcript, options } = this.turn;
     await this.#partial;
-    // The stream is stored before the result of a step. compat(data): a workflow that passed this
-    // point without the step has recorded a later one.
+    // This empty step flushes the stream, which is stored before a step's result. compat(data): a
+    // workflow that passed this point without the step has recorded a later one.
     const name = this.turn.name("shown");
     if (ctx.since(name)) await ctx.step(name, () => {});
-    const chunks = await transcript.whole(this.#own);
+    const chunks = await transcript.whole(this.#loopChunks);
     const message = await this.#messageOf(chunks);
     if (options.save) await this.#saveStep(this.turn.name("save"), async () => message);
-    this.#whole = chunks;
+    this.#finished = chunks;
     return message;
   }
 
@@ -68,21 +68,24 @@ export class SavedMessage {
     const { transcript, options } = this.turn;
     const write = transcript.adder();
     return (chunk) => {
-      const whole = this.#whole;
-      if (!whole || isTransient(chunk)) return write(chunk);
+      const finished = this.#finished;
+      if (!finished || isTransient(chunk)) return write(chunk);
       if (this.#added === 0) transcript.markReturn();
       this.#added += 1;
       const written = write(chunk);
       if (!options.save) return written;
-      whole.push(chunk);
-      return this.#saveStep(this.turn.name("save", this.#added), () => this.#messageOf(whole));
+      finished.push(chunk);
+      return this.#saveStep(this.turn.name("save", this.#added), () => this.#messageOf(finished));
     };
   }
 
-  /** Without a stream, a replay that has ended early knows less than a message that was saved. */
+  /**
+   * Whether saving now could replace a saved message with a shorter one. Without a stream, a replay
+   * that has ended early has only some of the chunks.
+   */
   async #wouldShorten(): Promise<boolean> {
     const { turn } = this;
-    if (this.#whole || turn.stream !== false) return false;
+    if (this.#finished || turn.stream !== false) return false;
     const steps = await storedSteps(turn.ctx);
     return steps.some(({ name, state }) => name === turn.name("save") && state === "done");
   }

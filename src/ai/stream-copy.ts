@@ -3,7 +3,7 @@
 import { isEtaskError } from "../base/errors.ts";
 import type { StreamEvent, TaskContext } from "../index.ts";
 
-/** By stream. A workflow with many calls of `runAgent` reads each event once in a replay. */
+/** The events read so far, by stream, so that many calls of `runAgent` read each event once. */
 const COPIES = new WeakMap<TaskContext, Map<string, Promise<StreamEvent[]>>>();
 
 /** The stored events of a stream. There are none in `runHandler`, which stores no task. */
@@ -31,7 +31,7 @@ async function continued(ctx: TaskContext, stream: string, known: readonly Strea
   return events;
 }
 
-/** `runHandler` may have no app. */
+/** The handler's app; `undefined` in a test with `runHandler` that has none. */
 export function appOf(ctx: TaskContext): TaskContext["app"] | undefined {
   try {
     return ctx.app;

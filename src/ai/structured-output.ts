@@ -28,7 +28,7 @@ export async function parseOutput(
   }
 }
 
-/** The recorded output of the turn's last step. `parse` applies today's schema. */
+/** The recorded output of the turn's last step. `parse` applies the current schema. */
 export async function restoreOutput(
   record: OutputRecord,
   { text, response, usage, finishReason }: ai.StepResult<ai.ToolSet>,

@@ -1,7 +1,7 @@
 /**
- * A tool call is parsed once, in the step that has produced it. Its record then decides, whatever a
- * deploy does to the tool: whether the call is valid, its input, and what kind of step runs it.
- * Today's tool only decides whether a call that has not run yet still may.
+ * A tool call is parsed once, in the step of the model call that made it. Its record then says
+ * whether the call is valid, what its input is, and what kind of step runs it, even if a deploy
+ * changes the tool. The current tool only decides whether a call that has not run yet still may.
  */
 
 import { digestOf } from "../base/values/digest.ts";
@@ -44,11 +44,11 @@ export interface Offer {
 /** Begins the step name of a task that runs as a tool, and so is in the ids of all tasks below. */
 export const TASK_TOOL_PREFIX = "tool@";
 
-/** By their `execute`, which a copy of a tool keeps. */
+/** The tools from `taskTool`, keyed by `execute`, so that a copy of a tool is recognized too. */
 export const TASK_TOOLS: WeakMap<object, { task: AnyTask; input(given: unknown): unknown }> =
   new WeakMap();
 
-/** The SDK's errors quote the whole input, which the record has already. */
+/** A long error keeps this much of each end. It quotes the input, which is recorded anyway. */
 const ERROR_HALF_MAX = 8_000;
 
 /** The tool of that name, which may be any text of a model. */
@@ -56,12 +56,12 @@ export function toolNamed(tools: ai.ToolSet | undefined, name: string): ai.Tool 
   return tools && Object.hasOwn(tools, name) ? (tools[name] as ai.Tool) : undefined;
 }
 
-/** A tool call with its record, and with today's tools. */
+/** A tool call with its record, and with the current tools. */
 export class ToolCall {
   readonly offer: Offer;
   readonly part: CallPart;
   readonly record: ToolCallRecord;
-  /** What today's schema makes of it. */
+  /** What the current schema makes of it. */
   #parsed: Promise<unknown> | undefined;
 
   constructor(offer: Offer, part: CallPart, record: ToolCallRecord, parsed?: Promise<unknown>) {
@@ -71,7 +71,7 @@ export class ToolCall {
     this.#parsed = parsed;
   }
 
-  /** Parses a new call with today's tools. */
+  /** Parses a new call with the current tools. */
   static async parse(offer: Offer, part: CallPart): Promise<ToolCall> {
     const tool = recordTool(toolNamed(offer.settings.tools, part.toolName));
     const parsed = parseInput(offer, part);
@@ -112,8 +112,8 @@ export class ToolCall {
   }
 
   /**
-   * A child task is checked outside of any step, so a slow schema must run before the response's
-   * first tool starts. Otherwise a replay would get the tools' results in another order.
+   * Parses the input of a `taskTool` early. That happens outside of any step, so a slow schema must
+   * finish before the response's first tool starts, or a replay would reorder the tools' results.
    */
   async prepare(): Promise<void> {
     if (this.record.tool?.runs === "task") await this.#parse().catch(() => {});
@@ -140,7 +140,7 @@ export class ToolCall {
   }
 
   /**
-   * Today's tool, and a new copy of the recorded input.
+   * The current tool, and a new copy of the recorded input.
    *
    * @throws FinalError if that tool cannot run the call as it was shown.
    */
@@ -150,8 +150,8 @@ export class ToolCall {
       new FinalError(`The tool ${toolName} was not run, because ${why}`);
     const tool = toolNamed(this.offer.settings.tools, toolName);
     if (!tool || !this.offer.names.includes(toolName)) throw refusal("it is no longer available.");
-    const [now, then] = [recordTool(tool), this.record.tool];
-    if (now?.runs !== then?.runs || now?.task !== then?.task) {
+    const [current, recorded] = [recordTool(tool), this.record.tool];
+    if (current?.runs !== recorded?.runs || current?.task !== recorded?.task) {
       throw refusal("it was replaced after this call. Call it again.");
     }
     await this.#parse().catch((error) => {
@@ -172,7 +172,7 @@ export class ToolCall {
   }
 }
 
-/** The record of today's tool. */
+/** The record of the current tool. */
 export function recordTool(tool: ai.Tool | undefined): ToolRecord | undefined {
   if (!tool) return undefined;
   const { type, title, metadata, supportsDeferredResults } = Object(tool);

@@ -79,7 +79,7 @@ export function toolCallKey(execution: { readonly toolCallId: string }): string 
   );
 }
 
-/** The tools as the SDK must call them. */
+/** The tools, each with an `execute` that runs as a step or a child task. */
 export function durableTools(turn: Turn): ai.ToolSet {
   const entries = Object.entries(turn.call.tools ?? {}).map(([name, tool]) => {
     if (!tool.execute) return [name, tool];
@@ -111,7 +111,9 @@ export async function repaired(
   const repair = turn.call.repairToolCall ?? turn.call.experimental_repairToolCall;
   let fresh: ToolCall | undefined;
   const work = async ({ signal: abortSignal }: StepContext) => {
-    const active = Object.entries(turn.call.tools ?? {}).filter(([it]) => offer.names.includes(it));
+    const active = Object.entries(turn.call.tools ?? {}).filter(([name]) =>
+      offer.names.includes(name),
+    );
     const tools = Object.fromEntries(active);
     const inputSchema: RepairRequest["inputSchema"] = async ({ toolName }) =>
       ai.asSchema(toolNamed(tools, toolName)?.inputSchema).jsonSchema;
@@ -129,7 +131,7 @@ export async function repaired(
   return unparsedCall(turn, offer, changed, "repair").catch((error) => turn.fail(error));
 }
 
-/** The SDK tells the model what `step` throws, so only a tool's own errors may pass. */
+/** Runs `step`. The model sees what this throws, so any error but the tool's own fails the turn. */
 function forModel(turn: Turn, step: () => Promise<unknown>): Promise<unknown> {
   return turn.unlessFailed(step).catch((error) => {
     const thrown = thrownByTool(error);
@@ -151,7 +153,7 @@ async function toolStep(turn: Turn, name: string, work: (step: StepContext) => P
   return turn.ctx.step(name, run, { retry, largeResult: true });
 }
 
-/** The step only gets the plain copy, so it cannot warn of lost getters itself. */
+/** A JSON copy of a tool's output. Warns of lost getters, which the step cannot see in a copy. */
 function storedOutput(output: unknown, step: string, task: string): unknown {
   const byClass = new Map<object, object>();
   const copy = jsonCopy(output, (instance) => {
@@ -165,7 +167,7 @@ function storedOutput(output: unknown, step: string, task: string): unknown {
   return copy;
 }
 
-/** JSON would show the model a `Map` or a `Set` as empty. A refusal would fail finished work. */
+/** Converts a `Map` or `Set`, which JSON shows as empty. Throwing would fail finished work. */
 function contentOf(instance: object): object {
   if (types.isSet(instance)) return [...instance];
   if (!types.isMap(instance)) return instance;
@@ -182,9 +184,9 @@ async function runTool(
   const { toolCallId } = execution;
   const call = turn.toolCalls.get(toolCallId)?.call;
   // A call that the history has approved, or that another tool makes, has no record.
-  const today = toolNamed(turn.call.tools, toolName) as ai.Tool;
-  const runnable = async () => call?.runnable() ?? { tool: today, input: passed };
-  const { task, runs } = (call ? call.record.tool : recordTool(today)) ?? {};
+  const current = toolNamed(turn.call.tools, toolName) as ai.Tool;
+  const runnable = async () => call?.runnable() ?? { tool: current, input: passed };
+  const { task, runs } = (call ? call.record.tool : recordTool(current)) ?? {};
   if (runs === "browser") return runInBrowser(turn, toolName, toolCallId);
   if (task !== undefined) {
     const as = TASK_TOOL_PREFIX + turn.name(toolName, toolCallId);
@@ -202,7 +204,7 @@ async function runTool(
     const given = { ...execution, abortSignal, idempotencyKey: step.id, [TURN]: turn };
     const result = (tool.execute as Execute).call(tool, input, given);
     if (!(Symbol.asyncIterator in Object(result))) return result;
-    return previewed(turn, toolCallId, result as AsyncIterable<unknown>);
+    return streamPreviews(turn, toolCallId, result as AsyncIterable<unknown>);
   });
 }
 
@@ -230,8 +232,9 @@ function childOf({ tool, input }: { tool: ai.Tool; input: unknown }) {
 }
 
 /**
- * Stands in for a task: a child that has started keeps its result, and a new one fails the turn.
- * The model is not told, because nothing records that refusal: a rollback would start the child.
+ * A placeholder task whose input is always invalid. A child that has already started keeps its
+ * result; a new one fails the turn. The error is not passed to the model, because nothing records
+ * it: after a rollback, the replay would start the child.
  */
 function unstartable(name: string, error: unknown): AnyTask {
   const validate = () => Promise.reject(error);
@@ -239,8 +242,8 @@ function unstartable(name: string, error: unknown): AnyTask {
   return defineTask({ name, input, run() {} });
 }
 
-/** Resolves to the last value. Each replaces the one before, so all together may fill a stream. */
-async function previewed(turn: Turn, toolCallId: string, values: AsyncIterable<unknown>) {
+/** Streams a tool's preliminary outputs, ever fewer as they add up. Resolves to the last one. */
+async function streamPreviews(turn: Turn, toolCallId: string, values: AsyncIterable<unknown>) {
   let [written, skipped] = [0, 0];
   let output: unknown;
   for await (output of values) {

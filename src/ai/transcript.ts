@@ -1,6 +1,9 @@
 /**
- * Writes the chunks of one message, and reads them back. The stream is the record: it has what
- * tools wrote before a crash, in the order that pages saw, and nothing of a discarded try.
+ * Writes the chunks of one assistant message, and reads them back to save the message.
+ *
+ * The task's stream is the source of truth: it has what tools wrote before a crash, in the order
+ * that pages saw, and nothing of a discarded try. What pages must not see goes to a second stream.
+ * "The app's chunks" are those that user code adds with `messageWriter`.
  */
 
 import { isAddition, isReasoning, isTransient, unpacked } from "../client/chat-parts.ts";
@@ -12,13 +15,13 @@ import { storedEvents } from "./stream-copy.ts";
 
 type Chunk = { readonly type: string };
 
-/** Has what belongs to a message, but is not for pages. */
+/** The stream for chunks that belong to a message, but are not for pages. */
 const UNSHOWN_STREAM = "etask.unshown";
 /** Takes the place of a part of reasoning that is not sent. */
 const HIDDEN = { type: "etask-hidden" };
-/** What follows was written after `runAgent` had returned. */
+/** A marker: the chunks after it were written after `runAgent` had returned. */
 const RETURNED = { type: "etask-returned" };
-/** What precedes belongs to a message that has no stream. */
+/** A marker in the chat's stream: the chunks before it belong to a message without a stream. */
 const CLAIMED = "etask-claimed";
 
 /** A value of {@link UNSHOWN_STREAM}. */
@@ -78,20 +81,20 @@ export class Transcript {
     void this.adder()(RETURNED);
   }
 
-  /** What is stored so far. `own` are the chunks of the loop, which may stop anywhere. */
-  async partial(own: readonly Chunk[]): Promise<ai.UIMessageChunk[]> {
-    const chunks = this.stream === false ? await this.#withAdded(own) : await this.#shown();
+  /** The message's chunks so far. `loopChunks` may stop anywhere. */
+  async partial(loopChunks: readonly Chunk[]): Promise<ai.UIMessageChunk[]> {
+    const chunks = this.stream === false ? await this.#withAdded(loopChunks) : await this.#shown();
     return chunks as ai.UIMessageChunk[];
   }
 
   /** The chunks of the finished message, whose writes must be stored by now. */
-  async whole(own: readonly Chunk[]): Promise<ai.UIMessageChunk[]> {
-    const all = await this.partial(own);
+  async whole(loopChunks: readonly Chunk[]): Promise<ai.UIMessageChunk[]> {
+    const all = await this.partial(loopChunks);
     const end = all.findIndex(({ type }) => type === RETURNED.type);
     const stored = end < 0 ? all : all.slice(0, end);
-    if (outlineOf(stored) === outlineOf(own)) return stored;
+    if (outlineOf(stored) === outlineOf(loopChunks)) return stored;
     // Parallel calls have shared the stream, or a test has given the result of a model's step.
-    return [...own.flatMap(unpacked), ...stored.filter(isAddition)] as ai.UIMessageChunk[];
+    return [...loopChunks.flatMap(unpacked), ...stored.filter(isAddition)] as ai.UIMessageChunk[];
   }
 
   async #writeAll(writer: StreamWriter, chunk: Chunk | ChatChunk): Promise<void> {
@@ -107,7 +110,7 @@ export class Transcript {
     return values.filter(({ messageId }) => messageId === this.id) as unknown as Unshown[];
   }
 
-  /** The chunks that readers have got, with the reasoning that they have not. */
+  /** The chunks that pages have received, with the hidden reasoning put back in. */
   async #shown(): Promise<Chunk[]> {
     let current: unknown;
     const all = chatChunks(await storedEvents(this.#ctx, this.stream as string));
@@ -138,11 +141,11 @@ export class Transcript {
   }
 
   /** Without a stream: puts each of the app's chunks before the model call that followed it. */
-  async #withAdded(own: readonly Chunk[]): Promise<Chunk[]> {
+  async #withAdded(loopChunks: readonly Chunk[]): Promise<Chunk[]> {
     const chunks: Chunk[] = await this.#unclaimed();
     const added = await this.#readUnshown();
     let [responses, next] = [0, 0];
-    for (const chunk of own) {
+    for (const chunk of loopChunks) {
       if (chunk.type === "start-step") responses += 1;
       for (let each = added[next]; each && each.responses < responses; each = added[next]) {
         chunks.push(each.chunk);

@@ -63,7 +63,7 @@ export class Turn {
     if (chunk) await this.transcript.write(chunk);
   }
 
-  /** Fails the turn past the SDK, which would tell the model. The caller never continues. */
+  /** Fails the turn without throwing into the SDK, which would tell the model. Never settles. */
   fail(error: unknown): Promise<never> {
     this.#hasFailed = true;
     this.#failure.reject(error);

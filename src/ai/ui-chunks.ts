@@ -19,21 +19,21 @@ export class UiChunks {
   }
 
   start(): ai.UIMessageChunk {
-    this.#askMetadata({ type: "start" });
-    return this.#carrying({ type: "start", messageId: this.#turn.transcript.id });
+    this.#collectMetadata({ type: "start" });
+    return this.#withPendingMetadata({ type: "start", messageId: this.#turn.transcript.id });
   }
 
   /** The end of the turn, or of its part before a wait. */
   finish(steps: readonly ai.StepResult<ai.ToolSet>[]): ai.UIMessageChunk {
     const { finishReason, rawFinishReason } = steps.at(-1) as (typeof steps)[number];
     const totalUsage = totalUsageOf(steps);
-    this.#askMetadata({ type: "finish", finishReason, rawFinishReason, totalUsage });
-    return this.#carrying({ type: "finish", finishReason });
+    this.#collectMetadata({ type: "finish", finishReason, rawFinishReason, totalUsage });
+    return this.#withPendingMetadata({ type: "finish", finishReason });
   }
 
   of(part: SdkPart, tools: ai.ToolSet): ai.UIMessageChunk | undefined {
     const { sendSources = true, onError, redactToolErrors } = this.#turn.options;
-    this.#askMetadata(part);
+    this.#collectMetadata(part);
     const chunk = ai.toUIMessageChunk(part, {
       tools,
       sendSources,
@@ -43,10 +43,10 @@ export class UiChunks {
       // Before 7.0.171, ai lacks that option and always asks `onError`.
       ...(redactToolErrors === false && isToolError(part) && { onError: textForModel }),
     });
-    return !chunk || LIVE.test(chunk.type) ? chunk : this.#carrying(chunk);
+    return !chunk || LIVE.test(chunk.type) ? chunk : this.#withPendingMetadata(chunk);
   }
 
-  #askMetadata(part: SdkPart): void {
+  #collectMetadata(part: SdkPart): void {
     const { options, transcript } = this.#turn;
     const messageMetadata = jsonCopy(options.messageMetadata?.({ part }));
     if (messageMetadata === undefined || messageMetadata === null) return;
@@ -55,7 +55,7 @@ export class UiChunks {
     else this.#metadata.push(messageMetadata);
   }
 
-  #carrying(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
+  #withPendingMetadata(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
     return withMetadata(chunk, this.#metadata.splice(0));
   }
 }

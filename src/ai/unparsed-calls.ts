@@ -1,6 +1,6 @@
 /**
- * compat(data): 0.5.0 has recorded only the model's text of a tool call. What it has made of that
- * text is in the turn's stream, and the turn's steps tell how it has run the call.
+ * compat(data): rebuilds the record of a tool call from 0.5.0, which stored only the model's text.
+ * The parsed input is in the turn's stream, and the turn's steps tell how the call was run.
  */
 
 import { isEtaskError } from "../base/errors.ts";
@@ -39,18 +39,18 @@ export async function unparsedCall(
   TRACES.set(turn, traces);
   const { shown, steps } = await traces;
   const { toolCallId, toolName } = part;
-  const today = await ToolCall.parse(offer, part);
+  const current = await ToolCall.parse(offer, part);
   const chunk = shown.get(toolCallId);
-  const tool = toolOf(turn, steps, today, chunk?.toolName === toolName ? chunk : undefined);
+  const tool = toolOf(turn, steps, current, chunk?.toolName === toolName ? chunk : undefined);
   const callOf = (record: ToolCallRecord) => new ToolCall(offer, part, { ...record, ...tool });
   if (from === "model" && steps.has(turn.name("repair", toolCallId))) {
-    const error = errorOf(chunk) ?? today.record.error ?? { name: "Error", message: "Invalid." };
+    const error = errorOf(chunk) ?? current.record.error ?? { name: "Error", message: "Invalid." };
     return callOf({ error, repairs: true });
   }
-  if (!chunk && today.record.error && hasStarted(turn, steps, part)) return callOf({});
-  if (!chunk) return new ToolCall(offer, today.part, { ...today.record, ...tool });
+  if (!chunk && current.record.error && hasStarted(turn, steps, part)) return callOf({});
+  if (!chunk) return new ToolCall(offer, current.part, { ...current.record, ...tool });
   const error = errorOf(chunk);
-  return callOf(error ? { error } : recordShown(chunk.input, today.record, today.part.input));
+  return callOf(error ? { error } : recordShown(chunk.input, current.record, current.part.input));
 }
 
 async function readTraces({ ctx, stream, transcript }: Turn): Promise<Traces> {

@@ -45,7 +45,8 @@ function stepsOf(parts: readonly Part[]): Part[][] {
 
 function validStep(step: readonly Part[], isAborted: boolean): Part[] {
   const flaw = isAborted ? 0 : firstFlaw(step);
-  // A signature refers to nothing stored, and the tool calls after it are refused without it.
+  // Without item ids, reasoning is kept up to the last tool call: a provider refuses the call
+  // without the reasoning's signature, which refers to nothing that it has stored.
   const signed = step.some(hasItemId) ? -1 : step.findLastIndex(isOwnCall);
   return step.flatMap((part, index) => {
     const isKept = index < flaw || (index < signed && !isUnfinished(part));

@@ -30,7 +30,7 @@ export interface MessageWriter<Message extends ai.UIMessage = ai.UIMessage> {
 /** The field that has the turn, in the second argument of a tool's `execute`. */
 export const TURN: unique symbol = Symbol("turn");
 
-/** The texts that each kind of chunk needs, or the next turn's history would be invalid. */
+/** The string fields that each type of chunk needs, or the next turn's history would be invalid. */
 const TEXT_FIELDS = new Map([
   ["message-metadata", []],
   ["source-url", ["sourceId", "url"]],
@@ -77,7 +77,7 @@ export function messageWriter<Message extends ai.UIMessage = ai.UIMessage>(
   };
 }
 
-/** A call that pages do not see, such as one for a title, gives way to one that they do. */
+/** The message that a handler's write goes to. Prefers a running call, and one that pages see. */
 function currentMessage(ctx: TaskContext): SavedMessage | undefined {
   const all = MESSAGES.get(ctx) ?? [];
   const running = all.filter(({ isRunning }) => isRunning);

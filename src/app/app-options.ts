@@ -124,7 +124,7 @@ const STREAM_BYTES_MAX = 268_435_456;
 export interface AppPlan {
   /** The store or its URL. */
   readonly given: string | StoreConfig | Store;
-  /** Identifies the app, also after a test has moved it. */
+  /** Identifies the app, also after `testApp` has moved it to the test's store. */
   readonly definition: AppOptions;
   /** Whether the store of its definition outlives the process. */
   readonly isReal: boolean;
@@ -153,8 +153,8 @@ export interface AppPlan {
   /** It serves replayed handlers in place of another app, so no task is bound to it. */
   readonly isStandIn?: boolean;
   /**
-   * A feature whose records older releases would damage adds itself here, in `appPlanOf`;
-   * compat(data).
+   * The store layouts that the app's features need, because older releases would damage their
+   * records. `appPlanOf` collects them; compat(data).
    */
   readonly layoutNeeds: readonly LayoutNeed[];
 }

@@ -14,13 +14,13 @@ export function promiseOnFirstUse<App>(
   open: () => Promise<App>,
   close: () => Promise<void>,
 ): AppPromise<App> {
-  // It has everything from `Promise` but the inside, or `await` would not ask its `then`.
-  // biome-ignore lint/suspicious/noThenProperty: that it is called opens the app.
+  // Not a native promise, because `await` would then bypass our `then`.
+  // biome-ignore lint/suspicious/noThenProperty: calling `then` opens the app.
   const members = { open: { value: open }, then: { value: openThen }, close: { value: close } };
   return Object.create(Promise.prototype, members);
 }
 
-/** Not a closure: Terser 5 confuses the variables of those that it inlines, as webpack lets it. */
+/** Not a closure, because Terser 5 under webpack mixes up the variables of inlined closures. */
 function openThen<App>(
   this: { open(): Promise<App> },
   ...given: Parameters<Promise<App>["then"]>
@@ -28,7 +28,7 @@ function openThen<App>(
   return this.open().then(...given);
 }
 
-/** Calls `open` once, until it has failed. */
+/** Caches the promise of `open`. After a failure, the next call tries again. */
 export function onceOpen<T>(open: () => Promise<T>): () => Promise<T> {
   let opening: Promise<T> | undefined;
   return () => {

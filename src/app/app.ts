@@ -113,7 +113,7 @@ const NO_WORKER_IN_COMMAND =
   "another module than the one that exports the app.";
 const CLOSED_UNUSED = "The app is closed. Use it before app.close(), or call createApp() again.";
 
-/** The members of an app that reach its store. */
+/** The members that use the store. During a test or a replay, a stand-in app provides them. */
 const ON_STORE = [
   "store",
   "checkedStore",

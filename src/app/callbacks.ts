@@ -94,10 +94,10 @@ async function answerTo(
   const nextChange = (after: Revision, also: readonly KeyRange[] = []) =>
     untilKeys(store, [keyRange(sentKey), ...also], { after, signal }, firstChange);
   while (!signal.aborted) {
-    requireKept(epoch);
+    requireNoLoss(epoch);
     const read = await readRecords(store, id);
     const entry = await store.get(sentKey);
-    requireKept(epoch);
+    requireNoLoss(epoch);
     if (!entry) {
       // The task was removed, perhaps after it had accepted the value.
       const next = await nextChange(revision);
@@ -112,8 +112,8 @@ async function answerTo(
   return undefined;
 }
 
-/** After a loss, the store may lack the value, or have another record at its revision. */
-function requireKept(epoch: Epoch | undefined): void {
+/** Throws if the store has lost writes since the value was sent: the value may be gone. */
+function requireNoLoss(epoch: Epoch | undefined): void {
   if (!epoch?.ended.aborted) return;
   throw new HistoryLostError(
     "The store may have lost the value in a failover or restore. Complete the callback again.",

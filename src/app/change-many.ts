@@ -1,4 +1,7 @@
-/** Changes the tasks that match a filter, including those of committed requests. */
+/**
+ * Runs a bulk operation on the tasks that match a filter. Matching requests (calls from committed
+ * user transactions) are carried out first, so that their tasks are included.
+ */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import {
   carryOutMatching,

@@ -51,7 +51,7 @@ export async function declareApp(
   return [...declared, compare];
 }
 
-/** Warns of schedules that a starting worker shows to be amiss. Never rejects. */
+/** When a worker starts: warns of stored schedules that do not match its code. Never rejects. */
 export function reviewForWorker(store: Store, plan: AppPlan): Promise<void> {
   const code = codeOf(plan, plan.registry.runnable.names);
   return reviewSchedules(store, plan.clock.now(), code).catch(reportDeclarationFailure);

@@ -15,9 +15,9 @@ import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { onceOpen } from "./app-promise.ts";
 
 /**
- * The access of tasks to an open app. A task does not name its app, so the caller may have opened
- * another one. Therefore closing the app ends nothing that began here while the store has another
- * open app: enqueues under way finish, and later calls and handles use that app.
+ * Connects `task.delay` and its handles to an open app. A task does not name its app, so the app
+ * that closes may not be the caller's. If the store has another open app, enqueues under way
+ * therefore finish, and later calls and handles use that other app.
  */
 export class AppHost implements Host {
   readonly app: HandlerApp;
@@ -41,7 +41,7 @@ export class AppHost implements Host {
   }
 
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle> {
-    if (this.#now !== this) return this.#now.enqueue(request, wait);
+    if (this.#current !== this) return this.#current.enqueue(request, wait);
     const { services } = this.app;
     this.#enqueues.begin();
     try {
@@ -52,14 +52,14 @@ export class AppHost implements Host {
   }
 
   enqueueMany(...[requests, wait]: Parameters<Host["enqueueMany"]>): Promise<TaskHandle[]> {
-    if (this.#now !== this) return this.#now.enqueueMany(requests, wait);
+    if (this.#current !== this) return this.#current.enqueueMany(requests, wait);
     const { services } = this.app;
     const handleOf: HandleMaker = (receipt) => services.handle(receipt, this.#parts);
     return this.#enqueues.track(services.producer.enqueueMany(requests, handleOf, wait));
   }
 
   enqueueEach(...given: Parameters<Host["enqueueEach"]>): Promise<EnqueuedCount> {
-    if (this.#now !== this) return this.#now.enqueueEach(...given);
+    if (this.#current !== this) return this.#current.enqueueEach(...given);
     return this.#enqueues.track(this.app.services.producer.enqueueEach(...given));
   }
 
@@ -67,8 +67,8 @@ export class AppHost implements Host {
     return this.app.services.handle({ id, revision: 0, created: false }, this.#parts);
   }
 
-  /** Another one during a test, and after the app has closed. */
-  get #now(): Host {
+  /** The host to use now: another app's during a test, or after this app has closed. */
+  get #current(): Host {
     return hostFor(this).app.host;
   }
 }

@@ -43,7 +43,7 @@ export interface TaskPage extends Omit<TaskItems, "items"> {
   readonly tasks: readonly TaskView[];
 }
 
-/** These classes also work without an app. The methods that they call need no more than this. */
+/** A `Tasks` with only what Broker and Backend need, because they also work without an app. */
 function tasksOn(services: TaskServices, registry = new Registry([])): Tasks {
   return new Tasks({ services, registry } as TasksDeps);
 }

@@ -125,14 +125,14 @@ type SignalValue<Value, Options> =
   [value: NoInfer<Value>, options?: Options | undefined] | (undefined extends Value ? [] : never);
 
 /** The tasks that a bulk operation applies to. */
-type Doable = Omit<BulkChange, "act">;
+type BulkScope = Omit<BulkChange, "act">;
 
-const OPEN: Doable = {
+const OPEN: BulkScope = {
   state: ["scheduled", "pending", "running"],
   can: ({ state }) => !isFinal(state),
   deletesRequests: true,
 };
-const WAITING: Doable = {
+const WAITING: BulkScope = {
   state: ["scheduled", "pending"],
   can: ({ state }) => state === "scheduled" || state === "pending",
 };
@@ -490,11 +490,11 @@ export class Tasks {
 
   #many(
     filter: TaskFilter,
-    doable: Doable,
+    scope: BulkScope,
     options: ManyOptions,
     act: ManyWork["act"],
   ): Promise<ManyReport> {
-    return changeMany(this.#services, filter, { ...doable, act }, options);
+    return changeMany(this.#services, filter, { ...scope, act }, options);
   }
 
   /** Removes a task that waits or has ended, or else its request. Returns whether it existed. */

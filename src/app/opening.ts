@@ -47,7 +47,7 @@ async function keepOpening(
   let reported: string | undefined;
   for (let failures = 0; ; failures += 1) {
     const code = isEtaskError(error) ? error.code : "";
-    const retrying = mayPass(code) && !closed.aborted;
+    const retrying = mayBeTemporary(code) && !closed.aborted;
     if (!retrying || code !== reported) report(plan, error, retrying);
     if (!retrying) return;
     reported = code;
@@ -62,8 +62,10 @@ async function keepOpening(
   }
 }
 
-/** The options were checked before: an invalid one is a TLS file, which may be mounted later. */
-function mayPass(code: string): boolean {
+/**
+ * Whether a retry may help. `INVALID_OPTIONS` here means a TLS file, which may be mounted later.
+ */
+function mayBeTemporary(code: string): boolean {
   return code === "INVALID_OPTIONS" || (code.startsWith("STORE_") && code !== "STORE_CLOSED");
 }
 

@@ -13,7 +13,7 @@ import { ERASURE } from "./erase/on-demand.ts";
 import { REPLAY } from "./replay/on-demand.ts";
 import * as replay from "./replay/replay.ts";
 
-/** Provides the modules that are otherwise loaded on demand: virtual time waits for no file. */
+/** Loads all on-demand modules up front, because virtual time does not wait for an import. */
 export function preloadModules(): void {
   REPLAY.loaded = replay;
   ERASURE.loaded = erasure;

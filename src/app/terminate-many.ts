@@ -1,4 +1,4 @@
-/** `cancelMany` with `undo: false`. */
+/** `cancelMany` with `undo: false`, which ends tasks at once, without running undos or hooks. */
 
 import { holdsSuccessor } from "../broker/moves/release-successor.ts";
 import type { Store } from "../store/store.ts";

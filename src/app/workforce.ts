@@ -25,8 +25,8 @@ export class Workforce {
   /** The store for the app's broker. It tells these workers when a task was put into a queue. */
   readonly store: Store;
   /**
-   * The revision of the last such commit; 0 if there was none. A worker learns of that task from
-   * its watch a moment later, and must not let another one go first meanwhile.
+   * The revision of the app's last commit that put a task into a queue, or 0. A worker learns of
+   * that task from its watch a moment later, and must not let another one go first meanwhile.
    */
   enqueuedAt: Revision = 0;
   readonly #clock: Clock;
@@ -36,7 +36,7 @@ export class Workforce {
   readonly #departures = new Set<Promise<void>>();
   /** The Beat that started with the workers. */
   #companion: Beat | undefined;
-  /** What runs while there are workers. */
+  /** The background loop of {@link runBeside}. */
   #beside: { readonly ending: AbortController; readonly ended: Promise<void> } | undefined;
   #forgetSignals: (() => void) | undefined;
 

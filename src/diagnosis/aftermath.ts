@@ -1,4 +1,4 @@
-/** What an incident has left behind, once its finding is gone. */
+/** For an alert's last post: what is left of an incident (tasks that failed or expired alike). */
 import { ageText } from "../base/time/duration.ts";
 import type { Store } from "../store/store.ts";
 import { withoutRoutine, wordOfKind } from "../task/failure-kind.ts";
@@ -11,7 +11,8 @@ const COUNTED_MAX = { oldest: 1_000, newest: 100 };
 
 /**
  * Says how many tasks of the incident are still failed or expired, and what to do about them.
- * Returns `undefined` if it goes on, and only counts among the rarest errors of its type now.
+ * Returns `undefined` if tasks still fail that way: the finding is then gone only because its error
+ * is now grouped with the rarest errors of its type.
  */
 export async function readAftermath(
   store: Store,

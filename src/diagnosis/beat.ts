@@ -38,8 +38,8 @@ export async function checkBeat(store: Store, now: () => number): Promise<readon
   return leader ? [ofLeader, keyed] : [{ ...keyed, [FACTS]: { explains: UNTIMED } }];
 }
 
-/** An old heartbeat may be that of a clock that is behind, or of a leader that is stuck. */
-function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
+/** An old heartbeat means that the leader is stuck, or that its clock is behind. */
+function leaderFinding(leader: Entry | undefined, ageMs: number): Finding {
   if (!leader) {
     return warning(
       "beat-missing",
@@ -48,17 +48,17 @@ function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
     );
   }
   const who = beatName(leader);
-  if (shownMs < -1_000) {
+  if (ageMs < -1_000) {
     return warning(
       "beat-clock",
-      `${who} is the leader, but its clock is ahead of this machine's by at least ${seconds(-shownMs)}`,
+      `${who} is the leader, but its clock is ahead of this machine's by at least ${seconds(-ageMs)}`,
       "Sync all hosts with NTP: the leader's clock decides when delayed tasks start.",
     );
   }
-  if (shownMs > HEARTBEAT_MS + LATE_MS_MAX) {
+  if (ageMs > HEARTBEAT_MS + LATE_MS_MAX) {
     const silent = warning(
       "beat-silent",
-      `${who} is the leader, but its last heartbeat is ${seconds(shownMs)} old by this machine's clock`,
+      `${who} is the leader, but its last heartbeat is ${seconds(ageMs)} old by this machine's clock`,
       `Its clock is behind, or the process is stuck. Compare the clocks, then ${BEAT_RESTART}.`,
     );
     return {

@@ -15,7 +15,7 @@ import { codesOf, gistOf, isUnreached, nodeOf } from "./gist.ts";
 
 type Codes = readonly (FindingCode | undefined)[];
 
-/** A finding can follow only from one before it. `undefined` stands for all other codes. */
+/** Causes come before their effects in this list. `undefined` stands for all other codes. */
 const ORDER: Codes = [
   ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
   ...(["etcd-alarm", "disk-full", "worker-silent", "worker-blocked", "no-worker"] as const),
@@ -29,8 +29,7 @@ const ORDER: Codes = [
   ...(["schedule-skips", "schedule-behind"] as const),
 ];
 
-/** What follows when nothing can be written. */
-const UNWRITTEN: Codes = [
+const EFFECTS_OF_NO_WRITES: Codes = [
   ...(["beat-silent", "beat-missing", "no-beat", "due", "schedule-late", "next"] as const),
   ...(["workers-missing", "no-worker", "worker-blocked", "worker-gone", "worker-lost"] as const),
   ...(["places-taken", "queue-limit", "limit", "running-too-long", "task-late"] as const),
@@ -60,7 +59,7 @@ const EXPLAINS: Partial<Record<FindingCode, FindingFacts["explains"]>> = {
 
 /** The facts of a finding that says why the store accepts no writes. */
 export const NO_WRITES: FindingFacts = {
-  explains: UNWRITTEN.map((code) => [`code ${code}`]),
+  explains: EFFECTS_OF_NO_WRITES.map((code) => [`code ${code}`]),
   stopsWrites: true,
 };
 
@@ -103,12 +102,12 @@ export function withCauses(given: readonly Finding[]): Finding[] {
   });
 }
 
-/** The same for an error as a task keeps it, and as its attempts do. */
+/** The trait of an error. It is the same for a task's full error and its attempts' summaries. */
 export function errorTrait(error: TaskFailure): string {
   return `error ${gistOf(failureSummary(error))}`;
 }
 
-/** Where a task is. */
+/** The traits of a task's type, queue, state and worker. */
 export function locationTraits({ name, queue, state, worker }: TaskView): string[] {
   return [`type ${name}`, `queue ${queue}`, `state ${state}`, `worker ${worker}`];
 }
@@ -139,7 +138,7 @@ function traitsOfFailure(task: TaskView): string[] {
   return [...new Set(traits)].filter((trait) => typeof trait === "string");
 }
 
-/** What follows if these nodes take no calls. */
+/** The combinations of traits that the absence of these nodes explains. */
 export function nodesAway(names: readonly string[]): string[][] {
   return names.flatMap((name) => [[`node ${name}`, "unreached"], [`waits for node ${name}`]]);
 }

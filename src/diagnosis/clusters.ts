@@ -83,7 +83,7 @@ export async function checkClusters(
 /** Compares each release with those that run beside it, or else with those that it has replaced. */
 function ofReleases(all: readonly OutcomeRow[], deploy: Deploy | undefined): FailureCluster[] {
   return [...groupBy(all, ({ worker }) => worker.release ?? "")].flatMap(([release, rows]) => {
-    if (release === "" || rows.some(works)) return [];
+    if (release === "" || rows.some(isHealthy)) return [];
     if (rows.length < all.length) return clusterOf("release", release, rows, peersOf(rows, all));
     if (deploy?.release !== release) return [];
     const tallyOf = (kinds: readonly KindStatistics[]) =>
@@ -95,7 +95,7 @@ function ofReleases(all: readonly OutcomeRow[], deploy: Deploy | undefined): Fai
             failed: FAILURES.reduce((sum, ending) => sum + alertingCount(kind, ending), 0),
           })),
       );
-    if (works(tallyOf(deploy.own))) return [];
+    if (isHealthy(tallyOf(deploy.own))) return [];
     return clusterOf("release", release, rows, tallyOf(deploy.others));
   });
 }
@@ -122,13 +122,13 @@ async function readDeploy(
   return { release, own: all.get(release) ?? [], others };
 }
 
-/** The other workers' attempts, of those that have had a success since these failures began. */
+/** The attempts of the other workers that have had a success since these failures began. */
 function peersOf(rows: readonly OutcomeRow[], all: readonly OutcomeRow[]): OutcomeTally {
   const since = Math.min(...rows.flatMap(({ failed, failedAt }) => (failed ? failedAt : [])));
   return sumOfTallies(all.filter((row) => !rows.includes(row) && row.succeededAt >= since));
 }
 
-function works(tally: OutcomeTally): boolean {
+function isHealthy(tally: OutcomeTally): boolean {
   return tally.succeeded >= 5 && failedShare(tally) < 0.25;
 }
 

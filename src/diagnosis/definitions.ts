@@ -1,4 +1,4 @@
-/** Finds schedules and limits that the store has otherwise than live workers and Beats declare. */
+/** Finds stored schedules and limits that differ from what live workers and Beats declare. */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
 import { processOf, readDeclarers } from "../broker/declarations/live-declarers.ts";
@@ -63,7 +63,7 @@ async function checkSchedule(subject: Subject): Promise<Finding[]> {
   const { declared, byOperator } = await readDeclared(store, name);
   if (declared) return differences(`schedule ${name}`, declared, subject);
   if (!byOperator) return [];
-  return judged(
+  return judgeDeclarers(
     `schedule ${name}`,
     subject,
     (declarer) => !declarer,
@@ -82,7 +82,7 @@ async function checkLimit(subject: Subject): Promise<Finding[]> {
 }
 
 function differences(what: string, stored: DeclaredHistory, subject: Subject): Promise<Finding[]> {
-  return judged(
+  return judgeDeclarers(
     what,
     subject,
     (declarer) => declarer !== undefined && isStored(declarer, stored),
@@ -90,8 +90,11 @@ function differences(what: string, stored: DeclaredHistory, subject: Subject): P
   );
 }
 
-/** A release with its own queues, beside one that agrees with the store, gets only a note. */
-async function judged(
+/**
+ * Warns of a process that disagrees with the store. It is only a note if that process is another
+ * release with its own queues, which runs beside a release that agrees.
+ */
+async function judgeDeclarers(
   what: string,
   { declarers, workers }: Subject,
   agrees: Agrees,

@@ -1,4 +1,4 @@
-/** Finds the tasks that have failed or expired lately. */
+/** Groups the tasks that have failed or expired lately, with advice for each group. */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import type { EndedSelection } from "../broker/why/fix.ts";
@@ -91,13 +91,13 @@ async function groupOf(
   return found.map((each) => ({ ...each, ...advice }));
 }
 
-/** One workflow for each step that has failed others than the newest. Their retries may differ. */
+/** One example for each other step at which these workflows failed: their retries may differ. */
 function atOtherSteps(ends: readonly End[]): End[] {
   const byStep = groupBy(ends.toReversed(), ({ failure }) => failure?.step ?? "");
   return [...byStep.values()].slice(1, STEPS_MAX).flatMap((own) => own.slice(0, 1));
 }
 
-/** A filter without an error also selects the routine failures of its type. */
+/** A filter without an error also selects the failures of its type that have `noAlert`. */
 function selectsRoutine({ reason, error }: EndedSelection, { isBesideRoutine }: End): boolean {
   return Boolean(isBesideRoutine && reason && !error);
 }

@@ -60,8 +60,8 @@ interface Period {
 type Index = (from: number) => KeyRange;
 
 /**
- * The oldest and the newest ends of a period, at most so many of each index or queue. Routine
- * failures are left out.
+ * The oldest and the newest ends of a period, at most `most` of each index or queue. Failures with
+ * `noAlert` are left out.
  */
 export async function readEnds(
   store: Store,
@@ -96,8 +96,8 @@ function indexOf(queue: string | undefined): Index {
 }
 
 /**
- * By subject, when the incidents of these ends began, if that was before `from`. An incident begins
- * after {@link LATELY_MS} without such an end. If too many others hide that, the time is earlier.
+ * By subject: when the run of such ends began, if that was before `from`. A run begins after {@link
+ * LATELY_MS} without such an end. If other ends hide that gap, the result is too early.
  */
 export async function readBeginnings(
   store: Store,
@@ -131,7 +131,7 @@ export async function readBeginnings(
   return beginnings;
 }
 
-/** A store reads only forwards, so this bisects the period for a time that few entries follow. */
+/** The newest entries. A store reads only forwards, so this finds their start by bisection. */
 async function readNewest(store: Store, index: Index, { from, now }: Period, limit: number) {
   let [early, late, count] = [from, now + 1, 0];
   while (late - early > 1 && count < limit / 2) {

@@ -4,7 +4,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 /** Most findings about the failures of one type. */
 export const ERROR_GROUPS_MAX = 5;
 
-/** Failures with the same subject; or without one, all those of the rarest subjects. */
+/** Failures with the same subject. The group without a subject collects the rarest ones. */
 export interface AlikeFailures<Item> {
   readonly subject: string | undefined;
   readonly items: readonly Item[];

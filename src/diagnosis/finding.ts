@@ -148,7 +148,7 @@ export function adviceFields(advice: Advice): AdviceFields {
   return typeof advice === "string" ? { advice, hint: advice } : advice;
 }
 
-/** Everything is fine. */
+/** The finding of a check that has passed. */
 export function ok(check: string, message: string): Finding {
   return { level: "ok", check, message };
 }
@@ -156,12 +156,12 @@ export function ok(check: string, message: string): Finding {
 /** A statement; or a headline alone, if there is nothing more to say. */
 type Stated = ProblemStatement | string;
 
-/** Worth knowing. */
+/** A finding that somebody should know of. */
 export function warning(code: keyof typeof CHECK_OF, stated: Stated, advice: Advice): Finding {
   return problem({ level: "warning", check: CHECK_OF[code], code }, stated, advice);
 }
 
-/** Somebody has to act. */
+/** A finding on which somebody has to act. */
 export function error(code: keyof typeof CHECK_OF, stated: Stated, advice: Advice): Finding {
   return problem({ level: "error", check: CHECK_OF[code], code }, stated, advice);
 }

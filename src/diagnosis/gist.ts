@@ -1,4 +1,7 @@
-/** What can be said of a failure without users' data: its class, its codes and its facts. */
+/**
+ * Describes a failure without users' data, for alerts: by its class, its codes and its facts. A
+ * class or code is "plain" if it looks like those of libraries, and only then is it shown.
+ */
 
 import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";

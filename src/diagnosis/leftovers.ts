@@ -1,4 +1,4 @@
-/** What is left of any problem once its finding is gone, and whether it has really ended. */
+/** Before an alert is resolved: checks that its problem has ended, and finds the tasks it left. */
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";
@@ -66,8 +66,9 @@ export class LeftoverSearch {
   }
 
   /**
-   * A task that still has the problem. A finding can be gone without that: a sample may miss it,
-   * another finding may replace it, or its tasks may have begun to wait only just now.
+   * The id of a task that still has the problem. A finding can vanish while its problem lasts: a
+   * sample may miss it, another finding may replace it, or its tasks may have only just begun to
+   * wait.
    */
   async stillHit(
     code: string,

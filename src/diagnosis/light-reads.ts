@@ -1,4 +1,7 @@
-/** Bounds a small sample by its records: a task that has failed often costs as much as ten. */
+/**
+ * Reads tasks for a sample. A small sample is bounded by records rather than tasks, because a task
+ * that has failed often costs as much to read as ten others.
+ */
 import { usesSmallSamples } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { readOutlines } from "../task/read/outline.ts";
@@ -13,7 +16,9 @@ export async function readExisting(store: Store, ids: readonly string[]): Promis
   return (await readOutlines(store, [...new Set(ids)])).filter((task) => task !== undefined);
 }
 
-/** The first of these tasks; in a full sample all. Those in `read` count against the bound. */
+/**
+ * Reads tasks up to the bound, or all in a full sample. Those in `read` count against the bound.
+ */
 export async function readFirst(
   store: Store,
   ids: readonly string[],

@@ -25,13 +25,13 @@ export async function checkNodes(
   const agents = await listLiveAgents(store);
   const hasExpired = ({ name, unreachable = "" }: NodeView) =>
     (agents.get(name)?.certifiedUntil ?? now) < now || isExpiredCertificate(unreachable);
-  const isCut = (node: NodeView) => node.unreachable && !hasExpired(node);
+  const isUnreachable = (node: NodeView) => node.unreachable && !hasExpired(node);
   const namesOf = (fits: (node: NodeView) => unknown) =>
     firstFew(
       nodes.filter(fits).map(({ name }) => name),
       5,
     );
-  const cut = nodes.find(isCut);
+  const firstUnreachable = nodes.find(isUnreachable);
   const live = nodes.filter(({ state }) => state !== "off");
   const findings: Finding[] = [];
   if (nodes.some(hasExpired)) {
@@ -43,10 +43,10 @@ export async function checkNodes(
     // With the names, so that a node that stays broken does not hide the next ones from alerts.
     findings.push({ ...finding, key: `certificates of ${namesOf(hasExpired)}` });
   }
-  if (cut) {
-    const names = namesOf(isCut);
-    const text = `workers cannot reach these registered agents: ${names} (${cut.unreachable})`;
-    const subject = subjectOf(nodes.filter(isCut));
+  if (firstUnreachable) {
+    const names = namesOf(isUnreachable);
+    const text = `workers cannot reach these registered agents: ${names} (${firstUnreachable.unreachable})`;
+    const subject = subjectOf(nodes.filter(isUnreachable));
     const advice = "Check the agent's advertise option and the firewall.";
     const finding = error("agents-unreachable", { headline: text, subject }, advice);
     findings.push({ ...finding, key: `unreachable ${names}` });
@@ -67,7 +67,7 @@ export async function checkNodes(
   const named = (fits: (node: NodeView) => unknown) => nodes.filter(fits).map(({ name }) => name);
   const explains: Record<string, string[][]> = {
     "certificate-expired": nodesAway(named(hasExpired)),
-    "agents-unreachable": nodesAway(named(isCut)),
+    "agents-unreachable": nodesAway(named(isUnreachable)),
     "nodes-drained": named(({ drain }) => drain).map((name) => [
       "code agent-drained",
       `waits for node ${name}`,

@@ -3,11 +3,10 @@
  *
  * It runs when one of them asks, at most once in {@link ROUND_MS}, and takes small samples.
  *
- * Some things are not sampled, such as workers, nodes and schedules, and a single task can have
- * megabytes. So what a round receives is charged to a budget. While that is overdrawn, a round
- * checks only the servers, the Beat and the newest failures, and repeats the other findings. It
- * checks everything at once if the state of the servers or the Beat changes, or tasks fail in a new
- * way.
+ * Samples do not bound its cost: workers, nodes and schedules are not sampled, and one task can
+ * have megabytes. So the bytes that it reads are rate-limited. While that budget is overdrawn, a
+ * round checks only the servers, the Beat and the newest failures, and repeats the other findings.
+ * It checks everything at once if the servers or the Beat change state, or tasks fail in a new way.
  */
 import { pause } from "../base/async/loop.ts";
 import { byCause } from "../base/collections/by-cause.ts";
@@ -31,7 +30,7 @@ import { checkSpace } from "./space.ts";
 /** A little less than the period of the alerts, which need a new round each time. */
 const ROUND_MS = 9_900;
 const LOG_EVERY_MS = 30_000;
-/** 50 kB in 10 s. Savings pay for the first rounds of an incident. */
+/** 50 kB in 10 s. Unused budget is saved up, for the first rounds of an incident. */
 const BUDGET = { bytesPerMs: 5, savedMax: 1_000_000 };
 /** Everything is checked this often, whatever it costs. */
 const PAUSE_MS_MAX = 300_000;
@@ -67,14 +66,14 @@ export class PeriodicDiagnosis {
   readonly #readers = new Set<See>();
   #round: { readonly found: Promise<Round<Found>>; staleAt: number } | undefined;
   #work: Found = new Map();
-  /** When the budget will have paid for all rounds so far. */
-  #paidAt = Number.NEGATIVE_INFINITY;
+  /** When the budget allows the next check of everything. */
+  #nextCheckAt = Number.NEGATIVE_INFINITY;
   #checks = 0;
   /** The keys of all problems in the last round, and of those of the servers. */
   #keys = { all: new Set<string | undefined>(), ofServers: "" };
   /** An alert needs two checks, and should not wait for the budget to allow the second. */
   #mustConfirm = false;
-  /** Stays set if the check fails, because its reason may be seen only once. */
+  /** Stays set if the check fails, because its trigger may be seen only once. */
   #mustCheck = false;
   /** When each kind of failure was last seen. */
   readonly #failures = new Map<string, number>();
@@ -147,7 +146,7 @@ export class PeriodicDiagnosis {
     const now = clock.now();
     const [servers, space] = [await checkServers(store, clock), await checkSpace(store, now)];
     const ofServers = keysOf([...servers, ...space]).join();
-    const isDue = this.#paidAt <= clock.monotonic() || this.#work.size < this.#readers.size;
+    const isDue = this.#nextCheckAt <= clock.monotonic() || this.#work.size < this.#readers.size;
     this.#mustCheck ||= isDue || this.#mustConfirm || ofServers !== this.#keys.ofServers;
     this.#mustCheck ||= await this.#isDirty(now);
     if (this.#mustCheck) await this.#checkWork();
@@ -178,9 +177,9 @@ export class PeriodicDiagnosis {
     this.#work = new Map(await Promise.all(checks));
     this.#checks += 1;
     const endedAt = this.#clock.monotonic();
-    const from = Math.max(this.#paidAt, endedAt - BUDGET.savedMax / BUDGET.bytesPerMs);
+    const from = Math.max(this.#nextCheckAt, endedAt - BUDGET.savedMax / BUDGET.bytesPerMs);
     const costMs = this.#view.receivedBytes / BUDGET.bytesPerMs;
-    this.#paidAt = Math.min(from + costMs, endedAt + PAUSE_MS_MAX);
+    this.#nextCheckAt = Math.min(from + costMs, endedAt + PAUSE_MS_MAX);
   }
 
   /** Whether the Beat's state has changed, or tasks have failed in a new way. */

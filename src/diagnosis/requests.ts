@@ -10,7 +10,7 @@ import { advise, error, type Finding, type Scene } from "./finding.ts";
 /** Most requests that are examined, the oldest first. */
 const REQUESTS_MAX = 10;
 
-/** Requests from transactions that have made no progress for a minute. */
+/** Reports calls from committed user transactions that have made no progress for a minute. */
 export async function checkStuckRequests({ store, now }: Scene): Promise<Finding[]> {
   const requests = store.inbox?.requests;
   if (!requests || !(await requests.isWaiting())) return [];

@@ -1,4 +1,7 @@
-/** Finds tasks whose attempts fail and will be retried. */
+/**
+ * Samples the tasks that are being retried or are paused. A short index is read entirely. Of a long
+ * one, the sample has some tasks of each type, so that one failing type does not hide another.
+ */
 
 import { interleave, spreadOver } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
@@ -74,7 +77,7 @@ export async function readRetrying(
   const again = running.slice(0, most);
   if (!front.more) {
     const tasks = await readExisting(store, [...first, ...again]);
-    return { ...troubleOf(tasks), more: running.length > most, shares: new Map() };
+    return { ...retryingAndPaused(tasks), more: running.length > most, shares: new Map() };
   }
   const failing = outcomes.filter(({ failed, tag, node }) => failed > 0 && !tag && !node);
   const [survey, paused] = await Promise.all([
@@ -91,12 +94,12 @@ export async function readRetrying(
   );
   const followed = followedTasks(store).filter(({ id }) => !ids.includes(id));
   const others = [...followed, ...(await readExisting(store, ids))];
-  const asked = new Set([...ids, ...followed.map(({ id }) => id)]);
-  const unasked = interleave([first, again]).filter((id) => !asked.has(id));
-  const due = await readFirst(store, [...new Set(unasked)], others);
-  for (const { id } of due) asked.add(id);
+  const sampled = new Set([...ids, ...followed.map(({ id }) => id)]);
+  const unsampled = interleave([first, again]).filter((id) => !sampled.has(id));
+  const due = await readFirst(store, [...new Set(unsampled)], others);
+  for (const { id } of due) sampled.add(id);
   const tasks = [...others.filter((task) => stillFails(task, now)), ...due];
-  return { ...troubleOf(tasks), more: true, shares: sharesOf(survey.entries, asked) };
+  return { ...retryingAndPaused(tasks), more: true, shares: sharesOf(survey.entries, sampled) };
 }
 
 /** A sample of the retries of one type, given its entries in the index. */
@@ -108,7 +111,7 @@ export async function readRetryingOf(
   const ids = ofEachType(store, entries).flat();
   const tasks = (await readExisting(store, ids)).filter((task) => stillFails(task, now));
   const shares = sharesOf(entries, new Set(ids));
-  return { ...troubleOf(tasks), more: ids.length < entries.length, shares };
+  return { ...retryingAndPaused(tasks), more: ids.length < entries.length, shares };
 }
 
 /** The size of a group. Unread tasks count too, if all of its type that were read belong to it. */
@@ -127,10 +130,10 @@ function ofEachType(store: Store, entries: readonly IndexedRetry[]): string[][] 
   });
 }
 
-function sharesOf(entries: readonly IndexedRetry[], asked: ReadonlySet<string>) {
+function sharesOf(entries: readonly IndexedRetry[], sampled: ReadonlySet<string>) {
   return new Map(
     [...groupBy(entries, ({ name }) => name)].map(([name, own]) => {
-      const read = own.filter(({ id }) => asked.has(id)).length;
+      const read = own.filter(({ id }) => sampled.has(id)).length;
       return [name, { read, unread: own.length - read }];
     }),
   );
@@ -144,14 +147,14 @@ function stillFails({ state, attempts }: StoredTask, now: number): boolean {
   return !hasSteps(state) && attempts.at(-1)?.error !== undefined && now - state.at < GRACE_MS;
 }
 
-function troubleOf(tasks: readonly StoredTask[]): Pick<RetryingPage, "tasks" | "paused"> {
+function retryingAndPaused(tasks: readonly StoredTask[]): Pick<RetryingPage, "tasks" | "paused"> {
   const paused = tasks.flatMap((task) =>
     isPaused(task.state) ? { task, view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
   );
   return { tasks: tasks.flatMap((task) => retryingOf(task) ?? []), paused };
 }
 
-/** Those among some of these running tasks in which a step waits for its database. */
+/** Samples these running tasks for transactional steps that wait for their database. */
 export async function readBlocked(
   store: Store,
   now: number,

@@ -16,7 +16,10 @@ const RANGES: Readonly<Record<Index, KeyRange>> = { retry: RETRY_RANGE, paused: 
 const SURVEYED_MAX = { full: 2_000, small: 1_250 };
 const PAGE = 250;
 const PROBE = 20;
-/** A survey is repeated after this time for each of its entries, which costs half of the budget. */
+/**
+ * How long a survey is reused: per entry, which keeps it to half of the periodic diagnosis's read
+ * budget; at most; and if the size of the index has not changed.
+ */
 const REPEAT_MS = { perEntry: 60, max: 70_000, unchanged: 300_000 };
 
 type Index = "retry" | "paused";
@@ -79,13 +82,19 @@ export async function recentSurvey(
 ): Promise<RetrySample> {
   const last = SURVEY.recall(store);
   const isRecent =
-    last && failing.every((name) => last.failing.includes(name)) && (await lasts(store, now, last));
+    last &&
+    failing.every((name) => last.failing.includes(name)) &&
+    (await isReusable(store, now, last));
   const survey = isRecent ? last : { ...(await surveyIndex(store, "retry")), at: now, failing };
   SURVEY.keep(store, survey);
   return survey;
 }
 
-async function lasts(store: Store, now: number, { entries, more, at }: Survey): Promise<boolean> {
+async function isReusable(
+  store: Store,
+  now: number,
+  { entries, more, at }: Survey,
+): Promise<boolean> {
   const ageMs = Math.abs(now - at);
   if (ageMs < Math.min(entries.length * REPEAT_MS.perEntry, REPEAT_MS.max)) return true;
   if (more || ageMs >= REPEAT_MS.unchanged) return false;

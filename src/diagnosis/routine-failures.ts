@@ -1,8 +1,9 @@
 /**
- * Reads an index of ended tasks past the failures with `noAlert`, which would fill its samples.
+ * Reads an index of ended tasks, and skips the routine failures (those with `noAlert`, such as
+ * declined cards), which would fill its samples.
  *
- * A long stretch of such failures is read once. From then on it is only counted, and read again if
- * its count has changed. So a busy shop's declined cards do not use up the budget of the checks.
+ * A long stretch of routine failures is read once. From then on it is only counted, and read again
+ * if its count has changed, so it does not use up the read budget of the periodic diagnosis.
  */
 import { remember } from "../base/collections/remember.ts";
 import { afterKey, countIn } from "../store/range.ts";
@@ -52,16 +53,17 @@ export async function readAlerting(
   let { start } = range;
   let [read, counted, hasRoutine] = [0, 0, false];
   /** The routine failures right before `start`. */
-  let open: Stretch | undefined;
-  const keepOpen = () => {
-    if (open && open.count >= STRETCH.min) remember(known, open.start, open, STRETCHES_MAX);
+  let current: Stretch | undefined;
+  const rememberCurrent = () => {
+    if (current && current.count >= STRETCH.min)
+      remember(known, current.start, current, STRETCHES_MAX);
   };
   while (start < range.end && entries.length < limit && read < readMax) {
     const next = counted < STRETCHES_MAX ? firstIn(known, { start, end: range.end }) : undefined;
     if (next && next.start <= start) {
       counted += 1;
       if ((await countIn(store, next)) !== next.count) known.delete(next.start);
-      else [open, start, hasRoutine] = [next, next.end, true];
+      else [current, start, hasRoutine] = [next, next.end, true];
       continue;
     }
     const end = next?.start ?? range.end;
@@ -69,12 +71,12 @@ export async function readAlerting(
     for (const entry of page.entries) {
       start = afterKey(entry.key);
       if (isRoutineEntry(entry)) {
-        open = extended(open, entry.key);
+        current = extended(current, entry.key);
         [read, hasRoutine] = [read + 1, true];
-        keepOpen();
+        rememberCurrent();
       } else {
         entries.push(entry);
-        open = undefined;
+        current = undefined;
       }
     }
     if (!page.more) start = end;

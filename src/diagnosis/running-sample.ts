@@ -1,6 +1,6 @@
 /**
- * Chooses the running tasks that may be late. A task's allowance never shrinks with its progress,
- * so the periodic diagnosis reads it once, and again only when that allowance has passed.
+ * Chooses the running tasks that may be late. Progress never moves a task's deadline (its
+ * allowance) earlier, so the periodic diagnosis reads a task once, and again only after that time.
  */
 import { interleave, spreadOver } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";

@@ -16,7 +16,7 @@ import { postgresProblems, refusalFindings } from "./postgres.ts";
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
 /** With less, a commit may not fit. */
 const FULL_BYTES = 1024 ** 2;
-/** A silent server must not delay a page. Its finding is there for the next caller. */
+/** A silent server must not delay the caller for longer. Its finding goes to the next caller. */
 const WAIT_MS = 500;
 
 type Codes = readonly (FindingCode | undefined)[];
@@ -40,7 +40,7 @@ export async function checkServers(store: Store, clock: Clock): Promise<Finding[
 }
 
 async function ask(store: Store): Promise<Finding[]> {
-  // These drivers are their own upkeep, which every decorator passes on.
+  // For these drivers `upkeep` is the driver itself, so it reaches them through any wrapper.
   const upkeep = store.upkeep as
     | Partial<Pick<EtcdStore, "status"> & Pick<PostgresStore, "serverState">>
     | undefined;

@@ -10,7 +10,7 @@ import { advise, type Finding, type Scene, warning } from "./finding.ts";
 /** Most tasks that are examined. */
 const TASKS_MAX = 50;
 
-/** Tasks that have ended over signals from `signalOrStart`, by type. */
+/** Reports tasks that have ended without reading signals from `signalOrStart`, by type. */
 export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
   const { entries, more } = await store.range(UNREAD_RANGE, { limit: TASKS_MAX });
   const found = await readBounded(store, entries, async ({ key }, store) => {

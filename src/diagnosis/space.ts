@@ -4,7 +4,7 @@ import type { StoreUsage } from "../store/upkeep.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
-const WATCHFUL_SHARE = 0.5;
+const FILLING_SHARE = 0.5;
 /** Below this share of the used space, removing all tasks would not help. */
 const MINOR_SHARE = 0.1;
 
@@ -28,7 +28,7 @@ export const OTHERS_ADVICE: string =
 export async function checkSpace(store: Store, now: number): Promise<Finding[]> {
   const closed = await store.get(ADMISSION_KEY);
   const usage = await store.upkeep?.usage();
-  const hurried = usage !== undefined && usage.usedBytes > WATCHFUL_SHARE * usage.quotaBytes;
+  const hurried = usage !== undefined && usage.usedBytes > FILLING_SHARE * usage.quotaBytes;
   const ownBytes = hurried || closed ? await store.upkeep?.sharing?.ownBytes() : undefined;
   const denied = await readDenied(store);
   const space = spaceFindings(usage, closed !== undefined, ownBytes, denied !== undefined);
@@ -75,7 +75,7 @@ export function spaceFindings(
     return [error("store-full", { headline, ...others }, advice)];
   }
   if (!usage || !used) return [];
-  if (usage.usedBytes < WATCHFUL_SHARE * usage.quotaBytes) return [ok("space", used)];
+  if (usage.usedBytes < FILLING_SHARE * usage.quotaBytes) return [ok("space", used)];
   const advice =
     (isDenied ? "" : "History is now compacted after 30 s. ") +
     "At 80%, new tasks are refused. " +

@@ -1,4 +1,7 @@
-/** Looks for stalled waits that the first reason of a group's first task does not show. */
+/**
+ * Finds stalls that the reason of a group's first task does not show: a stuck permit holder of
+ * another key, or a hanging handler that a replacing task waits for.
+ */
 import { awaitedZombie } from "../broker/moves/zombie-markers.ts";
 import { HoldUpSearch } from "../broker/why/hold-up.ts";
 import { type HeldTasks, SUSPECTS, type WhyReason } from "../broker/why/reason.ts";
@@ -21,7 +24,7 @@ const DEFERRED_MAX = 20;
 /** Waiting tasks, and the traits that lead to the finding about what holds them up. */
 export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
 
-/** Tasks behind a full limit get the reason of one whose subqueue is stalled, if there is one. */
+/** If some subqueue behind a full limit is stalled, gives the group the reason of that subqueue. */
 export async function withStalledSubqueue(
   { store, now, see }: Scene,
   work: HeldWork,
@@ -67,7 +70,7 @@ function traitsOf(task: StoredTask, { code, subject }: WhyReason): string[] {
   ];
 }
 
-/** Those of these tasks that are deferred until a handler returns that hangs. */
+/** The replacing tasks that wait for the hanging handler of the task that they replace. */
 export async function stalledDeferrals(
   { store, now, see }: Scene,
   tasks: readonly StoredTask[],

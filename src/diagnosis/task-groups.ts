@@ -34,7 +34,7 @@ export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   readonly failing?: readonly TaskView[] | undefined;
 }
 
-/** A group with the reason of its first task that belongs to a check; none if it has none now. */
+/** Gives a group its first task's reason that belongs to `check`. Empty if there is none now. */
 export async function withReason(
   { store, now, see }: Scene,
   check: string,

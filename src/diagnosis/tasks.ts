@@ -69,7 +69,7 @@ type Source = (scene: Scene, work: HeldWork) => Promise<readonly Group[]>;
 
 /** The findings about tasks. Their cost does not grow with the number of tasks. */
 export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[]> {
-  const sources: readonly Source[] = [queued, called, overdue, orphaned, retried, ended];
+  const sources: readonly Source[] = [queued, waitingForAgents, overdue, orphaned, retried, ended];
   const [groups, late] = await Promise.all([
     mapConcurrent(sources, (source) => source(scene, work)),
     checkDurations(scene, work),
@@ -204,8 +204,7 @@ async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
   return mergeHeld(all.map(together), now);
 }
 
-/** Tasks that wait for an agent. */
-async function called(scene: Scene): Promise<Group[]> {
+async function waitingForAgents(scene: Scene): Promise<Group[]> {
   const { store, see } = scene;
   const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, GROUPS_MAX);
   const groups = await readBounded(store, firsts, async ({ key }, store) => {

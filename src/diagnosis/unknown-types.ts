@@ -67,9 +67,7 @@ export async function checkUnknownTypes(
   });
 }
 
-/**
- * Judges by the index entry alone. compat(data): those of older versions do not name their queue.
- */
+/** Judges by the index entry alone. compat(data): an older release's entry names no queue. */
 function mayBeUnknown(workers: readonly LiveWorker[], record: DueRecord): boolean {
   const queue = record.spec?.queue ?? record.queue;
   const serving = queue === undefined ? workers : workersOf(workers, queue);

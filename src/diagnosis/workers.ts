@@ -62,7 +62,7 @@ export async function checkBlockedWorkers(
   });
 }
 
-/** Their tasks continue elsewhere, but somebody should know why they died. */
+/** Reports workers that died lately. Their tasks go on elsewhere, but somebody should know why. */
 export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]> {
   const lost = (await listLostWorkers(store)).filter(({ at }) => now - at.getTime() < LATELY_MS);
   const [last] = lost;

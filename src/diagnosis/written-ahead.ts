@@ -1,4 +1,4 @@
-/** Names what a clock that was ahead has postponed, each with the command that corrects it. */
+/** Finds tasks, schedules and pauses that were dated too late by a clock that was ahead. */
 
 import { shellWord } from "../base/text/shell-word.ts";
 import { isFromAhead } from "../base/time/clock.ts";

@@ -28,7 +28,7 @@ export type ValueReader = (text: string, start: number) => EnvValue & { readonly
 const BLANKS = /\s*/y;
 const SPACES = /[^\S\n]*/y;
 const HEAD = /(?:export[ \t]+)?([^\s=:]+)(?:[^\S\n]*=|:[ \t])/y;
-/** Apart from HEAD, because a repetition in a Unicode pattern can overflow the stack. */
+/** Separate from HEAD, because a repetition in a Unicode pattern can overflow the stack. */
 const NOT_IN_NAME = /[^\p{L}\p{N}_.-]/u;
 const QUOTE = /^["'`]/;
 const LINE_END = /[^\S\n]*(?:#|\n|$)/y;

@@ -1,4 +1,7 @@
-/** The env files that `package.json` records, as in `"etask": { "envFiles": [".env"] }`. */
+/**
+ * Loads the env files that `package.json` lists, as in `"etask": { "envFiles": [".env"] }`. That
+ * list is called the package's record.
+ */
 import { readFileSync, statSync } from "node:fs";
 import { join, resolve, sep } from "node:path";
 import { InvalidOptionsError } from "../base/errors.ts";

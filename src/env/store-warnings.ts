@@ -1,7 +1,8 @@
 /**
- * Warnings that a process which names no store probably does not use the intended one.
+ * Warns a process that names no store if it probably does not use the intended one, for example
+ * because the env files in its `package.json` (its "record") were not loaded.
  *
- * A process gets at most one of them. They show no values of variables, and never throw.
+ * A process gets at most one warning. It shows no values of variables, and never throws.
  */
 import { join, resolve } from "node:path";
 import { shellWord } from "../base/text/shell-word.ts";

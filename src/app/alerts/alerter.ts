@@ -9,7 +9,7 @@ import { ROUND_MS } from "./alert-options.ts";
 import { ALERT_ROUNDS } from "./on-demand.ts";
 import type { AlertRounds, AlertRoundsDeps } from "./rounds.ts";
 
-/** Early, so that a process that keeps crashing gets a round in. */
+/** The first round is early, so that even a process that keeps crashing completes one. */
 const FIRST_ROUND_MS = 2_000;
 /** A producer takes part for this many rounds after a write: enough to take over and to post. */
 const PRODUCER_ROUNDS = 6;
@@ -20,7 +20,7 @@ export interface AlerterDeps extends Omit<AlertRoundsDeps, "signal"> {
   readonly expectsWork: () => boolean;
 }
 
-/** The part of one app in posting alerts. It does not keep the process alive. */
+/** Runs one app's alert rounds on a timer, which does not keep the process alive. */
 export class Alerter implements AsyncDisposable {
   readonly #deps: AlerterDeps;
   readonly #ending = new AbortController();
@@ -45,7 +45,7 @@ export class Alerter implements AsyncDisposable {
     await load().catch(() => {});
   }
 
-  /** Returns `store` for a producer, which takes part while it writes. */
+  /** Wraps `store`, so that each write makes this process take part in the next rounds. */
   observing(store: Store): Store {
     return new ObservedStore(store, () => {
       this.#roundsLeft = PRODUCER_ROUNDS;

@@ -1,4 +1,7 @@
-/** Decides whether an alert whose finding has stayed away is resolved, and says what is left. */
+/**
+ * Checks an alert before it is posted as resolved. It stays open if a task still has the problem.
+ * Otherwise its last post says which tasks are still failed, paused or waiting.
+ */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { readAftermath } from "../../diagnosis/aftermath.ts";
@@ -19,7 +22,7 @@ const OTHER_OPEN = "Another alert about such tasks is still open";
 
 type Texts = Pick<LedgerEntry, "message" | "advice">;
 
-/** Lets the alerts that would be posted as resolved say what they have left, or stay open. */
+/** Reopens or rewords the resolved alerts of `ledger`. `before` is the previous round's ledger. */
 export async function withLastPosts(
   scene: Scene,
   ledger: AlertLedger,
@@ -43,7 +46,7 @@ export async function withLastPosts(
   return { ...ledger, alerts };
 }
 
-/** `undefined` if its incident goes on. */
+/** The texts of an alert's last post; `undefined` if its tasks are still failing. */
 async function textsOf(
   { store, now }: Scene,
   search: LeftoverSearch,

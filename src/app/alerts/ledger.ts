@@ -1,8 +1,9 @@
 /**
- * Decides what a webhook is told, and when. It counts rounds, so no clock has to be right.
+ * Pure functions that decide which alerts to post, and when. Their state is the ledger, which is
+ * updated once in each round of 10 s. Times are counted in rounds, so no clock has to be right.
  *
  * An alert is `new` in its first round, then `warning` or `error`, and `resolved` once its finding
- * has stayed away. It is unposted while that differs from what the webhook has confirmed.
+ * has stayed away. It is unposted while its status differs from the last one posted (`told`).
  */
 import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
@@ -13,7 +14,7 @@ import { isId, isQueue } from "../../task/keys/names.ts";
 import { ROUND_MS } from "./alert-options.ts";
 
 const MINUTE = 60_000 / ROUND_MS;
-/** Rounds without its finding until an alert is resolved, and until it is forgotten. */
+/** Rounds without its finding until an alert is resolved (`again`: after a return), or dropped. */
 const GONE = { once: MINUTE, again: 15 * MINUTE, forgotten: 60 * MINUTE };
 /** After a burst of posts, there is one in this many rounds. */
 const PACE = 5 * MINUTE;
@@ -62,11 +63,13 @@ export function afterRound(
 ): AlertLedger {
   const { known, found, idOf } = matched(ledger, findings);
   const counted = new Set(findings.flatMap((each) => each[FACTS]?.counts ?? []).map(idOf));
-  const unnamed = (alert: LedgerEntry) =>
-    counted.has(alert.id) && alert.status !== "resolved" ? { ...alert, gone: 0 } : absent(alert);
+  const unlisted = (alert: LedgerEntry) =>
+    counted.has(alert.id) && alert.status !== "resolved"
+      ? { ...alert, gone: 0 }
+      : whenMissing(alert);
   const alerts = [
-    ...[...found].map(([id, finding]) => present(id, finding, known.get(id), idOf, now)),
-    ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(unnamed),
+    ...[...found].map(([id, finding]) => whenFound(id, finding, known.get(id), idOf, now)),
+    ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(unlisted),
   ];
   // A cause does not wait for its second round if its consequences are posted now.
   const awaited = new Set(alerts.filter(isUnposted).map(({ causedBy }) => causedBy));
@@ -75,11 +78,11 @@ export function afterRound(
     const { id, status, causedBy } = alert;
     const finding = found.get(id);
     if (!finding) return alert;
-    if (status === "new") return awaited.has(id) ? present(id, finding, alert, idOf, now) : alert;
+    if (status === "new") return awaited.has(id) ? whenFound(id, finding, alert, idOf, now) : alert;
     // A consequence that outlasts its cause is posted again, now with its own advice.
     if (!open.has(id) || !causedBy || finding.causedBy || open.has(causedBy)) return alert;
     const { told: _told, causedBy: _cause, ...untold } = alert;
-    return present(id, finding, untold, idOf, now);
+    return whenFound(id, finding, untold, idOf, now);
   });
   return aged(ledger, withCauses.slice(0, ALERTS_MAX));
 }
@@ -139,7 +142,8 @@ function formerId(finding: Finding, known: Map<string, LedgerEntry>) {
     .find((id) => known.has(id) && known.get(id)?.status !== "resolved");
 }
 
-function present(
+/** The entry of an alert whose finding is there in this round. */
+function whenFound(
   id: string,
   finding: Finding,
   before: LedgerEntry | undefined,
@@ -151,8 +155,8 @@ function present(
   const toldCause = before?.told && before.status !== "resolved" ? before.causedBy : undefined;
   const causedBy = finding.causedBy ? idOf(finding.causedBy) : toldCause;
   const texts = boundedTexts({ message, advice });
-  const incident = joined(before?.incident, finding[FACTS]?.incident);
-  const affected = incident ? undefined : extended(before, affectedBy(finding, now));
+  const incident = mergeIncident(before?.incident, finding[FACTS]?.incident);
+  const affected = incident ? undefined : mergeAffected(before, affectedBy(finding, now));
   const { graceMs } = finding[FACTS] ?? {};
   if (!before || (graceMs && before.status === "resolved" && !isUnposted(before))) {
     const dueAt = graceMs && now + graceMs;
@@ -193,10 +197,13 @@ function wholeSentences(text: string, lengthMax: number): string {
 }
 
 /**
- * The beginning of an incident never moves forward, its tasks never become safe to retry, and its
- * filter never takes in the routine failures that it has left out.
+ * Merges two rounds' views of an incident. It keeps the earlier start, stays unsafe to retry if it
+ * ever was, and keeps excluding failures with `noAlert`.
  */
-function joined(before: Incident | undefined, now: Incident | undefined): Incident | undefined {
+function mergeIncident(
+  before: Incident | undefined,
+  now: Incident | undefined,
+): Incident | undefined {
   if (!before || !now) return now ?? before;
   const { since } = before.filter.since < now.filter.since ? before.filter : now.filter;
   const { error } = before.filter;
@@ -206,7 +213,10 @@ function joined(before: Incident | undefined, now: Incident | undefined): Incide
 }
 
 /** While an alert is open, it keeps its beginning and the types that it has had. */
-function extended(alert: LedgerEntry | undefined, now: Affected | undefined): Affected | undefined {
+function mergeAffected(
+  alert: LedgerEntry | undefined,
+  now: Affected | undefined,
+): Affected | undefined {
   const before = alert?.status === "resolved" ? undefined : alert?.affected;
   if (!before || !now) return now ?? before;
   const { types, ...rest } = now;
@@ -215,18 +225,19 @@ function extended(alert: LedgerEntry | undefined, now: Affected | undefined): Af
   return { ...rest, ...(all && all.length <= TYPES_MAX && { types: all }), since };
 }
 
-function absent(alert: LedgerEntry): LedgerEntry[] {
+/** The entry of an alert whose finding is missing in this round; none if it can be dropped. */
+function whenMissing(alert: LedgerEntry): LedgerEntry[] {
   const gone = alert.gone + 1;
   if (alert.status === "new" || (gone > GONE.forgotten && !isUnposted(alert))) return [];
-  const isOver = gone >= (alert.hasReturned ? GONE.again : GONE.once);
-  return [{ ...alert, gone, ...(isOver && { status: "resolved", advice: "" }) }];
+  const isResolved = gone >= (alert.hasReturned ? GONE.again : GONE.once);
+  return [{ ...alert, gone, ...(isResolved && { status: "resolved", advice: "" }) }];
 }
 
 function isUnposted({ status, told }: LedgerEntry): boolean {
   return status !== "new" && status !== told;
 }
 
-/** What to post now. A new kind of problem does not wait for the pace. */
+/** The alerts to post now. Posts are rate-limited, except for a new kind of problem. */
 export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] {
   const unposted = alerts.filter(isUnposted);
   const isNewKind = ({ code, status }: LedgerEntry) =>

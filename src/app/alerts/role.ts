@@ -13,13 +13,13 @@ const VACANT_MS = 2 * ROUND_MS;
 const ANSWER_MS = 5_000;
 
 /**
- * A record that one process holds by rewriting it in every round. Unlike a lease, it stays held
- * while the store is away, which is when its holder is needed.
+ * The role of poster or deputy (see `rounds.ts`). A process holds it by rewriting a record in each
+ * round. Unlike a lease, it stays held while the store is down, which its holder has to report.
  */
 export class AlertRole {
   /** As of the store's last answer. */
   isHeld = false;
-  /** The holder's own copy counts, because its last write may have failed. */
+  /** The holder trusts this copy over the stored one, because its last write may have failed. */
   ledger: AlertLedger = NO_ALERTS;
   readonly #store: Store;
   readonly #key: string;
@@ -56,13 +56,13 @@ export class AlertRole {
 
   async #readRevision(): Promise<number> {
     const reading = this.#store.range(keyRange(this.#key), { limit: 1, keysOnly: true });
-    return (await this.#soon(reading)).entries[0]?.modRevision ?? 0;
+    return (await this.#withTimeout(reading)).entries[0]?.modRevision ?? 0;
   }
 
   /** Returns whether the record is this process's, or vacant. */
   async #readRecord(): Promise<boolean> {
     const { clock } = this.#runtime;
-    const entry = await this.#soon(this.#store.get(this.#key));
+    const entry = await this.#withTimeout(this.#store.get(this.#key));
     const { by, at, ledger } = fieldsIn(entry?.value);
     if (entry?.modRevision !== this.#revision) this.#changedAt = clock.monotonic();
     this.#revision = entry?.modRevision ?? 0;
@@ -81,13 +81,13 @@ export class AlertRole {
     const value = encodeRecord({ by: this.#id, at: this.#runtime.clock.now(), ledger });
     const guards = [this.#revision ? keyUnchanged(key, this.#revision) : keyAbsent(key)];
     const part = { guards, writes: [put(key, value)], witness: key };
-    const [result] = await this.#soon(this.#store.commit([part]));
+    const [result] = await this.#withTimeout(this.#store.commit([part]));
     this.isHeld = result?.applied === true;
     if (result?.applied) this.#revision = result.revision;
     return this.isHeld;
   }
 
-  async #soon<T>(call: Promise<T>): Promise<T> {
+  async #withTimeout<T>(call: Promise<T>): Promise<T> {
     const answer = await within(Promise.all([call]), { ms: ANSWER_MS, clock: this.#runtime.clock });
     if (answer) return answer[0];
     throw new StoreUnavailableError(`The store did not answer within ${ANSWER_MS} ms.`, "unknown");

@@ -1,4 +1,4 @@
-/** Finds the calls of a tag that have committed, but have no task yet. */
+/** Finds a tag's requests: calls from committed user transactions that are not carried out yet. */
 import { fieldsIn } from "../../base/values/json.ts";
 import { requestIn, tagsOfRequest } from "../../broker/requests/request-record.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -68,7 +68,7 @@ export async function requestsWithTag(
   return found;
 }
 
-/** The deposits with the tag whose ids were taken. The Beat would make them failed tasks. */
+/** The tag's transactional enqueues whose ids were taken. The Beat would make them failed tasks. */
 export async function refusedWithTag(store: Store, tag: string): Promise<TaggedRequest[]> {
   const found: TaggedRequest[] = [];
   for await (const { entries } of pagesOf(new PageReader(store), REFUSED_RANGE, { limit: PAGE })) {

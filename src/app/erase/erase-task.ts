@@ -60,9 +60,10 @@ export async function whyKept(
 }
 
 /**
- * Removes an ended task if it is still as it was read. The task goes last, so that a repetition
- * finds the rest. What a retry would miss goes with the commit that rules a retry out. Returns the
- * removed tasks that have tags, for `cleanUpTrees`, and adds a tree with steps to `trees`.
+ * Removes an ended task if it is still as it was read. The task's own records go last, so that a
+ * repeated erasure finds whatever is left. Records that a retry would need go in the same commit.
+ *
+ * Returns the removed tasks that have tags, for `cleanUpTrees`. Adds a tree with steps to `trees`.
  */
 export async function eraseTask(
   store: Store,
@@ -82,7 +83,7 @@ export async function eraseTask(
     for (const { agent } of calls.get(id) ?? []) {
       needed.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
     }
-    const mail = await looseMail(store, task);
+    const mail = await unreadSignalKeys(store, task);
     const writes = task === root ? [] : deadlineDeletes(task);
     if (mail.length > 0) (task === root ? needed : writes).push(del(bellKey(id)));
     if (task === root && mail.length < PART_OPS_MAX) needed.push(...mail.map(del));
@@ -119,8 +120,8 @@ function mayHaveCommitted({ state }: StoredTask): boolean {
   return hasSteps(state) || (Boolean(state?.attempt) && state?.state !== "succeeded");
 }
 
-/** The signals of a task without steps would stay until the Beat checks them. */
-async function looseMail(store: Store, { id, state }: StoredTask) {
+/** The keys of the signals sent to a task without steps, which only the Beat would remove. */
+async function unreadSignalKeys(store: Store, { id, state }: StoredTask) {
   if (hasSteps(state)) return [];
   const { entries } = await store.range(mailRange(id), { limit: PART_OPS_MAX });
   return entries.map(({ key }) => key);

@@ -101,7 +101,7 @@ class Erasure {
   /** By the ids of the workflows without the tag that have steps with it. */
   readonly #advice = new Map<string, LeftAdvice>();
   /** Tasks from after this revision are new arrivals. */
-  #begin: Revision = 0;
+  #startRevision: Revision = 0;
   /** The top-level task from which the call comes. */
   #caller: string | undefined;
 
@@ -121,11 +121,11 @@ class Erasure {
     this.#caller = own?.spec.parent?.root ?? own?.spec.parent?.id ?? caller;
     if (!dryRun) await this.#removeSchedules();
     if (!dryRun) await this.#removeRequests();
-    this.#begin = await currentRevision(this.#store);
+    this.#startRevision = await currentRevision(this.#store);
     let end: number | undefined;
     for (
       let ms = POLL_MS_FIRST;
-      !dryRun && (await this.#pass().finally(() => this.#blank()));
+      !dryRun && (await this.#pass().finally(() => this.#blankResults()));
       ms *= 2
     ) {
       const now = this.#clock.monotonic();
@@ -220,12 +220,12 @@ class Erasure {
         return gone;
       };
       await cleanUpTrees(store, new Map((await readBounded(store, tasks, remove, PAGE)).flat()));
-      if (this.#trees.length >= TREES_MAX) await this.#blank();
+      if (this.#trees.length >= TREES_MAX) await this.#blankResults();
     }
     return waits;
   }
 
-  async #blank(): Promise<void> {
+  async #blankResults(): Promise<void> {
     this.#sql.push(...(await blankStepResults(this.#store, this.#trees.splice(0))));
   }
 
@@ -250,29 +250,29 @@ class Erasure {
     const requested = new Map((await this.#requests()).requests.map((each) => [each.id, each]));
     for await (const { entries } of pagesOf(new PageReader(this.#store), findingRange())) {
       const found = await findingsIn(this.#store, entries, ({ tags }) => tags?.includes(tag));
-      for (const { id, task } of found) if (!task) this.#leave("task", id, "finding");
+      for (const { id, task } of found) if (!task) this.#reportLeft("task", id, "finding");
     }
     for await (const schedule of this.#schedules()) {
       if (await isDeclared(this.#store, schedule))
-        this.#leave("schedule", schedule.name, "declared");
+        this.#reportLeft("schedule", schedule.name, "declared");
       else if (dryRun) this.#report.removedSchedules += 1;
-      else this.#leave("schedule", schedule.name, "new-arrival");
+      else this.#reportLeft("schedule", schedule.name, "new-arrival");
     }
     for (const pages of [this.#topLevelPages(), this.#pages(stepTagPrefix)]) {
       for await (const { tasks, unreadable } of pages) {
-        for (const id of unreadable) this.#leave("task", id, "unreadable");
+        for (const id of unreadable) this.#reportLeft("task", id, "unreadable");
         const calls = await this.#calls();
         for (const task of tasks) {
           requested.delete(task.id);
           const why = this.#whySpared(task) ?? (await whyKept(this.#store, task, calls));
           if (dryRun && (why ?? "running") === "running") this.#report.removed += 1;
-          else this.#leave("task", task.id, why ?? "running", await this.#adviceOn(task, why));
+          else this.#reportLeft("task", task.id, why ?? "running", await this.#adviceOn(task, why));
         }
       }
     }
     for (const { id, byUndo } of requested.values()) {
       if (dryRun && !byUndo) this.#report.removed += 1;
-      else this.#leave("task", id, byUndo ? "enqueued-by-undo" : "new-arrival");
+      else this.#reportLeft("task", id, byUndo ? "enqueued-by-undo" : "new-arrival");
     }
   }
 
@@ -289,7 +289,7 @@ class Erasure {
     return advice;
   }
 
-  #leave(...item: Parameters<typeof leftItem>): void {
+  #reportLeft(...item: Parameters<typeof leftItem>): void {
     this.#report.leftCount += 1;
     if (this.#report.left.length < LEFT_MAX) this.#report.left.push(leftItem(...item));
   }
@@ -297,7 +297,7 @@ class Erasure {
   /** Why a task must not even be cancelled. */
   #whySpared(
     { id, spec, state, createRevision }: StoredTask,
-    begin = this.#begin,
+    begin = this.#startRevision,
   ): LeftReason | undefined {
     if (spec.parent) return "other-workflow";
     if (id === this.#caller) return "caller";

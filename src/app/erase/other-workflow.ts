@@ -1,4 +1,4 @@
-/** The advice about a step with the tag whose workflow lacks it, and so may serve others too. */
+/** Advice for a tagged step that is not erased, because its untagged workflow may serve others. */
 import { firstFew } from "../../base/text/first-few.ts";
 import type { Store } from "../../store/store.ts";
 import { readOutline } from "../../task/read/outline.ts";

@@ -31,7 +31,7 @@ export async function blankStepResults(store: Store, trees: ErasedTree[]): Promi
   return all;
 }
 
-/** The fence spares a later task with the same id. */
+/** The condition on `fence` spares the rows of a later task with the same id. */
 function statements(identity: string, trees: readonly ErasedTree[]): string[] {
   const tasks = trees.flatMap(({ ids, goneAt }) => ids.map((id) => `(${quoted(id)}, ${goneAt})`));
   const all: string[] = [];

@@ -332,7 +332,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     options: { ...CANCEL, ...BULK },
     returns: REPORT,
     run: ({ tasks }, { filter, ...options }, caller) =>
-      tasks.cancelMany(filter, { ...options, ...followed(caller) }),
+      tasks.cancelMany(filter, { ...options, ...bulkOptionsOf(caller) }),
   }),
   "tasks.edit": operation({
     help: "Changes the input, queue, priority or start time of waiting or scheduled tasks.",
@@ -349,7 +349,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     options: BULK,
     returns: REPORT,
     run: ({ tasks }, { filter, change, ...options }, caller) =>
-      tasks.editMany(filter, change, { ...options, ...followed(caller) }),
+      tasks.editMany(filter, change, { ...options, ...bulkOptionsOf(caller) }),
   }),
   "tasks.retry": operation({
     help: "Retries failed or other finished tasks.",
@@ -421,7 +421,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     options: BULK,
     returns: REPORT,
     run: ({ tasks }, { filter, ...options }, caller) =>
-      tasks.removeMany(filter, { ...options, ...followed(caller) }),
+      tasks.removeMany(filter, { ...options, ...bulkOptionsOf(caller) }),
   }),
   "tasks.erase": operation({
     help: "Permanently removes the tasks and schedules of a tag, after their undos.",
@@ -817,7 +817,7 @@ function operation<Args extends string = never>(entry: Operation<Args>): Operati
   return entry;
 }
 
-/** Says what calls by name lack of the task's definition, if this app does not have that. */
+/** For a task that this app does not define: warns of the options that the calls omit. */
 async function warningFor(
   { registry, services }: OperatedApp,
   name: string,
@@ -836,7 +836,7 @@ function planOptions(options: { readonly rerun?: string | string[]; readonly dry
   return { ...options, rerun: [options.rerun ?? []].flat() };
 }
 
-function followed({ clock: _clock, redact: _redact, ...rest }: CallContext) {
+function bulkOptionsOf({ clock: _clock, redact: _redact, ...rest }: CallContext) {
   return rest;
 }
 
@@ -844,7 +844,7 @@ function pollMs({ timeout = "30s" }: PollOptions): number {
   return durationMs("timeout", timeout, 1, 300_000);
 }
 
-/** Says so if the task's request still waits. */
+/** Throws for a missing task. The error says if a request to create it is still waiting. */
 async function missing({ services }: OperatedApp, id: string): Promise<never> {
   throw notFound(await locateTask(services, id, async () => undefined, "never"));
 }

@@ -30,7 +30,7 @@ export class DryStore extends PassingStore {
     this.#release = release;
   }
 
-  /** Whoever opened it again could write. */
+  /** Hidden, because code that opened the URL itself could write. */
   override get url(): undefined {
     return undefined;
   }
@@ -54,7 +54,7 @@ export class DryStore extends PassingStore {
   }
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
-    // Code that repeats a write until it shows must not block the timeout that ends it.
+    // Yields, so that code which loops until its write shows cannot block the replay's timeout.
     await nextTurn(this.#clock);
     if (this.#isClosed) throw new StoreClosedError("The replay that ran this code has ended.");
     const revision = await currentRevision(this.below);

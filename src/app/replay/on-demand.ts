@@ -8,7 +8,7 @@ export const REPLAY: OnDemand<typeof import("./replay.ts")> = new OnDemand(
   () => import("./replay.ts"),
 );
 
-/** The async context of the handlers that it calls. */
+/** Set while a replayed handler runs; see `stand-ins.ts`. */
 export const STAND_INS: AsyncLocalStorage<StandIns> = processWide(
   "stand-ins",
   () => new AsyncLocalStorage<StandIns>(),

@@ -7,7 +7,7 @@ import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { readTasks, type TasksRead } from "../../task/read/read-tasks.ts";
 import { joinRecords, type StoredTask } from "../../task/read/task-reader.ts";
 
-/** The calls that committed transactions have left. Read these first: each may become a task. */
+/** The waiting requests of committed transactions. Read them first: each may become a task. */
 export async function* requestPages(store: Store): AsyncGenerator<Partial<RequestRecord>[], void> {
   await store.inbox?.requests?.takeIn();
   for await (const { entries } of pagesOf(store, REQUESTS_RANGE)) {

@@ -1,6 +1,6 @@
 /**
- * What an operator does after a planned restore, which no process may have lived through: record
- * the loss, pause for a review, and resume. Every step can be repeated.
+ * An operator's steps after restoring a store from a backup, which no running process may have
+ * noticed: record the loss of writes, pause for a review, and resume. Every step can be repeated.
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -74,7 +74,7 @@ export class RestoredStore {
   /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if a Beat leads, as in production. */
   async requireUnused(): Promise<void> {
     const heartbeatAt = await lastHeartbeatAt(this.#store);
-    if (heartbeatAt === undefined || !(await this.#beatsAfter(heartbeatAt))) return;
+    if (heartbeatAt === undefined || !(await this.#hasHeartbeatAfter(heartbeatAt))) return;
     throw new InvalidOptionsError(
       "A Beat is using this store, so it may be production. Nothing was changed. If it is the " +
         "copy, stop its workers and Beats, and run the command again.",
@@ -84,7 +84,7 @@ export class RestoredStore {
   /** Records the loss. `isInUse`: a Beat leads already, so the last heartbeat tells nothing. */
   async record(): Promise<{ loss: LossRecord; isInUse: boolean }> {
     const from = await lastHeartbeatAt(this.#store);
-    const isInUse = from !== undefined && (await this.#beatsAfter(from));
+    const isInUse = from !== undefined && (await this.#hasHeartbeatAfter(from));
     const at = this.#runtime.clock.now();
     const found: LossRecord = isInUse
       ? { at, resumedAfter: 0 }
@@ -101,7 +101,7 @@ export class RestoredStore {
   }
 
   /** A backup has the key of its leader too, so only a new heartbeat shows that one is alive. */
-  async #beatsAfter(heartbeatAt: number): Promise<boolean> {
+  async #hasHeartbeatAfter(heartbeatAt: number): Promise<boolean> {
     const { clock } = this.#runtime;
     const waitMs = Math.min(SILENT_MS, heartbeatAt + SILENT_MS - clock.now());
     if (waitMs <= 0 || !(await this.#store.get(LEADER_KEY))) return false;

@@ -1,6 +1,6 @@
 /**
- * Lists the work that a loss of writes may repeat. Nothing marks it: it follows from the times in
- * the tasks and in the record of the loss. In doubt, a task is listed.
+ * Lists the work that may run twice because the store has lost writes. No record says which: it is
+ * inferred from the times of the tasks and of the loss. In doubt, a task is listed.
  */
 import type { RequestRecord } from "../../broker/requests/request-record.ts";
 import { schedulesIn } from "../../schedule/change-schedule.ts";

@@ -25,6 +25,6 @@ function subjectOf({ code, limit }: WhyReason, seen: TaskView): ProblemSubject |
 function severityOf({ code, stalled }: WhyReason): ProblemSeverity | undefined {
   const rule = RULES[code];
   if (stalled || rule?.isError || code === "failed" || code === "outcome-unknown") return "high";
-  // What may last longer than that is normal at first.
+  // A reason whose rule allows more than the grace period is normal at first.
   return rule && rule.afterMs <= GRACE_MS ? "medium" : undefined;
 }

@@ -1,4 +1,4 @@
-/** Says whom else the cancel of a task hits, wherever that cancel is the remedy. */
+/** The advice to cancel a task, with cautions about the other tasks that this would affect. */
 
 import type { Store } from "../../store/store.ts";
 import { readOutlines } from "../../task/read/outline.ts";

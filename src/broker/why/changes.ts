@@ -50,7 +50,7 @@ export function retryPlan(
 
 /** The advice that changes something. */
 export const CHANGES = {
-  /** `why-retry.ts` replaces it unless the plan of that retry is without doubt. */
+  /** `why-retry.ts` replaces this advice if the plan of the retry has warnings. */
   retryTask: (task: string): CheckedRemedy => operation({ action: "retry", task }),
   retryWithInput: (task: string): CheckedRemedy =>
     withPlaceholder(`etask tasks retry ${task} --input JSON`, `etask tasks get ${task}`),
@@ -72,7 +72,7 @@ export const CHANGES = {
       `etask tasks tree ${task}`,
     ),
   cancelOverdue: (task: string): CheckedRemedy => operation({ action: "cancel", task }),
-  /** A button cancels only one. */
+  /** Has no `fix`, because a button of the dashboard cancels only one task. */
   cancelAllOverdue: (tasks: readonly string[]): CheckedRemedy =>
     command(`etask tasks cancel ${tasks.join(" ")}`),
   cancelMissingHook: (task: string): CheckedRemedy => operation({ action: "cancel", task }),

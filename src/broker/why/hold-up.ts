@@ -57,7 +57,7 @@ interface Work {
   readonly running: RunningList;
 }
 
-/** One search. Its reasons contain no more of a task than `see` leaves. */
+/** One search. `see` redacts the tasks that its reasons describe. */
 export class HoldUpSearch {
   readonly #store: Store;
   readonly #now: number;
@@ -164,7 +164,7 @@ export class HoldUpSearch {
     return { task, reason, blocks: this.#hasLasted(since) };
   }
 
-  /** A task that keeps failing, or being postponed, is no better off during its next try. */
+  /** A task that keeps failing or being postponed is a hold-up even during its next try. */
   async #ofNextTry(task: StoredTask): Promise<HoldUp | undefined> {
     const seen = this.#see(viewOf(task));
     if (await isHeldOften(this.#store, this.#now, task)) {

@@ -38,13 +38,13 @@ export async function holdersOf(
   const ids = [...permits, ...lent].flatMap(({ id }) => id ?? []).sort();
   const all = ids.map((id) => ({ id }));
   if (!hasHolders({ kind })) return all;
-  const looked = await readBounded(store, entries.slice(0, READS_MAX), async (entry, store) => {
+  const checked = await readBounded(store, entries.slice(0, READS_MAX), async (entry, store) => {
     const permit = readOr(entry, decodePermit);
     if (permit?.id === undefined || !(await hangs(store, permit, kind))) return [];
     // A task that has ended between the two reads has returned its permit.
     return (await store.get(entry.key))?.modRevision === entry.modRevision ? [permit] : [];
   });
-  const hanging = looked.flat();
+  const hanging = checked.flat();
   if (hanging.length === 0) return all;
   const workers = await readWorkers(store);
   const first = hanging.map(({ id = "", worker }) => {

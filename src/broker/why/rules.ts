@@ -1,6 +1,6 @@
 /**
- * When a reason of `why` needs attention. Each way in which work can fail to get done is a reason,
- * so the compiler asks for a row here whenever one is added. `diagnosis/` applies the table.
+ * Says for each reason of `why` when it becomes a finding, and with what advice. The compiler
+ * demands a row for each new reason. `diagnosis/` applies the table.
  */
 import type { Look } from "./changes.ts";
 import type { WhyCode, WhyReason } from "./reason.ts";
@@ -16,7 +16,7 @@ export const LIMITED_MS = 3_600_000;
 /** Slots that have not changed hands for this long count as stalled. */
 export const STALL_MS = 45_000;
 
-/** Whom else the restart of a worker hits. */
+/** A caution for any advice to restart a worker. */
 export const RESTART_HITS = "a restart interrupts its other tasks if they outlast its drain time";
 /** The same for a Beat, which mostly runs in a worker. */
 export const BEAT_RESTART: string =
@@ -53,7 +53,7 @@ const AGENT = { check: "agents", afterMs: GRACE_MS, waitFor: () => "an agent" };
 const OVERDUE = { check: "beat", afterMs: GRACE_MS, waitFor: () => "the Beat to queue them" };
 const HELD_BACK = { ...QUEUE, waitFor: () => "a worker that is allowed to start them" };
 
-/** A rule for tasks that nothing holds back. `afterMs` applies to types without statistics. */
+/** A rule for tasks that are slow by themselves. `afterMs` applies to types without statistics. */
 interface OwnTimeRule extends Rule {
   readonly code: "running-too-long" | "signal-overdue" | "snoozing-too-long" | "task-late";
   /** How many times longer than usual they may take. */

@@ -20,7 +20,7 @@ import { stalled, type WhyReason, type WhyRemedy, withDetails, withRemedy } from
 import { OWN_TIME, STALL_MS } from "./rules.ts";
 import { findGone, findSilent, releaseText, silenceText } from "./silent-workers.ts";
 
-/** Fewer successes can only lengthen the time that a task is given. */
+/** With fewer successes, a type's usual time can only lengthen the default allowance. */
 const SAMPLES_MIN = 5;
 /** The same for a wait with a timeout, which may be meant to expire. */
 const TIMED_SAMPLES_MIN = 20;
@@ -29,7 +29,7 @@ const SNOOZES_MIN = 10;
 /** Most tasks in the way of others whose progress is read. */
 const HOLDERS_MAX = 20;
 
-/** How long a task may go on as it does. */
+/** The period after which a task counts as late: its `warnAfter`, or one learned from its type. */
 export interface Allowance {
   readonly code: keyof typeof OWN_TIME;
   readonly since: number;
@@ -43,24 +43,24 @@ export function allowanceOf(task: StoredTask, types: TimesByType): Allowance | u
   const { spec, state } = task;
   if (state && (isFinal(state.state) || isPaused(state))) return undefined;
   const { warnAt, warnMs } = state?.asleep ?? {};
-  const ofWait = warnAt && warnMs ? declared("steps", warnAt - warnMs, warnMs) : undefined;
-  if (spec.warnMs === undefined) return ofWait ?? learnedOf(task, types);
+  const ofWait = warnAt && warnMs ? byWarnAfter("steps", warnAt - warnMs, warnMs) : undefined;
+  if (spec.warnMs === undefined) return ofWait ?? learnedAllowance(task, types);
   const isRerun = state && (generationOf(state) > 1 || roundOf(spec) > 1);
   const since = isRerun ? state.attemptAt || state.at : (spec.dueAt ?? spec.createdAt);
-  const own = declared(state?.state === "running" ? "running" : "late", since, spec.warnMs);
+  const own = byWarnAfter(state?.state === "running" ? "running" : "late", since, spec.warnMs);
   return ofWait && ofWait.until < own.until ? ofWait : own;
 }
 
-function declared(code: Allowance["code"], since: number, ms: number): Allowance {
+function byWarnAfter(code: Allowance["code"], since: number, ms: number): Allowance {
   return { code, since, until: since + ms, basis: `warnAfter is ${durationText(ms)}` };
 }
 
-function learnedOf(task: StoredTask, types: TimesByType): Allowance | undefined {
+function learnedAllowance(task: StoredTask, types: TimesByType): Allowance | undefined {
   const { spec, state } = task;
   if (!state) return undefined;
   const ran = usualTime(types, spec.name, "ran");
   if (state.state === "running") {
-    return learned("running", lastProgressAt(task), ran, spec.timeout?.hardMs);
+    return byUsualTime("running", lastProgressAt(task), ran, spec.timeout?.hardMs);
   }
   // A loop is meant to go on, and a call is judged by its agent.
   if (loopRound(spec) > 1 || waitOf(state) === "agent") return undefined;
@@ -69,14 +69,19 @@ function learnedOf(task: StoredTask, types: TimesByType): Allowance | undefined 
   if (asleep) {
     const mayExpire = asleep.until !== undefined && lasted.count < TIMED_SAMPLES_MIN;
     if (!asleep.signals || asleep.on.length > 0 || asleep.failing || mayExpire) return undefined;
-    return learned("steps", state.at, lasted);
+    return byUsualTime("steps", state.at, lasted);
   }
   if (state.error || snoozesOf(state) < SNOOZES_MIN) return undefined;
   const since = state.firstAt ?? spec.dueAt ?? spec.createdAt;
-  return learned("put-off", since, lasted.count > 0 ? lasted : ran, spec.totalMs);
+  return byUsualTime("put-off", since, lasted.count > 0 ? lasted : ran, spec.totalMs);
 }
 
-function learned(code: Allowance["code"], since: number, usual: UsualTime, limitMs = 0): Allowance {
+function byUsualTime(
+  code: Allowance["code"],
+  since: number,
+  usual: UsualTime,
+  limitMs = 0,
+): Allowance {
   const { factor, afterMs } = OWN_TIME[code];
   const isKnown = usual.count >= SAMPLES_MIN;
   const ms = Math.max(factor * usual.ms, isKnown ? STALL_MS : Math.max(afterMs, limitMs));

@@ -1,3 +1,4 @@
+/** Explains a task that waits for an agent: its node may be busy, drained, unreachable or off. */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -35,7 +36,7 @@ import { because, stalled, type WhyReason, type WhyRemedy } from "./reason.ts";
 
 const REMEDY = "etask agents list";
 
-/** Why a task waits for an agent. */
+/** `calls` names the agent, or selects it by labels. `seen` is the redacted task. */
 export async function whyCalled(
   store: Store,
   now: number,
@@ -136,8 +137,8 @@ async function whyAtAgent(
     store.get(drainKey(calls)),
     store.get(unreachableKey(calls)),
   ]);
-  const cut = report && readOr(report, decodeUnreachable);
-  const isUnreachable = cut !== undefined && cut.incarnation === agent?.incarnation;
+  const unreachable = report && readOr(report, decodeUnreachable);
+  const isUnreachable = unreachable !== undefined && unreachable.incarnation === agent?.incarnation;
   const isTooOld = seen.whileDrained && agent?.drained && agent.freeWhileDrained === undefined;
   if (drain && (!agent || agent.records) && (!seen.whileDrained || isTooOld)) {
     const old = isTooOld ? "is too old for whileDrained, and " : "";
@@ -150,7 +151,7 @@ async function whyAtAgent(
     return because("agent-drained", `${text}. The node ${trouble}`, atAgent("get", calls, seen));
   }
   if (isUnreachable) {
-    const why = shows ? ` from ${cut.from}: ${cut.error}` : "";
+    const why = shows ? ` from ${unreachable.from}: ${unreachable.error}` : "";
     const text = `It is waiting for ${name}, which is registered but unreachable${why}`;
     return because("agent-unreachable", text, REMEDY);
   }

@@ -18,7 +18,7 @@ import { holdersOf } from "./limit-holders.ts";
 
 const READS_MAX = 50;
 
-/** Finds out whether a task is in a deadlock. */
+/** One search for a deadlock. */
 export class CircleSearch {
   readonly #store: Store;
   readonly #now: number;
@@ -31,10 +31,10 @@ export class CircleSearch {
 
   /** Whether all permits of a limit are held by tasks that wait for the task `id`. */
   shuts(limit: LimitRecord, id: string): Promise<boolean> {
-    return this.#isShut(limit, new Set([id]));
+    return this.#isDeadlocked(limit, new Set([id]));
   }
 
-  async #all(ids: readonly string[], path: ReadonlySet<string>): Promise<boolean> {
+  async #allWait(ids: readonly string[], path: ReadonlySet<string>): Promise<boolean> {
     for (const id of ids) if (!(await this.#waits(id, path))) return false;
     return ids.length > 0;
   }
@@ -49,19 +49,19 @@ export class CircleSearch {
     const { spec, state } = task;
     const further = new Set([...path, id]);
     const { on = [], signals, until } = state?.asleep ?? {};
-    if (on.length > 0) return !signals && until === undefined && this.#all(on, further);
+    if (on.length > 0) return !signals && until === undefined && this.#allWait(on, further);
     if (currentState(spec, state).state !== "pending") return false;
     for (const limit of openLimits(spec, state)) {
-      if (await this.#isShut(limit, further)) return true;
+      if (await this.#isDeadlocked(limit, further)) return true;
     }
     return false;
   }
 
-  async #isShut(limit: LimitRecord, path: ReadonlySet<string>): Promise<boolean> {
+  async #isDeadlocked(limit: LimitRecord, path: ReadonlySet<string>): Promise<boolean> {
     if (limit.kind !== "unfinished") return false;
     const cache = await readPermitCache(this.#store, [limit]);
     if (!cache.obstacle([limit], this.#now)) return false;
     const ids = (await holdersOf(this.#store, limit)).map(({ id }) => id);
-    return this.#all(ids, path);
+    return this.#allWait(ids, path);
   }
 }

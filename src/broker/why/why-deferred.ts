@@ -8,10 +8,10 @@ import { type Awaited, OPEN_MAX, readAwaited } from "../retry/deferral.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyZombie } from "./why-zombie.ts";
 
-/** Why a step is where it is. */
+/** Explains the state of a step. */
 export type WhyStep = (step: StoredTask) => Promise<WhyReason | undefined>;
 
-/** Which tasks a deferred run waits for. */
+/** Explains a deferred task: one that starts only when certain earlier tasks have ended. */
 export async function whyDeferred(
   store: Store,
   task: StoredTask,

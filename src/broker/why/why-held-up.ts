@@ -24,9 +24,9 @@ export async function withHoldUps(
 /** A reason with the cause behind it, and the remedy of that cause. */
 export function heldUpBy(reason: WhyReason, { task, reason: cause, blocks }: HoldUp): WhyReason {
   const why = `${cause.text.charAt(0).toLowerCase()}${cause.text.slice(1)}`;
-  const told = withDetails(reason, [`It is held up by task ${task.id}: ${why}`]);
+  const explained = withDetails(reason, [`It is held up by task ${task.id}: ${why}`]);
   // A workflow is reported through its steps, and a signal that it waits for remains a way out.
-  if (reason.subject?.kind === "signal") return told;
-  const advised = withRemedy(told, cause.remedy ? cause : `etask tasks why ${task.id}`);
+  if (reason.subject?.kind === "signal") return explained;
+  const advised = withRemedy(explained, cause.remedy ? cause : `etask tasks why ${task.id}`);
   return blocks && reason.code === "limit" ? { ...advised, stalled: true } : advised;
 }

@@ -1,3 +1,7 @@
+/**
+ * Explains a task that waits for a limit or budget. If the limit is full, the reason also says
+ * whether its holders are at nodes, deadlocked or hanging.
+ */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
@@ -53,13 +57,13 @@ export async function whyLimited(
       const cache = await readPermitCache(store, [limit]);
       const [budget] = cache.budgetsOf([limit]);
       if (budget) return whyBudget(cache.budgets.stored(budget, now), budget, { id, before });
-      const lack = cache.obstacle([limit], now);
-      if (!lack) return undefined;
+      const obstacle = cache.obstacle([limit], now);
+      if (!obstacle) return undefined;
       const holders =
         limit.kind === "starts" && cache.inForce(limit).kind === "starts"
           ? []
           : await holdersOf(store, limit);
-      const facts = { before, leftMs: lack.until - now };
+      const facts = { before, leftMs: obstacle.until - now };
       const fullOf = (some: readonly LimitHolder[]) =>
         fullReason(cache.inForce(limit), cache.numberOf(limit), some, facts);
       const full = fullOf(holders);
@@ -69,7 +73,7 @@ export async function whyLimited(
         const { text } = fullOf(holders.map(({ id }) => ({ id })));
         const texts = [text, ...atNodes.slice(0, 3).map(nodePermitText)];
         const remedy: Look = `etask agents get ${atNodes[0].node}`;
-        const held = because("limit", texts.join(". "), remedy, aboutOf(limit.name, limit.key));
+        const held = because("limit", texts.join(". "), remedy, whyLimitOf(limit.name, limit.key));
         const lost = new Set(atNodes.flatMap(({ overdue, task }) => (overdue ? task : [])));
         const isLost = lost.size > 0 && lost.size >= holders.length;
         return isLost ? { ...held, stalled: true as const } : held;
@@ -88,7 +92,7 @@ export async function whyLimited(
     }),
   );
   const found = reasons.filter((reason) => reason !== undefined);
-  return found.toSorted((a, b) => Number(isShut(b)) - Number(isShut(a)));
+  return found.toSorted((a, b) => Number(blocksEntirely(b)) - Number(blocksEntirely(a)));
 }
 
 /**
@@ -113,7 +117,7 @@ async function permitsAtNodes(
   { name, key }: LimitRecord,
   holders: readonly LimitHolder[],
 ): Promise<NodePermit[]> {
-  const about = { limit: name, key: aboutOf(name, key).key };
+  const about = { limit: name, key: whyLimitOf(name, key).key };
   const held = (await listNodePermits(store))
     .filter((permit) => permit.limit === name && permit.key === about.key)
     .toSorted((a, b) => Number(b.overdue) - Number(a.overdue));
@@ -126,7 +130,7 @@ async function permitsAtNodes(
   ];
 }
 
-function isShut({ code }: WhyReason): boolean {
+function blocksEntirely({ code }: WhyReason): boolean {
   return code === "limit-paused" || code === "over-budget";
 }
 
@@ -141,7 +145,7 @@ function pauseReason(
     pause.until === undefined
       ? `was paused${whose} ${ageText(now - pause.at)} ago`
       : `is paused${whose} for another ${ageText(pause.until - now)}`;
-  const limit: WhyLimit = { ...aboutOf(name, isForAll ? undefined : key), paused: true };
+  const limit: WhyLimit = { ...whyLimitOf(name, isForAll ? undefined : key), paused: true };
   const remedy = CHANGES.resumeLimit(limit);
   return because("limit-paused", `Limit ${name} ${since}${byWhom(pause)}`, remedy, limit);
 }
@@ -179,14 +183,14 @@ function fullReason(
     "limit",
     `Limit ${name} allows ${tasks} ${lets}${line}`,
     `etask limits get ${name}`,
-    { ...aboutOf(name, key), ...(isMost ? undefined : { more: { [kind]: given } }) },
+    { ...whyLimitOf(name, key), ...(isMost ? undefined : { more: { [kind]: given } }) },
   );
 }
 
 /** Only a deadlock is a reason to raise a full limit. Otherwise the limit is doing its job. */
 function withRaise(full: WhyReason, { name, key }: LimitRecord): WhyReason {
   const [more] = Object.entries(full.limit?.more ?? {});
-  return withRemedy(full, more && CHANGES.raiseDeadlockedLimit(aboutOf(name, key), ...more));
+  return withRemedy(full, more && CHANGES.raiseDeadlockedLimit(whyLimitOf(name, key), ...more));
 }
 
 function holderText({ id, hangsIn }: LimitHolder): string {
@@ -194,7 +198,7 @@ function holderText({ id, hangsIn }: LimitHolder): string {
   return `${id}, whose attempt has ended but whose handler is still running in ${hangsIn}`;
 }
 
-function aboutOf(name: string, key: string | undefined): WhyLimit {
+function whyLimitOf(name: string, key: string | undefined): WhyLimit {
   return key === undefined ? { name } : { name, key: keyText(key) };
 }
 

@@ -38,9 +38,9 @@ import { NEXT, obstaclesTo, type QueueFacts } from "./why-waiting.ts";
 
 /** A task that has been ready for less long is just about to start, if a worker knows it. */
 const HELD_MS = 10_000;
-/** Most tasks of a queue that are all read, and of each shard if there are more. */
-const WHOLE = 100;
-const HEADS = 25;
+/** A queue of up to this many tasks is read entirely; of a longer one, the first of each shard. */
+const READ_ALL_MAX = 100;
+const PER_SHARD_MAX = 25;
 /** Most groups of tasks that are judged, those of each sort that have waited longest. */
 const GROUPS_MAX = 12;
 /** Most tasks under one limit that are read only for their names. */
@@ -49,8 +49,8 @@ const NAMED_MAX = 16;
 const OLDEST_KEYS = 3;
 const OTHER_KEYS = { full: 16, small: 2 };
 
-/** A waiting task, and for how many it stands. */
-interface Seen extends WaitingEntry {
+/** A waiting task that was read. It represents `count` tasks of its subqueue. */
+interface SampledTask extends WaitingEntry {
   readonly readyAt: number;
   readonly count: number;
 }
@@ -63,7 +63,7 @@ export interface HeldWork extends WorkView {
   readonly queues: readonly HeldQueue[];
 }
 
-/** Reads them with what holds back the waiting tasks. */
+/** Reads the queues, workers and running tasks, and what holds back each queue's waiting tasks. */
 export async function viewHeldWork(store: Store, now: number): Promise<HeldWork> {
   const work = await viewWork(store, now);
   const queues = await mapConcurrent(work.queues, async (queue) => ({
@@ -81,9 +81,9 @@ async function heldIn(
 ): Promise<readonly HeldTasks[]> {
   const judge = createJudge(store, now, work);
   const workers = workersOf(work.workers, view.queue);
-  const isKnown = ({ name }: Seen) => workers.some(({ kinds }) => canRun(kinds, name));
+  const isKnown = ({ name }: SampledTask) => workers.some(({ kinds }) => canRun(kinds, name));
   const all = await keysFirst(async (prefersKeys) =>
-    groupsIn(store, now, await seenIn(store, now, view, prefersKeys)),
+    groupsIn(store, now, await sampleQueue(store, now, view, prefersKeys)),
   );
   // The task that waits for a unique key may be replaced again and again, and so is never old.
   const waitsForKey = ({ first, limit }: Group) => limit === onceMoreName(first.name);
@@ -161,7 +161,7 @@ export function mergeHeld<Held extends HeldTasks>(held: readonly Held[], now: nu
   for (const each of held) {
     const subject = `${each.waitFor} ${each.idle}`;
     const known = merged.get(subject);
-    const [first, other] = known && speaksFor(known, each) ? [known, each] : [each, known];
+    const [first, other] = known && isBetterExample(known, each) ? [known, each] : [each, known];
     const isUnnamed = first.names.length === 0 || other?.names.length === 0;
     merged.set(subject, {
       ...first,
@@ -176,14 +176,14 @@ export function mergeHeld<Held extends HeldTasks>(held: readonly Held[], now: nu
   return [...merged.values()].toSorted((a, b) => weight(b) - weight(a));
 }
 
-/** A stall goes before age. */
-function speaksFor(one: HeldTasks, other: HeldTasks): boolean {
+/** A stalled group represents the merged one; otherwise the older group does. */
+function isBetterExample(one: HeldTasks, other: HeldTasks): boolean {
   if (one.reason.stalled !== other.reason.stalled) return one.reason.stalled === true;
   return one.since <= other.since;
 }
 
 interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
-  readonly first: Seen;
+  readonly first: SampledTask;
   /** The limit that has no permit for them. */
   readonly limit: string | undefined;
   readonly sort: "free" | "limit" | "paused" | "over";
@@ -191,7 +191,7 @@ interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
 
 /** The waiting tasks that were read. Unless `isComplete`, some subqueues have none among them. */
 interface Sample {
-  readonly seen: readonly Seen[];
+  readonly seen: readonly SampledTask[];
   readonly isComplete: boolean;
 }
 
@@ -206,7 +206,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
     const lacking = task.limits.filter((limit) => cache.obstacle([limit], now));
     const over = lacking.find((limit) => cache.isOverBudget(limit));
     const paused = lacking.find((limit) => cache.isPaused(limit, now));
-    // One for all tasks explains more than that of a single key.
+    // A limit on all tasks explains more than the limit of a single key.
     const full = lacking.find(({ key }) => key === undefined) ?? lacking[0];
     const sort: Group["sort"] =
       (over && "over") ?? (paused && "paused") ?? (full ? "limit" : "free");
@@ -235,9 +235,9 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
   return groups.flat();
 }
 
-/** The subqueue of one key can stall while an older one moves. */
-async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: Seen) {
-  const keysOf = ({ limits }: Seen) => JSON.stringify(limits.map(({ key }) => key));
+/** The first tasks of other keys, because one key's subqueue can stall while an older one moves. */
+async function firstOfOtherKeys(store: Store, tasks: readonly SampledTask[], first: SampledTask) {
+  const keysOf = ({ limits }: SampledTask) => JSON.stringify(limits.map(({ key }) => key));
   const byAge = tasks.toSorted((a, b) => a.readyAt - b.readyAt);
   const subqueues = groupBy(byAge, keysOf);
   subqueues.delete(keysOf(first));
@@ -251,7 +251,7 @@ async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: See
 }
 
 /** The same for keys whose subqueues may not have been read, but whose permits are held. */
-async function firstOfUnseen(store: Store, { queue, limits }: Seen): Promise<string[]> {
+async function firstOfUnseen(store: Store, { queue, limits }: SampledTask): Promise<string[]> {
   const keyed = limits.filter((limit) => hasHolders(limit) && limit.key !== undefined);
   const subqueues = await mapConcurrent(keyed, (limit) =>
     readBehindHolders(store, queue, limits, limit),
@@ -261,7 +261,11 @@ async function firstOfUnseen(store: Store, { queue, limits }: Seen): Promise<str
 }
 
 /** The tasks' types. A keys-only entry has no name, so an even spread of those is read. */
-async function namesOf(store: Store, tasks: readonly Seen[], first: Seen): Promise<string[]> {
+async function namesOf(
+  store: Store,
+  tasks: readonly SampledTask[],
+  first: SampledTask,
+): Promise<string[]> {
   const step = Math.ceil(tasks.length / NAMED_MAX);
   const some = tasks.filter(({ unread }, at) => unread === undefined || at % step === 0);
   const read = [...(await readWaiting(store, some)), first];
@@ -269,25 +273,25 @@ async function namesOf(store: Store, tasks: readonly Seen[], first: Seen): Promi
 }
 
 /** All tasks of a short queue; of a long one the first of each shard and subqueue. */
-async function seenIn(
+async function sampleQueue(
   store: Store,
   now: number,
   { queue, waiting }: QueueLoad,
   prefersKeys: boolean,
 ): Promise<Sample> {
-  if (waiting <= WHOLE) {
-    const whole = await new PageReader(store).range(readyRange(queue), { limit: WHOLE });
-    if (!whole.more) return { seen: seenOf(waitingIn(whole.entries, false)), isComplete: true };
+  if (waiting <= READ_ALL_MAX) {
+    const whole = await new PageReader(store).range(readyRange(queue), { limit: READ_ALL_MAX });
+    if (!whole.more) return { seen: weighted(waitingIn(whole.entries, false)), isComplete: true };
   }
   const rare = await store.range(rareRange(queue), { limit: 1, keysOnly: true });
   const used = shardsOf(queue).filter(({ shard }) => rare.entries[0] || !isRareShard(shard));
   const shards = await mapConcurrent(used, ({ prefix }) =>
-    store.range(prefixRange(prefix), { limit: HEADS }),
+    store.range(prefixRange(prefix), { limit: PER_SHARD_MAX }),
   );
   const { subqueues, keysOnly, complete } = await sampleSubqueues(store, queue, prefersKeys);
   const further = complete ? [] : await furtherSubqueues(store, now, queue, subqueues);
   const seen = [
-    ...shards.flatMap(({ entries }) => seenOf(waitingIn(entries, false))),
+    ...shards.flatMap(({ entries }) => weighted(waitingIn(entries, false))),
     ...(await seenInSubqueues(store, subqueues, keysOnly)),
     ...(await seenInSubqueues(store, further, false)),
   ];
@@ -298,15 +302,15 @@ async function seenInSubqueues(
   store: Store,
   subqueues: readonly (SubqueueSeen & Partial<LimitedSubqueue>)[],
   keysOnly: boolean,
-): Promise<Seen[]> {
+): Promise<SampledTask[]> {
   const seen = await mapConcurrent(subqueues, async ({ range, heads, long, limits }) =>
-    seenOf(waitingIn(heads, keysOnly, limits), long ? await countIn(store, range) : heads.length),
+    weighted(waitingIn(heads, keysOnly, limits), long ? await countIn(store, range) : heads.length),
   );
   return seen.flat();
 }
 
 /** Tasks of a subqueue have the same limits, so those that were read stand for all `count`. */
-function seenOf(tasks: readonly WaitingEntry[], count = tasks.length): Seen[] {
+function weighted(tasks: readonly WaitingEntry[], count = tasks.length): SampledTask[] {
   const each = Math.max(1, count / tasks.length);
   return tasks.flatMap((task) => {
     const isDamaged = !task.id && task.unread === undefined;

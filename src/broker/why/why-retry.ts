@@ -42,9 +42,9 @@ export function withRetryAdvice(
     if (fix?.action !== "retry" || fix.task !== task.id) return reason;
     const advice = await adviceFor(store, now, task, reason);
     if (!advice) return reason;
-    const told = withDetails(reason, advice.sentences, usage ? advice.usage : undefined);
+    const explained = withDetails(reason, advice.sentences, usage ? advice.usage : undefined);
     return withRemedy(
-      { ...told, ...(advice.needsCheck && { [NEEDS_CHECK]: true }) },
+      { ...explained, ...(advice.needsCheck && { [NEEDS_CHECK]: true }) },
       advice.remedy,
     );
   });

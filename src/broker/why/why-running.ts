@@ -19,10 +19,10 @@ import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
 
-/** A step that still waits has renewed its refusal this long after its pause. */
+/** A step that still waits has recorded a new refusal within this time after its pause. */
 const RENEWED_MS = 70_000;
 
-/** The refusal that a transactional step waits out while other steps keep its workflow running. */
+/** The database error that a transactional step waits out, while other steps keep running. */
 export async function readRefusal(
   store: Store,
   now: number,

@@ -42,32 +42,32 @@ export async function whyScheduled(
 ): Promise<readonly WhyReason[]> {
   const { asleep, calls } = currentState(task.spec, task.state);
   const summary = summaryOf(task);
-  const untimed = await whyNoBeat(store);
+  const noBeat = await whyNoBeat(store);
   if (asleep) {
-    const itself = await whySteps(store, now, task.id, summary, whyStep);
+    const ofSteps = await whySteps(store, now, task.id, summary, whyStep);
     const what = asleep.failing?.blocked ? BLOCKED : "Its last try failed";
     const error = asleep.failing && seen.error;
     const reason = error
-      ? withError({ ...itself, text: `${itself.text}. ${what}` }, error)
-      : itself;
+      ? withError({ ...ofSteps, text: `${ofSteps.text}. ${what}` }, error)
+      : ofSteps;
     const isInBackoff = asleep.failing && !asleep.failing.blocked && (asleep.until ?? 0) > now;
     return [
       isInBackoff ? withRetryNow(reason, task.id) : reason,
-      ...(summary.until === undefined ? [] : untimed),
+      ...(summary.until === undefined ? [] : noBeat),
     ];
   }
-  if (isDeferred(task.state)) return [await whyDeferred(store, task, seen, whyStep), ...untimed];
+  if (isDeferred(task.state)) return [await whyDeferred(store, task, seen, whyStep), ...noBeat];
   const view = viewOf(task);
-  // The reader decides only whether the agent is named.
+  // Of the redacted view, only `waitsFor` is used: it decides whether the agent is named.
   const called = { ...view, waitsFor: seen.waitsFor };
-  if (calls !== undefined) return [await whyCalled(store, now, calls, called), ...untimed];
+  if (calls !== undefined) return [await whyCalled(store, now, calls, called), ...noBeat];
   const leftMs = (summary.until ?? 0) - now;
-  if (isPaused(task.state)) return [await whyPaused(store, now, task, seen), ...untimed];
+  if (isPaused(task.state)) return [await whyPaused(store, now, task, seen), ...noBeat];
   if (isHeldCall(task) && leftMs > -GRACE_MS) {
-    return [await whyHeldCall(store, now, seen, leftText(Math.max(0, leftMs))), ...untimed];
+    return [await whyHeldCall(store, now, seen, leftText(Math.max(0, leftMs))), ...noBeat];
   }
-  if (leftMs > 0) return [laterReason(task, seen, leftText(leftMs)), ...untimed];
-  if (untimed.length > 0) return untimed;
+  if (leftMs > 0) return [laterReason(task, seen, leftText(leftMs)), ...noBeat];
+  if (noBeat.length > 0) return noBeat;
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
 }
 
@@ -91,14 +91,14 @@ export async function whySteps(
   const [first] = on;
   const task = first === undefined ? undefined : await readTask(store, first);
   const isNext = next.some(({ spec }) => spec.id === first);
-  const itsState = task
+  const stepState = task
     ? currentState(task.spec, task.state).state
     : isNext
       ? "not started yet"
       : "gone";
   const signal = signals.find((name) => !isCallbackSignal(name));
   const wakes = [
-    ...(first === undefined ? [] : [`the end of ${first}, which is ${itsState}`]),
+    ...(first === undefined ? [] : [`the end of ${first}, which is ${stepState}`]),
     ...(signal === undefined ? [] : [`signal ${signal}`]),
     ...(signals.some(isCallbackSignal) ? ["a call with the token of its callback"] : []),
     ...(until === undefined ? [] : [`a timer in ${leftText(until - now)}`]),

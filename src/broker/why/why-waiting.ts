@@ -1,3 +1,6 @@
+/**
+ * Explains a pending task: a pause, a missing worker, a limit, busy slots, or tasks ahead of it.
+ */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { counted } from "../../base/text/counted.ts";
@@ -82,11 +85,11 @@ export async function obstaclesTo(
   const at = positionOf(spec, state);
   const { queue } = at;
   const limits = openLimits(spec, state);
-  const like = limitOnceMore({ name: spec.name, limits });
-  const others = limits.filter((limit) => limit !== like);
+  const onceMore = limitOnceMore({ name: spec.name, limits });
+  const others = limits.filter((limit) => limit !== onceMore);
   const waits = { id: spec.id, limits: others, before: before.inSubqueue, running, readsLeases };
   const limited = [
-    ...(like ? await whyOnceMore(store, now, spec, like) : []),
+    ...(onceMore ? await whyOnceMore(store, now, spec, onceMore) : []),
     ...(await whyLimited(store, now, waits)),
   ];
   const { able, missing } = workersFor(workers, { spec, state });

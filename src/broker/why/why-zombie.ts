@@ -1,3 +1,4 @@
+/** Explains a wait for a zombie: a handler that keeps running after its attempt has ended. */
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { locationText } from "../../task/keys/worker-name.ts";
@@ -17,7 +18,7 @@ export async function whyZombie(store: Store, { id, root, worker }: Zombie): Pro
   const text =
     `It waits for the work that it replaces: the handler of task ${id} has ignored its signal, ` +
     `and is still running in ${location}`;
-  // One cancel covers all zombies below the root, but it must not hit a new run of that.
+  // Cancelling the root covers all zombies below it, but must not hit a new run of the root.
   const target = (await hasEnded(store, root)) ? root : id;
   const reason = because("earlier-steps", text, "etask workers list");
   if (!(await hasEnded(store, target))) return reason;

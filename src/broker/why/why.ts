@@ -67,14 +67,14 @@ export async function findWhy(
   };
 }
 
-/** Explains the state of a task. The texts contain no more of the task than `see` leaves. */
+/** Explains the state of a task. `see` redacts the task before any text is made from it. */
 export async function whyOf(
   store: Store,
   clock: Clock,
   id: string,
   see: See = (task) => task,
 ): Promise<TaskWhy> {
-  for (let look = 1; ; look += 1) {
+  for (let reads = 1; ; reads += 1) {
     const task = await readTask(store, id);
     if (task && isBeingRemoved(task)) {
       const reason = because("removed", "It is being removed, so it cannot be retried");
@@ -89,15 +89,15 @@ export async function whyOf(
           ...(await withRetryAdvice(store, now, task, main)),
           ...(await whyOpenWaits(store, now, task, main)),
           ...noWorker,
-          ...(await whyUnknown(store, task)),
+          ...(await whyOutcomeUnknown(store, task)),
           ...(await whyUndo(store, task)),
           ...(await whyUndoBlocked(store, task, [...main, ...noWorker], explain)),
-          ...(await whyPassed(store, task)),
+          ...(await whyStepsReplaced(store, task)),
           ...(await whyUnread(store, task)),
         ]
       : [await whyGone(store, clock, id, see)];
     const after = await readTask(store, id);
-    if (look < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
+    if (reads < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
     const state = task && currentState(task.spec, task.state).state;
     const view = task && viewOf(task);
     const [first, ...more] = reasons.map((each) => assessed(each, view, see)) as [
@@ -129,8 +129,8 @@ async function ownReasons(
   const seen = see(viewOf(task));
   const { state } = currentState(task.spec, task.state);
   const waits = state === "pending" || state === "scheduled";
-  const over = waits ? await whyOver(store, task) : [];
-  if (over.length > 0) return over;
+  const parentEnded = waits ? await whyParentEnded(store, task) : [];
+  if (parentEnded.length > 0) return parentEnded;
   switch (state) {
     case "pending":
       return whyWaiting(store, now, task);
@@ -148,7 +148,7 @@ async function ownReasons(
 }
 
 /** Why a step will not start: a task above it has ended. */
-async function whyOver(store: Store, { spec, state }: StoredTask): Promise<WhyReason[]> {
+async function whyParentEnded(store: Store, { spec, state }: StoredTask): Promise<WhyReason[]> {
   const above = stoppedBy(spec, state);
   const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
   const ended = above.find((_, index) => ends[index] !== undefined);
@@ -165,7 +165,10 @@ async function whyNoWorker(store: Store, task: StoredTask): Promise<readonly Why
 }
 
 /** Finished steps that the handler no longer asks for, because others have taken their places. */
-async function whyPassed(store: Store, { id, state }: StoredTask): Promise<readonly WhyReason[]> {
+async function whyStepsReplaced(
+  store: Store,
+  { id, state }: StoredTask,
+): Promise<readonly WhyReason[]> {
   if (!hasSteps(state)) return [];
   const { steps } = await readPassed(store, id);
   const renamed = Object.entries(steps).flatMap(([name, { instead }]) =>
@@ -179,7 +182,7 @@ async function whyPassed(store: Store, { id, state }: StoredTask): Promise<reado
 }
 
 /** How to record the result of interrupted work, if that has failed the task. */
-async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyReason[]> {
+async function whyOutcomeUnknown(store: Store, task: StoredTask): Promise<readonly WhyReason[]> {
   const { id, state } = task;
   if (state?.state !== "failed" || isUndoing(state) || !isOutcomeUnknown(state.error)) return [];
   // A step can be resolved only while its workflow has failed.
@@ -196,7 +199,7 @@ async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyR
     const root = task.spec.parent?.root ?? task.spec.parent?.id ?? id;
     return [because("outcome-unknown", text, retryPlan(root, { dangerous: true }))];
   }
-  if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyUnknown(store, child);
+  if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyOutcomeUnknown(store, child);
   const reason = advice(child.id, CHANGES.resolveStep(id, step.name, child.id));
   if (!task.spec.ending) return [reason];
   const check = "Steps were undone, so check the plan, then run the command without --dry-run";
