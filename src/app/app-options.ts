@@ -167,12 +167,8 @@ export function appPlanOf(options: AppOptions): AppPlan {
   requireDeclared(schedules);
   requireTaskName(name, "name");
   const registry = new Registry(requireTasks(options.tasks ?? []));
-  const payloadBytes = wholeBytes(
-    "payloadBytesMax",
-    options.payloadBytesMax ?? PAYLOAD_BYTES_DEFAULT,
-    1,
-    PAYLOAD_BYTES_MAX,
-  );
+  const payloadSize = options.payloadBytesMax ?? PAYLOAD_BYTES_DEFAULT;
+  const payloadBytes = wholeBytes("payloadBytesMax", payloadSize, 1, PAYLOAD_BYTES_MAX);
   const beat = beatOf(options.beat);
   const watched = options[WATCHED] === true;
   const middleware = middlewareOf(options);
@@ -189,15 +185,11 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
   const limited = [...registry.tasks, ...schedules.map(({ options }) => options)];
   if (limited.some(({ limit }) => hasBudget(limit))) layoutNeeds.push(BUDGET_LAYOUT);
+  const streamSize = options.streamBytesMax ?? STREAM_BYTES_DEFAULT;
   const plan: AppPlan = {
     ...runtime,
     payloadBytesMax: payloadLimitOf(payloadBytes, given, coder.encodes),
-    streamBytesMax: wholeBytes(
-      "streamBytesMax",
-      options.streamBytesMax ?? STREAM_BYTES_DEFAULT,
-      1,
-      STREAM_BYTES_MAX,
-    ),
+    streamBytesMax: wholeBytes("streamBytesMax", streamSize, 1, STREAM_BYTES_MAX),
     coder,
     alertTarget: alertTargetOf(options.alerts),
     alertsHaveMessages: options.alerts?.messages === true,

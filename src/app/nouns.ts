@@ -285,10 +285,8 @@ export class Tasks {
     const wanted = rootTestOf(options);
     const prefix = prefixOf(options.prefix);
     const after = await watchStart(this.#services.store, options.after);
-    yield* awaited(
-      watchTasks(this.#services.store, prefix, after, options.signal, wanted),
-      options.signal,
-    );
+    const { signal } = options;
+    yield* awaited(watchTasks(this.#services.store, prefix, after, signal, wanted), signal);
   }
 
   /** The log of a task, as far as it is kept. */
@@ -544,11 +542,8 @@ export class Workers {
     requireKnownKeys("list", options, ["at"]);
     const store = storeAsOf(this.#store, this.#clock, options.at);
     const revision = await currentRevision(store);
-    return {
-      items: await withSilence(store, await listWorkers(store)),
-      cursor: undefined,
-      revision,
-    };
+    const items = await withSilence(store, await listWorkers(store));
+    return { items, cursor: undefined, revision };
   }
 
   /**

@@ -63,25 +63,22 @@ export class TaskServices {
   readonly #stopListening: (() => void) | undefined;
 
   constructor(given: PlainStore, runtime: Runtime, bytesMax: BytesMax, options: ServiceOptions) {
+    const { clock } = runtime;
     const { registry = new Registry([]), middleware, begin, layout } = options;
-    this.writes = new OwnWrites(runtime.clock);
+    this.writes = new OwnWrites(clock);
     this.#epochs = given.epochs;
     this.#stopListening = given.epochs?.onLoss(({ next }) => this.writes.forget(next));
     const store = this.writes.through(given);
     const writer = this.writes.through(options.writer ?? given);
     this.store = store;
     this.writer = writer;
-    this.clock = runtime.clock;
+    this.clock = clock;
     this.payloadBytesMax = bytesMax;
-    this.nextSequence = createIdSource(runtime.clock, runtime.random);
+    this.nextSequence = createIdSource(clock, runtime.random);
     const { order = new RequestOrder() } = options;
     this.order = order;
-    this.producer = new Producer(writer, runtime, bytesMax, this.nextSequence, {
-      middleware,
-      begin,
-      order,
-      layout,
-    });
+    const producing = { middleware, begin, order, layout };
+    this.producer = new Producer(writer, runtime, bytesMax, this.nextSequence, producing);
     this.editor = new TaskEditor(
       writer,
       runtime,
@@ -93,23 +90,14 @@ export class TaskServices {
     );
     this.consumer = new Consumer(writer, runtime, bytesMax, layout);
     const { control = this.editor, workers = () => [] } = options;
-    const { coder = new Coder(undefined, runtime.clock) } = options.codec ?? {};
+    const { coder = new Coder(undefined, clock) } = options.codec ?? {};
     // Without a codec, both views are the same store.
     const stored = this.writes.through<Store>(options.codec?.stored ?? given);
     const waiters = new Waiters(stored, runtime, this.writes);
-    this.byName = new CallsByName(stored, runtime.clock, coder.encodes);
+    this.byName = new CallsByName(stored, clock, coder.encodes);
     const attendance = new Attendance(stored, runtime, () => this.#awaited(), workers);
     const streams = new StreamWatch(stored, runtime);
-    this.parts = {
-      store,
-      streams,
-      coder,
-      clock: runtime.clock,
-      control,
-      waiters,
-      attendance,
-      watched: [],
-    };
+    this.parts = { store, streams, coder, clock, control, waiters, attendance, watched: [] };
   }
 
   /** The ids of the tasks that this app is currently waiting for or watching. */

@@ -6,9 +6,6 @@ import { incidentCommand } from "./ended-advice.ts";
 import { readEnds } from "./ends.ts";
 import { type Incident, LATELY_MS } from "./finding.ts";
 
-/** Most ended tasks that are read of one index or queue. */
-const COUNTED_MAX = { oldest: 1_000, newest: 100 };
-
 /**
  * Says how many tasks of the incident are still failed or expired, and what to do about them.
  * Returns `undefined` if tasks still fail that way: the finding is then gone only because its error
@@ -20,7 +17,7 @@ export async function readAftermath(
   incident: Incident,
 ): Promise<{ readonly message: string; readonly advice: string } | undefined> {
   const { name, reason, error, state = "failed", since } = incident.filter;
-  const ends = await readEnds(store, { from: Date.parse(since), now }, COUNTED_MAX);
+  const ends = await readEnds(store, { from: Date.parse(since), now });
   const own = ends.filter(
     (end) =>
       end.name === name &&

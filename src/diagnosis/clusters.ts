@@ -144,11 +144,8 @@ function factsOf(
 ): FindingFacts {
   const { kind, subject, rows } = cluster;
   const location = `${kind} ${subject}`;
-  const explains = [cluster, ...alike].map((each) => [
-    "failing",
-    location,
-    `type ${each.rows[0]?.name}`,
-  ]);
+  const types = [cluster, ...alike].map((each) => each.rows[0]?.name);
+  const explains = types.map((name) => ["failing", location, `type ${name}`]);
   const error = task && failureIn(task, cluster);
   if (error && codesOf(error).length > 0) explains.push([location, errorTrait(error)]);
   if (kind === "release")

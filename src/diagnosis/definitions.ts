@@ -63,12 +63,8 @@ async function checkSchedule(subject: Subject): Promise<Finding[]> {
   const { declared, byOperator } = await readDeclared(store, name);
   if (declared) return differences(`schedule ${name}`, declared, subject);
   if (!byOperator) return [];
-  return judgeDeclarers(
-    `schedule ${name}`,
-    subject,
-    (declarer) => !declarer,
-    () => byOperator,
-  );
+  const agrees: Agrees = (declarer) => !declarer;
+  return judgeDeclarers(`schedule ${name}`, subject, agrees, () => byOperator);
 }
 
 async function checkLimit(subject: Subject): Promise<Finding[]> {

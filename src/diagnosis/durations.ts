@@ -108,16 +108,13 @@ async function lateFinding(
   };
   const usual = reason.remedy ? reason : (`etask tasks why ${id}` as const);
   const advised = withRemedy(reason, cancel?.remedy ?? usual);
+  const advice = advise(isSilent ? "Check its worker:" : rule.advice, all ?? advised);
   const explains = code === "running" ? own.map((each) => [`stalled behind ${each.task.id}`]) : [];
   // A wait for a signal or a snooze does not end when other tasks of its type move again.
   const traits = code === "late" || code === "running" ? locationTraits(viewOf(task)) : [];
   return [
     {
-      ...warning(
-        rule.code,
-        statement,
-        advise(isSilent ? "Check its worker:" : rule.advice, all ?? advised),
-      ),
+      ...warning(rule.code, statement, advice),
       key: `${rule.code} ${spec.name}`,
       since: new Date(since),
       task: id,

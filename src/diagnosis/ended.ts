@@ -14,8 +14,6 @@ import { LATELY_MS, type Scene } from "./finding.ts";
 import { sampleOf } from "./group-facts.ts";
 import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
-/** Most ended tasks that are read of one index or queue. */
-const ENDED_MAX = { oldest: 1_000, newest: 100 };
 /** Most failed steps of one group whose retries are examined. */
 const STEPS_MAX = 4;
 
@@ -23,7 +21,7 @@ const STEPS_MAX = 4;
 export async function ended(scene: Scene): Promise<Group[]> {
   const { store, now } = scene;
   const from = now - LATELY_MS;
-  const ends = (await readEnds(store, { from, now }, ENDED_MAX)).sort((a, b) => a.at - b.at);
+  const ends = (await readEnds(store, { from, now })).sort((a, b) => a.at - b.at);
   const alike = [...groupBy(ends, ({ name }) => name).values()]
     .flatMap(groupsOfType)
     .sort((a, b) => b.items.length - a.items.length)
@@ -72,12 +70,8 @@ async function groupOf(
   const counts = { count: items.length, atLeast: items.some(({ more }) => more) };
   const about = { names: [name], subject: subject ?? `${name} others`, first, failing };
   const group = { ...counts, ...about, since: new Date(oldest.at) };
-  const found = await withReason(
-    scene,
-    "failures",
-    group,
-    because(code, "It has been removed since"),
-  );
+  const ifRemoved = because(code, "It has been removed since");
+  const found = await withReason(scene, "failures", group, ifRemoved);
   const since = new Date(beganAt).toISOString();
   const filter = subject === undefined ? { name, since } : await selectionOf(scene, newest, since);
   const isMixed = subject === undefined || selectsRoutine(filter, newest);

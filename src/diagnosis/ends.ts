@@ -24,6 +24,8 @@ import { isRoutineEntry, readAlerting } from "./routine-failures.ts";
 
 /** Most queues with failed tasks that are examined. */
 const QUEUES_MAX = 200;
+/** Most ended tasks that are read of one index or queue, by default. */
+const ENDS_MAX = { oldest: 1_000, newest: 100 };
 /** How far back the beginning of an incident is sought, and the ends that each step reads. */
 const BACK_MS_MAX = 256 * LATELY_MS;
 const BACK_PAGE = { full: 100, small: 20 };
@@ -66,7 +68,7 @@ type Index = (from: number) => KeyRange;
 export async function readEnds(
   store: Store,
   period: Period,
-  most: { readonly oldest: number; readonly newest: number },
+  most: { readonly oldest: number; readonly newest: number } = ENDS_MAX,
 ): Promise<End[]> {
   const firsts = await firstOfEach(new PageReader(store), failedRange(), QUEUES_MAX);
   const failed = firsts.flatMap(({ key }): Index[] => {
@@ -75,11 +77,8 @@ export async function readEnds(
   });
   let isBesideRoutine = false;
   const ends = await mapConcurrent([indexOf(undefined), ...failed], async (index) => {
-    const { entries, more, hasRoutine } = await readAlerting(
-      store,
-      index(period.from),
-      most.oldest,
-    );
+    const range = index(period.from);
+    const { entries, more, hasRoutine } = await readAlerting(store, range, most.oldest);
     isBesideRoutine ||= hasRoutine;
     const newest = more ? await readNewest(store, index, period, most.newest) : [];
     const later = newest.filter(({ key }) => key > (entries.at(-1)?.key ?? ""));

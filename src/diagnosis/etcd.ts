@@ -10,6 +10,8 @@ import { mebibytes, OTHERS_ADVICE, takenByOthers } from "./space.ts";
 
 const QUOTA_SHARE = 0.75;
 const WORTH_DEFRAGMENTING_BYTES = 256 * 1024 ** 2;
+const RESTORE_MEMBER =
+  "Restore this member. The cluster works as long as a majority of its members are up.";
 
 /**
  * Asks every member of the cluster about itself, even without a majority. If none answers, the
@@ -41,21 +43,13 @@ export async function judgeServers(
 export function otherFinding({ id, name, urls, why, connected }: EtcdSilentMember): Finding {
   if (name === "" && urls.length === 0) {
     const advice = `Start it, or remove it: \`etcdctl member remove ${id}\`.`;
-    return warning(
-      "etcd-member-down",
-      about(id, `the member ${id} was added but has never started`),
-      advice,
-    );
+    const headline = `the member ${id} was added but has never started`;
+    return warning("etcd-member-down", about(id, headline), advice);
   }
   const who = `the member ${name || id} (${firstFew(urls, 3)})`;
   if (connected === false) {
-    const advice =
-      "Restore this member. The cluster works as long as a majority of its members are up.";
-    return warning(
-      "etcd-member-down",
-      about(id, `${who} is not connected to the other members`),
-      advice,
-    );
+    const headline = `${who} is not connected to the other members`;
+    return warning("etcd-member-down", about(id, headline), RESTORE_MEMBER);
   }
   const seen = connected ? "is connected to the other members" : "is in the member list";
   return ok("etcd", `${who} ${seen}; its status is unknown because its address ${why}`);
@@ -73,15 +67,11 @@ export function etcdFindings(servers: readonly EtcdEndpointStatus[], ownBytes?: 
 
 function silentFinding({ endpoint, error, denied }: Silent): Finding {
   if (denied === true) {
-    return ok(
-      "etcd",
-      `${endpoint} responds, but reports its status only to users with the root role`,
-    );
+    const note = `${endpoint} responds, but reports its status only to users with the root role`;
+    return ok("etcd", note);
   }
-  const advice =
-    "Restore this member. The cluster works as long as a majority of its members are up.";
   const statement = about(endpoint, `${endpoint} does not respond: ${error}`);
-  return { ...warning("etcd-member-down", statement, advice), key: `silent ${endpoint}` };
+  return { ...warning("etcd-member-down", statement, RESTORE_MEMBER), key: `silent ${endpoint}` };
 }
 
 type Silent = Extract<EtcdEndpointStatus, { readonly error: string }>;

@@ -143,11 +143,6 @@ export function adviceOf({ advice = "", command = "" }: Finding): string {
   return advice.includes(command) ? advice : `${advice} Run: ${command}`.trimStart();
 }
 
-/** Advice of either form as fields. */
-export function adviceFields(advice: Advice): AdviceFields {
-  return typeof advice === "string" ? { advice, hint: advice } : advice;
-}
-
 /** The finding of a check that has passed. */
 export function ok(check: string, message: string): Finding {
   return { level: "ok", check, message };
@@ -178,7 +173,8 @@ export function problem(
   };
   const severity = findingSeverity(kind.level, kind.code, statement.subject);
   const message = statementText(statement);
-  return { ...kind, severity, message, ...statement, ...adviceFields(advice) };
+  const fields = typeof advice === "string" ? { advice, hint: advice } : advice;
+  return { ...kind, severity, message, ...statement, ...fields };
 }
 
 /**

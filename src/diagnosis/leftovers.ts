@@ -15,8 +15,6 @@ import { readRetryingOf } from "./retries.ts";
 import { type IndexedRetry, type RetrySample, surveyIndex } from "./retry-index.ts";
 import { checkRetries } from "./tasks.ts";
 
-/** Most ended tasks that are read of one index or queue. */
-const COUNTED_MAX = { oldest: 1_000, newest: 100 };
 /** Most task types that are named. */
 export const TYPES_MAX = 5;
 /** The checks whose problems keep tasks waiting in a queue. */
@@ -107,7 +105,7 @@ export class LeftoverSearch {
 
   async #ended({ types, since }: Affected): Promise<Leftover[]> {
     const { store, now } = this.#scene;
-    const ends = await readEnds(store, { from: Date.parse(since), now }, COUNTED_MAX);
+    const ends = await readEnds(store, { from: Date.parse(since), now });
     return (["failed", "expired"] as const).flatMap((kind) => {
       const ofKind = ends.filter(({ code }) => code === kind);
       const entries = ofKind.filter(({ name }) => types?.includes(name) ?? true);

@@ -26,11 +26,8 @@ export async function checkNodes(
   const hasExpired = ({ name, unreachable = "" }: NodeView) =>
     (agents.get(name)?.certifiedUntil ?? now) < now || isExpiredCertificate(unreachable);
   const isUnreachable = (node: NodeView) => node.unreachable && !hasExpired(node);
-  const namesOf = (fits: (node: NodeView) => unknown) =>
-    firstFew(
-      nodes.filter(fits).map(({ name }) => name),
-      5,
-    );
+  const named = (fits: (node: NodeView) => unknown) => nodes.filter(fits).map(({ name }) => name);
+  const namesOf = (fits: (node: NodeView) => unknown) => firstFew(named(fits), 5);
   const firstUnreachable = nodes.find(isUnreachable);
   const live = nodes.filter(({ state }) => state !== "off");
   const findings: Finding[] = [];
@@ -64,7 +61,6 @@ export async function checkNodes(
     nodes.some(fits) ? `; ${word}: ${namesOf(fits)}` : "";
   const isOffline = (node: NodeView) => node.state === "off" && isNodeDown(node);
   const off = list("rebooting", isRebooting) + list("offline", isOffline);
-  const named = (fits: (node: NodeView) => unknown) => nodes.filter(fits).map(({ name }) => name);
   const explains: Record<string, string[][]> = {
     "certificate-expired": nodesAway(named(hasExpired)),
     "agents-unreachable": nodesAway(named(isUnreachable)),

@@ -101,13 +101,8 @@ export function postgresProblems(report: PostgresState): Finding[] {
     const message =
       `a transaction of ${user} (process ${pid}${application && `, ${application}`}) has been open ` +
       `for ${age}: until it ends, nothing is vacuumed and the tables grow`;
-    found.push(
-      warning(
-        "postgres-long-transaction",
-        message,
-        `End it. To roll back its work instead, run: SELECT pg_terminate_backend(${pid})`,
-      ),
-    );
+    const advice = `End it. To roll back its work instead, run: SELECT pg_terminate_backend(${pid})`;
+    found.push(warning("postgres-long-transaction", message, advice));
   }
   return found.map((each) => ({ key: `${each.code}`, ...each }));
 }
@@ -136,13 +131,8 @@ function blockerFindings({ lockedBy, waitsForReplica, readOnly }: PostgresState)
   }
   if (waitsForReplica) {
     const message = "the synchronous replica does not answer: no write is confirmed";
-    found.push(
-      error(
-        "postgres-replica-silent",
-        message,
-        "Start the replica that synchronous_standby_names names.",
-      ),
-    );
+    const advice = "Start the replica that synchronous_standby_names names.";
+    found.push(error("postgres-replica-silent", message, advice));
   }
   return found;
 }

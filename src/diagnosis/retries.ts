@@ -88,10 +88,8 @@ export async function readRetrying(
     rows.flatMap(({ tasks }) => tasks).slice(0, 1),
   );
   const lists = [...ofEachType(store, paused.entries), ...ofEachType(store, survey.entries)];
-  const ids = interleave(spreadOver([...lists, ...examples], most, sampleIteration(store))).slice(
-    0,
-    most,
-  );
+  const chosen = spreadOver([...lists, ...examples], most, sampleIteration(store));
+  const ids = interleave(chosen).slice(0, most);
   const followed = followedTasks(store).filter(({ id }) => !ids.includes(id));
   const others = [...followed, ...(await readExisting(store, ids))];
   const sampled = new Set([...ids, ...followed.map(({ id }) => id)]);

@@ -33,11 +33,8 @@ export async function probeStore(
     `reachable; a conditional write takes ${writeMs.toFixed(1)} ms, a read ` +
     `${median(reads).toFixed(1)} ms (medians of ${ROUNDS})`;
   if (writeMs <= SLOW_MS) return ok("store", text);
-  return warning(
-    "store-slow",
-    text,
-    "Slow writes delay tasks. Check the store's disks and network.",
-  );
+  const advice = "Slow writes delay tasks. Check the store's disks and network.";
+  return warning("store-slow", text, advice);
 }
 
 async function timed(clock: Clock, action: () => Promise<unknown>): Promise<number> {

@@ -255,13 +255,8 @@ async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<G
   if (!left[0]) return [];
   const isError = workers.every(({ concurrency }) => concurrency === 0);
   const counts = { count: left.length, atLeast: !running.complete };
-  return withReason(scene, "running", {
-    ...counts,
-    names: [],
-    subject: "",
-    first: left[0].id,
-    isError,
-  });
+  const group = { ...counts, names: [], subject: "", first: left[0].id, isError };
+  return withReason(scene, "running", group);
 }
 
 /** Tasks that run again after an error. */

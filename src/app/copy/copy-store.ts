@@ -7,8 +7,8 @@
  * 1. **Mark** the source, which closes it. Then claim the target, which closes that.
  * 2. **Wait** until running producers have noticed the marker.
  * 3. **Copy** page by page, in place of what an earlier run has left.
- * 4. **Verify** each page. Then write the marker again: if that is the first revision since the copy
- *    began, the source is unchanged, and nobody has lifted the marker.
+ * 4. **Verify** each page. Then write the marker again: if that is the first revision since the
+ *    copy began, the source is unchanged, and nobody has lifted the marker.
  * 5. **Open** the target.
  *
  * A run may die anywhere. The next one finds the copy's id in the marker and in the target, and

@@ -77,13 +77,8 @@ export async function refusedWithTag(store: Store, tag: string): Promise<TaggedR
       if (!isId(id) || !Array.isArray(tags) || !tags.includes(tag)) continue;
       const task = await readOutline(store, id);
       const own = task?.spec.tags?.includes(tag) ? task : undefined;
-      found.push({
-        entry: { ...entry, value: NO_VALUE },
-        id,
-        task: own,
-        isChange: false,
-        byUndo: byUndo === 1,
-      });
+      const keyOnly = { ...entry, value: NO_VALUE };
+      found.push({ entry: keyOnly, id, task: own, isChange: false, byUndo: byUndo === 1 });
     }
   }
   return found;

@@ -123,11 +123,8 @@ class Erasure {
     if (!dryRun) await this.#removeRequests();
     this.#startRevision = await currentRevision(this.#store);
     let end: number | undefined;
-    for (
-      let ms = POLL_MS_FIRST;
-      !dryRun && (await this.#pass().finally(() => this.#blankResults()));
-      ms *= 2
-    ) {
+    const pass = () => this.#pass().finally(() => this.#blankResults());
+    for (let ms = POLL_MS_FIRST; !dryRun && (await pass()); ms *= 2) {
       const now = this.#clock.monotonic();
       end ??= now + timeoutMs;
       if (now >= end) break;
@@ -176,16 +173,10 @@ class Erasure {
       if ((await deleteRequest(this.#store, entry)) && !task) ids.add(id);
     };
     // Without its task, a signal would be refused, and kept as a failed task that lacks the tag.
-    await mapConcurrent(
-      wanted.filter(({ isChange }) => isChange),
-      remove,
-      PAGE,
-    );
-    await mapConcurrent(
-      wanted.filter(({ isChange }) => !isChange),
-      remove,
-      PAGE,
-    );
+    const changes = wanted.filter(({ isChange }) => isChange);
+    const enqueues = wanted.filter(({ isChange }) => !isChange);
+    await mapConcurrent(changes, remove, PAGE);
+    await mapConcurrent(enqueues, remove, PAGE);
     this.#report.removed += ids.size;
   }
 

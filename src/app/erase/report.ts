@@ -120,10 +120,6 @@ export function leftItem(
   reason: LeftReason,
   [words, command]: LeftAdvice = ADVICE[reason](id),
 ): LeftItem {
-  return {
-    kind,
-    id,
-    reason,
-    ...(command ? { text: `${words} ${command}`, command } : { text: words }),
-  };
+  const advice = command ? { text: `${words} ${command}`, command } : { text: words };
+  return { kind, id, reason, ...advice };
 }

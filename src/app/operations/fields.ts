@@ -219,16 +219,12 @@ export const RHYTHM: InputFields = {
       missing: textField(
         "policy",
         "how to handle times skipped by daylight saving (default: shift)",
-        {
-          choices: ["shift", "skip"],
-        },
+        { choices: ["shift", "skip"] },
       ),
       repeated: textField(
         "policy",
         "how to handle times repeated by daylight saving (default: first)",
-        {
-          choices: ["first", "both"],
-        },
+        { choices: ["first", "both"] },
       ),
     },
   }),

@@ -95,9 +95,7 @@ const SCHEDULE_POLICIES = {
   catchUp: field(
     "duration",
     "missed runs to catch up: none, last, or all within a duration (default: last)",
-    {
-      label: "which",
-    },
+    { label: "which" },
   ),
 };
 const AGENT = { name: textField("name", "agent name") };
@@ -288,11 +286,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       { id, signal, value, signalId, ...author }: Given<"id" | "signal" | "value" | "signalId">,
     ) => {
       const once = signalId === undefined ? {} : { id: signalId };
-      return {
-        id,
-        signal,
-        revision: await tasks.signal(id, signal, value, { ...author, ...once }),
-      };
+      const revision = await tasks.signal(id, signal, value, { ...author, ...once });
+      return { id, signal, revision };
     },
   }),
   "tasks.ask": operation({
@@ -307,12 +302,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       { id, signal, value, signalId, ...rest }: Given<keyof typeof SIGNAL | keyof typeof SENT>,
       caller,
     ) => {
-      const options = {
-        ...rest,
-        id: signalId,
-        timeout: pollMs(rest as PollOptions),
-        signal: caller.signal,
-      };
+      const timeout = pollMs(rest as PollOptions);
+      const options = { ...rest, id: signalId, timeout, signal: caller.signal };
       return { id, signal, answer: await tasks.ask(id, signal, value, options as AskOptions) };
     },
     redact: false,
@@ -673,10 +664,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
         throw new InvalidOptionsError("Pass either a schedule name or one of cron, every or at.");
       }
       const runs = await schedules.preview(name ?? rhythm, count);
-      return {
-        runs,
-        timeZone: (name === undefined ? rhythm : await schedules.get(name))?.timeZone,
-      };
+      const previewed = name === undefined ? rhythm : await schedules.get(name);
+      return { runs, timeZone: previewed?.timeZone };
     },
   }),
   "schedules.pause": operation({

@@ -116,11 +116,8 @@ async function* pagesOf(app: HandlerApp, selection: Selection): AsyncGenerator<r
 
 function unfinishedOf(filter: TaskFilter, now: number): Selection {
   // Only a task that has failed has a reason.
-  requireKnownKeys(
-    "filter",
-    filter,
-    FILTERS.filter((name) => name !== "reason"),
-  );
+  const allowed = FILTERS.filter((name) => name !== "reason");
+  requireKnownKeys("filter", filter, allowed);
   const selection = selectionOf(filter, now);
   const final = selection.states?.find(isFinal);
   if (final === undefined) return selection;

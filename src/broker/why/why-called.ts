@@ -52,12 +52,8 @@ export async function whyCalled(
   if (!running) return whyAtAgent(store, now, only, seen);
   const name = seen.waitsFor === undefined ? "its agent" : `agent ${only}`;
   const own = running.filter(({ id }) => id === seen.id);
-  return whyBusy(
-    `It is waiting for an earlier call to end on ${name}`,
-    own,
-    atAgent("get", only, seen),
-    now,
-  );
+  const text = `It is waiting for an earlier call to end on ${name}`;
+  return whyBusy(text, own, atAgent("get", only, seen), now);
 }
 
 /** The words for the states of nodes, in the order in which a task can expect to get one. */
@@ -90,14 +86,9 @@ async function whyByLabels(
     listLiveAgents(store),
   ]);
   const states = Object.keys(STATE_WORDS);
+  const recordOf = (view: NodeView) => live.get(view.name) ?? known.get(view.name) ?? view;
   const nodes = views
-    .filter((view) =>
-      selects(
-        { labels, method, except },
-        view.name,
-        live.get(view.name) ?? known.get(view.name) ?? view,
-      ),
-    )
+    .filter((view) => selects({ labels, method, except }, view.name, recordOf(view)))
     .sort((a, b) => states.indexOf(a.state) - states.indexOf(b.state));
   const hasLabels = Object.keys(labels).length > 0;
   const these = seen.waitsFor === undefined ? "its labels" : `the labels ${labelsText(labels)}`;

@@ -36,10 +36,8 @@ export async function whyGone(
     expireAt <= clock.now()
       ? "when its retention expired"
       : "manually, or to make room for other tasks";
-  return because(
-    "removed",
-    `${whyEnded(clock.now(), task, see(viewOf(task))).text}. It was removed ${how}`,
-  );
+  const ended = whyEnded(clock.now(), task, see(viewOf(task)));
+  return because("removed", `${ended.text}. It was removed ${how}`);
 }
 
 /** The records of a task just before it was last removed. */

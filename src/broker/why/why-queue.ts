@@ -198,10 +198,8 @@ interface Sample {
 /** Groups waiting tasks by the limit that keeps them; the others by their name. */
 async function groupsIn(store: Store, now: number, sample: Sample): Promise<Group[]> {
   const { seen, isComplete } = sample;
-  const cache = await readPermitCache(
-    store,
-    seen.flatMap(({ limits }) => limits),
-  );
+  const allLimits = seen.flatMap(({ limits }) => limits);
+  const cache = await readPermitCache(store, allLimits);
   const tasks = seen.map((task) => {
     const lacking = task.limits.filter((limit) => cache.obstacle([limit], now));
     const over = lacking.find((limit) => cache.isOverBudget(limit));
@@ -212,10 +210,8 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
       (over && "over") ?? (paused && "paused") ?? (full ? "limit" : "free");
     return { ...task, limit: (over ?? paused ?? full)?.name, sort };
   });
-  const free = await readWaiting(
-    store,
-    tasks.filter(({ limit }) => limit === undefined),
-  );
+  const unlimited = tasks.filter(({ limit }) => limit === undefined);
+  const free = await readWaiting(store, unlimited);
   const kept = tasks.filter(({ limit }) => limit !== undefined);
   const alike = groupBy(
     [...free, ...kept],

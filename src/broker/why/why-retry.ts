@@ -43,10 +43,8 @@ export function withRetryAdvice(
     const advice = await adviceFor(store, now, task, reason);
     if (!advice) return reason;
     const explained = withDetails(reason, advice.sentences, usage ? advice.usage : undefined);
-    return withRemedy(
-      { ...explained, ...(advice.needsCheck && { [NEEDS_CHECK]: true }) },
-      advice.remedy,
-    );
+    const flag = advice.needsCheck && { [NEEDS_CHECK]: true as const };
+    return withRemedy({ ...explained, ...flag }, advice.remedy);
   });
   return Promise.all(checked);
 }

@@ -91,11 +91,8 @@ export async function whySteps(
   const [first] = on;
   const task = first === undefined ? undefined : await readTask(store, first);
   const isNext = next.some(({ spec }) => spec.id === first);
-  const stepState = task
-    ? currentState(task.spec, task.state).state
-    : isNext
-      ? "not started yet"
-      : "gone";
+  const ifMissing = isNext ? "not started yet" : "gone";
+  const stepState = task ? currentState(task.spec, task.state).state : ifMissing;
   const signal = signals.find((name) => !isCallbackSignal(name));
   const wakes = [
     ...(first === undefined ? [] : [`the end of ${first}, which is ${stepState}`]),

@@ -61,10 +61,8 @@ export async function findWhy(
   const remedy = isServed ? "etask doctor" : template("etask worker --app FILE");
   const request = because("requested", text, remedy);
   if (why.state === undefined) return { ...why, reasons: [request] };
-  return {
-    ...why,
-    reasons: isFinal(why.state) ? [request, ...why.reasons] : [...why.reasons, request],
-  };
+  if (isFinal(why.state)) return { ...why, reasons: [request, ...why.reasons] };
+  return { ...why, reasons: [...why.reasons, request] };
 }
 
 /** Explains the state of a task. `see` redacts the task before any text is made from it. */
@@ -100,11 +98,8 @@ export async function whyOf(
     if (reads < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
     const state = task && currentState(task.spec, task.state).state;
     const view = task && viewOf(task);
-    const [first, ...more] = reasons.map((each) => assessed(each, view, see)) as [
-      WhyReason,
-      ...WhyReason[],
-    ];
-    return { id, state, reasons: [first, ...more], revision: task?.revision ?? 0 };
+    const all = reasons.map((each) => assessed(each, view, see)) as [WhyReason, ...WhyReason[]];
+    return { id, state, reasons: all, revision: task?.revision ?? 0 };
   }
 }
 
