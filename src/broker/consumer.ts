@@ -82,7 +82,7 @@ export interface TakenTask {
   succeed(result?: unknown): Promise<void>;
   /** Ends the task as failed. @throws AttemptStaleError (`ATTEMPT_STALE`) */
   fail(error: unknown): Promise<void>;
-  /** Returns the task to its old place; the attempt does not count. @throws AttemptStaleError */
+  /** Returns the task to its old position; the attempt does not count. @throws AttemptStaleError */
   release(): Promise<void>;
 }
 

@@ -111,7 +111,7 @@ export class Producer {
    * Enqueues a task; resolves when it is durable. `wait` bounds how long that may take.
    *
    * @throws NotJsonError, PayloadTooLargeError before anything is written.
-   * @throws StoreNearlyFullError (`STORE_NEARLY_FULL`) when the store has no room for new tasks.
+   * @throws StoreNearlyFullError (`STORE_NEARLY_FULL`) when the store has no space for new tasks.
    * @throws IdTakenError (`ID_TAKEN`) when its id belongs to a task of another name.
    * @throws StoreError when the task was not accepted, or the answer was lost; enqueuing it again
    *   with its `id` is safe.

@@ -155,7 +155,7 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 
-/** A large tree stays for a later sweep, so that the smaller ones behind it can make room. */
+/** A large tree stays for a later sweep, so that the smaller ones behind it can free space. */
 function stayIfFull(error: unknown): null {
   if (isEtaskError(error) && error.code === "STORE_FULL") return null;
   throw error;

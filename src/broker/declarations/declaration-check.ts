@@ -37,7 +37,7 @@ export interface Comparison extends OwnDefinition {
   readonly byOperator?: Difference | undefined;
   /** Stores the code's definition, unless the record's history is no longer `judged`. */
   restore(judged: DeclaredHistory): Promise<void>;
-  /** Marks the stored definition as run, likewise. Absent: nothing depends on the mark. */
+  /** Marks the stored definition as run, likewise. Absent: nothing depends on that flag. */
   readonly markRun?: ((judged: DeclaredHistory) => Promise<void>) | undefined;
   /** Publishes that code and store differ. Absent: that is not reported. */
   report?(text: DifferenceText): void;

@@ -10,8 +10,8 @@
  * 4. Until a worker or Beat has run with the stored definition, an earlier one does not return
  *    through a process that was running when a never-seen definition arrived. That is a deploy
  *    which has reached the producers, but not yet the workers. Once one has run with it and all of
- *    them are gone, the rollout has failed. A process sets the mark `ran` only after it has
- *    published what it declares, so whoever reads the mark also finds that process while it lives.
+ *    them are gone, the rollout has failed. A process sets the flag `ran` only after it has
+ *    published what it declares, so whoever reads the flag also finds that process while it lives.
  *
  * No clock takes part. Every write is a compare-and-swap of the record. A definition that returns
  * by mistake, as through an old worker that is alone for a moment, is replaced under rule 3 again.
@@ -101,7 +101,7 @@ export function isSameHistory(one: DeclaredHistory, other: DeclaredHistory | und
   return seenBy(one).join() === seenBy(other).join();
 }
 
-/** The history with these marks set (1) or removed (0); `undefined` if that changes nothing. */
+/** The history with these flags set (1) or removed (0); `undefined` if that changes nothing. */
 export function withFlags<History extends DeclaredHistory>(
   stored: History,
   flags: DefinitionFlags,

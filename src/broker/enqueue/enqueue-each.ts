@@ -2,8 +2,8 @@
  * Enqueues tasks from an async iterator of any length.
  *
  * While one batch is being written, the next one is collected. So a fast source is sent in full
- * batches, and a slow one without delay. Only a bounded number of tasks is buffered; until there is
- * room, the source is not asked for more. If the process dies, tasks written by then stay.
+ * batches, and a slow one without delay. Only a bounded number of tasks is buffered; while the
+ * buffer is full, the source is not read. If the process dies, tasks written by then stay.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { givenUp } from "../../store/bounded-store.ts";

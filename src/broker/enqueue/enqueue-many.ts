@@ -48,7 +48,7 @@ interface EnqueueManyDeps {
 }
 
 /**
- * The sequence of each request, which determines its id and its place in the queue. Those of the
+ * The sequence of each request, which determines its id and its position in the queue. Those of the
  * first batch are generated at once, and the others when they are needed.
  */
 export function listSequences(

@@ -60,7 +60,7 @@ export interface EnqueueReceipt {
  * Creates a task: its spec, its entry in the ready or due index, the entries for its deadlines and
  * tags, and its claim.
  *
- * It applies if no task has this id, the store has room, and no task holds the claim; `claimSeen`
+ * It applies if no task has this id, the store has space, and no task holds the claim; `claimSeen`
  * is the revision of an obsolete entry to replace. Most tasks need two writes. The spec is a
  * witness, because it contains the task's sequence, which is unique to this call.
  */

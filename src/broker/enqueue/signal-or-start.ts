@@ -214,7 +214,7 @@ function startRecord(spec: SpecRecord, at: number): StartRecord {
   };
 }
 
-/** Room in a commit for what is added to its part later. */
+/** Space in a commit for what is added to its part later. */
 const EXTRAS_BYTES = 110_720;
 
 function requireFits(id: string, part: Part, { commitBytesMax }: AllLimits): void {

@@ -40,7 +40,7 @@ export class BudgetCache {
     else this.#known.delete(semaphore);
   }
 
-  /** Forgets the record of one pool, or all records; reservations stay. */
+  /** Forgets the record of one budget, or all records; reservations stay. */
   clear(semaphore?: string): void {
     if (semaphore === undefined) this.#known.clear();
     else this.#known.delete(semaphore);
@@ -64,7 +64,7 @@ export class BudgetCache {
     return budget;
   }
 
-  /** Adds to the reserved cost of a pool; a negative cost ends a reservation. */
+  /** Adds to the reserved cost of a budget; a negative cost ends a reservation. */
   reserve(semaphore: string, cost: number): void {
     const sum = (this.#reserved.get(semaphore) ?? 0) + cost;
     if (sum > 0) this.#reserved.set(semaphore, sum);

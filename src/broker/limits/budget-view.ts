@@ -39,7 +39,7 @@ export async function readBudgets(
   return { byKey, used, usedExact: !more };
 }
 
-/** The times at which these budgets next get more room. */
+/** The times at which these budgets next get more capacity. */
 export function capacityTimes({ byKey }: BudgetsSeen): number[] {
   return [...byKey.values()].flatMap(({ record: { slices, perMs, next } }) => [
     ...slices.slice(0, 1).map(([, last]) => last + perMs),

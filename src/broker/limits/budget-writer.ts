@@ -35,7 +35,7 @@ export interface BudgetWriterDeps {
   readonly giveUp: AbortSignal;
 }
 
-/** Writes the budgets of a book, and keeps the book up to date with what it finds. */
+/** Writes the budgets of a cache, and keeps the cache up to date with what it finds. */
 export class BudgetWriter {
   readonly cache: BudgetCache;
   readonly #deps: BudgetWriterDeps;

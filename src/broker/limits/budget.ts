@@ -7,8 +7,8 @@
  * - Starts within a hundredth of the period share a slice, which counts as long as the last one.
  *   This bounds the record, and leaves at most 1% of the budget unused.
  * - A task frees only the shares that it has added.
- * - The task that has waited longest for room is `next`. Tasks of other lines must leave its cost
- *   unused, whatever their queue and worker.
+ * - The task that has waited longest for capacity is `next`. Tasks of other subqueues must leave
+ *   its cost unused, whatever their queue and worker.
  */
 import { isFromAhead } from "../../base/time/clock.ts";
 import type { Rate } from "../../base/time/rate.ts";
@@ -53,12 +53,12 @@ export class Budget {
     return this.#slices.reduce((sum, [, , cost]) => sum + cost, 0);
   }
 
-  /** The task for which room is kept. */
+  /** The task for which capacity is kept. */
   get next(): NextRecord | undefined {
     return this.#next;
   }
 
-  /** The task for which `waiter` must leave room. */
+  /** The task for which `waiter` must leave capacity. */
   ahead({ id, line, rank }: Waiter): NextRecord | undefined {
     const next = this.#next;
     return next && next.id !== id && next.line !== line && next.rank <= rank ? next : undefined;
@@ -92,7 +92,7 @@ export class Budget {
     this.#next = { ...next, until: Math.min(next.until, this.#fitsAt(next.cost) + this.#graceMs) };
   }
 
-  /** Keeps room for a task that can start at `at`, unless another one is ahead of it. */
+  /** Keeps capacity for a task that can start at `at`, unless another one is ahead of it. */
   keepFor(waiter: Waiter, cost: number, at: number): void {
     const from = Math.min(at, this.now + this.rate.perMs);
     const next = this.#next;
@@ -101,7 +101,7 @@ export class Budget {
     this.#next = { ...waiter, cost, until: from + this.#graceMs };
   }
 
-  /** Keeps no more room for a task. */
+  /** Keeps no more capacity for a task. */
   forget(id: string): void {
     if (this.#next?.id === id) this.#next = undefined;
   }

@@ -5,8 +5,8 @@
  * declares one that the record has never seen, or changes what the limit counts.
  *
  * Tasks that were enqueued with an earlier kind follow the stored one as far as possible
- * (`PermitCache.inForce`). All take their permits from one pool, so there are never more than the
- * higher number.
+ * (`PermitCache.inForce`). All take their permits from one semaphore, so there are never more than
+ * the higher number.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -112,7 +112,7 @@ function obstacleIn({ declared }: LimitSettings, limit: DeclaredLimit, isNewest:
   return declared && !isNewest ? obstacleAtOpening({ hash: hashOf(limit) }, declared) : undefined;
 }
 
-/** Changes the marks of the stored definition, unless its history is no longer `judged`. */
+/** Changes the flags of the stored definition, unless its history is no longer `judged`. */
 async function markLimit(
   store: Store,
   { name }: DeclaredLimit,

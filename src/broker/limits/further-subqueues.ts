@@ -1,6 +1,6 @@
 /**
- * Finds the lines that a sample of the first ones misses. Pauses and permits name their keys, so
- * the lines behind them are read directly, however many others there are.
+ * Finds the subqueues that a sample of the first ones misses. Pauses and permits name their keys,
+ * so the subqueues behind them are read directly, however many others there are.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { spreadOver } from "../../base/collections/fair-share.ts";
@@ -25,16 +25,16 @@ import { pauseOf } from "./pauses.ts";
 import type { LimitedSubqueue } from "./subqueue-limits.ts";
 import type { SubqueueSeen } from "./subqueue-sample.ts";
 
-/** Most paused keys of a limit whose lines are read. */
+/** Most paused keys of a limit whose subqueues are read. */
 const PAUSED_MAX = { full: 100, small: 8 };
-/** Lines of each kind by which a brief sample moves on in each check. */
+/** Subqueues of each kind by which a small sample moves on in each check. */
 const NEXT_SUBQUEUES = { full: 0, small: 3 };
 /** Entries hold inputs. After a larger one, the sample rests for a check per this many bytes. */
 const NEXT_BYTES = 400;
 /** Permits that are read of a limit. */
 const PERMITS_PAGE = { full: 1_000, small: 100 };
 /**
- * Of their keys: those at each end by age, and others in turn. A stalled key soon becomes the
+ * Of their keys: those at each end by age, and others round-robin. A stalled key soon becomes the
  * oldest among busy ones, and stays the newest among slow ones.
  */
 const KEYS_AT_END = { full: 4, small: 1 };
@@ -46,7 +46,7 @@ const NEXT_PERMIT = new SampleNote<string>();
 
 type Limits = readonly LimitRecord[];
 
-/** Besides those `seen`: the lines of paused keys and of followed tasks, and the next ones. */
+/** Besides those `seen`: the subqueues of paused keys and of followed tasks, and the next ones. */
 export async function furtherSubqueues(
   store: Store,
   now: number,
@@ -69,7 +69,7 @@ export async function furtherSubqueues(
   return [...found.values()];
 }
 
-/** Lines like that of `limits`, for some of the keys of `limit` that have holders. */
+/** Subqueues like that of `limits`, for some of the keys of `limit` that have holders. */
 export async function readBehindHolders(
   store: Store,
   queue: string,
@@ -115,12 +115,12 @@ async function pausedIn(store: Store, now: number, limits: Limits): Promise<Limi
   return found.flat();
 }
 
-/** Limits that share their key in one line usually do so in all. */
+/** Limits that share their key in one subqueue usually do so in all. */
 function withKey(limits: Limits, { key: former }: LimitRecord, key: string): Limits {
   return limits.map((limit) => (limit.key === former ? { ...limit, key } : limit));
 }
 
-/** The first task of each of these lines. */
+/** The first task of each of these subqueues. */
 async function readSubqueues(
   store: Store,
   queue: string,
@@ -133,7 +133,7 @@ async function readSubqueues(
   return pages.flatMap(({ entries, more }) => entries.map((head) => subqueueAt(head, more)));
 }
 
-/** Goes on where the last check has stopped, and after the last line at `first` again. */
+/** Goes on where the last check has stopped, and after the last subqueue at `first` again. */
 async function nextSubqueues(
   store: Store,
   kind: KeyRange,

@@ -1,7 +1,7 @@
 /**
- * The settings of limits in a permit book, each with the revision of its last change.
+ * The settings of limits in a permit cache, each with the revision of its last change.
  *
- * Any change, even removing the settings, may lower a limit. So the book issues no permit of a
+ * Any change, even removing the settings, may lower a limit. So the cache issues no permit of a
  * limit until it knows all permits up to that revision. Each change also writes the heartbeat key
  * of the permits (`limit-settings.ts`), so a watch of the permits reaches that revision without
  * waiting for other writes.

@@ -208,7 +208,7 @@ async function viewDetail(
   };
 }
 
-/** Number of tasks that wait for each key of a limit, as far as its lines were read. */
+/** Number of tasks that wait for each key of a limit, as far as its subqueues were read. */
 async function waitingByKey(
   store: Store,
   name: string,

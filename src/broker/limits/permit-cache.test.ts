@@ -14,7 +14,7 @@ function settings(count: number, modRevision: number) {
   return entry("limit/order", { kind: "running", count } satisfies LimitSettings, modRevision);
 }
 
-test("permit book: a number counts only once all permits are known that were given before", () => {
+test("permit cache: a number counts only once all permits are known that were given before", () => {
   const cache = new PermitCache();
   cache.seen(10);
   cache.set("order", settings(1, 12));
@@ -31,7 +31,7 @@ test("permit book: a number counts only once all permits are known that were giv
   expect(cache.reserve([LIMIT], 0)?.wanted).toMatchObject([{ key: "permit/order/a#0" }]);
 });
 
-test("permit book: after its settings are removed, a limit waits until earlier permits are known", () => {
+test("permit cache: after its settings are removed, a limit waits until earlier permits are known", () => {
   const cache = new PermitCache();
   cache.set("order", settings(9, 8));
   cache.seen(10);
@@ -44,7 +44,7 @@ test("permit book: after its settings are removed, a limit waits until earlier p
   expect(cache.obstacle([LIMIT], 0)).toBeUndefined();
 });
 
-test("permit book: a past start that is removed while somebody asks for it is known to be gone", () => {
+test("permit cache: a past start that is removed while somebody asks for it is known to be gone", () => {
   const limit: LimitRecord = { name: "call", key: "a", kind: "starts", count: 1, perMs: 1_000 };
   const removals = [
     (cache: PermitCache) => cache.freed("permit/call/a#0", 12),
@@ -63,7 +63,7 @@ test("permit book: a past start that is removed while somebody asks for it is kn
   }
 });
 
-test("permit book: a past start that somebody asked for in vain counts again for a longer time", () => {
+test("permit cache: a past start that somebody asked for in vain counts again for a longer time", () => {
   const limit: LimitRecord = { name: "call", key: "a", kind: "starts", count: 1, perMs: 1_000 };
   const cache = new PermitCache();
   cache.seen(10);

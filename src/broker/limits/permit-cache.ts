@@ -2,7 +2,7 @@
  * A local, possibly stale cache of limit settings and permits.
  *
  * A limit of three has the permits 0, 1 and 2 for each key. A task gets one in the commit that
- * takes it, guarded by the permit being free. So there is never a fourth, whatever the book says:
+ * takes it, guarded by the permit being free. So there is never a fourth, whatever the cache says:
  * if it is out of date, the take is refused. A permit is deleted in the commit by which its task
  * stops running, or ends. A rate-limit permit stores its task's start time, and is reused when its
  * period is over.
@@ -74,7 +74,7 @@ export interface PermitWanted {
 
 /** The spare permits of a worker; see `worker/take/limits/lent-permits.ts`. */
 export interface Lender {
-  /** Whether there is a spare permit of a pool with a number below `end`. */
+  /** Whether there is a spare permit of a semaphore with a number below `end`. */
   has(semaphore: string, end: number): boolean;
   /** Takes such a permit out. */
   take(semaphore: string, end: number): LentPermit | undefined;
@@ -94,11 +94,11 @@ export interface Supply {
   readonly givenBack: readonly GivenBack[];
 }
 
-/** The pool that blocks a task, and until when (`Infinity` if no end is known). */
+/** The semaphore that blocks a task, and until when (`Infinity` if no end is known). */
 export interface PermitLack {
   readonly semaphore: string;
   readonly until: number;
-  /** Set if it is a budget without room. */
+  /** Set if it is a budget without capacity. */
   readonly budget?: BudgetLimit;
 }
 
@@ -112,9 +112,9 @@ export class PermitCache {
   readonly #preemptible = new Set<string>();
   /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
   readonly #from: number;
-  /** The book has all permits up to this revision. */
+  /** The cache has all permits up to this revision. */
   #permitsSeen: Revision = 0;
-  /** Stands for every pool without held permits. */
+  /** Stands for every semaphore without held permits. */
   readonly #untouched: Semaphore;
 
   constructor(from = 0) {
@@ -132,14 +132,14 @@ export class PermitCache {
 
   /**
    * Records that a read at `readAt` or later found no settings. It does not tell when they were
-   * removed, so if the book had some, it issues no permit until `set` or `resetLimits` tells that.
+   * removed, so if the cache had some, it issues no permit until `set` or `resetLimits` tells that.
    */
   missing(name: string, readAt: Revision): void {
     this.#settings.missing(name, readAt);
   }
 
   /**
-   * Records that the book has all permits up to `revision`. Returns whether changed settings have
+   * Records that the cache has all permits up to `revision`. Returns whether changed settings have
    * waited for that: after a limit was lowered, no permit is issued until those above its number
    * are known.
    */
@@ -149,7 +149,7 @@ export class PermitCache {
     return this.#settings.newest > before;
   }
 
-  /** Records that a permit is held, and returns its pool; or records a budget. */
+  /** Records that a permit is held, and returns its semaphore; or records a budget. */
   taken({ key, value, modRevision }: Entry): string | undefined {
     const budget = budgetSemaphore(key);
     if (budget !== undefined) this.budgets.note(budget, { key, value }, modRevision);
@@ -172,7 +172,7 @@ export class PermitCache {
     return semaphore;
   }
 
-  /** Pools with permits that idle tasks will give back. */
+  /** Semaphores with permits that idle tasks will give back. */
   get preemptible(): ReadonlySet<string> {
     return this.#preemptible;
   }
@@ -219,7 +219,7 @@ export class PermitCache {
     };
   }
 
-  /** Records that a permit was given back at `revision`. Returns its pool. */
+  /** Records that a permit was given back at `revision`. Returns its semaphore. */
   freed(key: string, revision: Revision): string | undefined {
     const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
     if (semaphore === undefined) return undefined;
@@ -275,9 +275,12 @@ export class PermitCache {
         : Math.floor((rate.count - used) / limit.cost);
   }
 
-  /** The first pool that keeps a task with these limits from starting; `undefined` if none does. */
+  /**
+   * The first semaphore that keeps a task with these limits from starting; `undefined` if none
+   * does.
+   */
   obstacle(limits: readonly LimitRecord[], now: number, lender?: Lender): PermitLack | undefined {
-    // Budgets come last: they keep no room for a task that could not use it.
+    // Budgets come last: they keep no capacity for a task that could not use it.
     let budget: PermitLack | undefined;
     for (const limit of limits) {
       const found = this.#choose(limit, now, lender);

@@ -19,7 +19,7 @@ import { StartCosts } from "./start-costs.ts";
 /** Up to this many keys of a limit are read one by one. Beyond that, all its permits are read. */
 const KEYS_APART = { full: 16, small: Number.POSITIVE_INFINITY };
 
-/** Reads the current settings and permits of some limits into a book. */
+/** Reads the current settings and permits of some limits into a cache. */
 export async function readPermitCache(
   store: Store,
   limits: readonly LimitRecord[],

@@ -1,6 +1,6 @@
 /**
- * What one attempt pays to its budgets: reserved in the book, charged before the take, corrected by
- * the handler, and refunded if the handler never begins.
+ * What one attempt pays to its budgets: reserved in the cache, charged before the take, corrected
+ * by the handler, and refunded if the handler never begins.
  *
  * A share has one owner, so it is never freed twice. The take removes a workflow's shares from its
  * state, and only the fenced outcome puts the remaining ones back. After a crash, they stay spent.
@@ -32,7 +32,7 @@ interface Account {
   shares: readonly CostShare[];
   /** The handler has set the cost. */
   real?: 1 | undefined;
-  /** The real cost that the workflow had paid before it returned to the budget's line. */
+  /** The real cost that the workflow had paid before it returned to the budget's subqueue. */
   readonly earlier: number;
   writing?: Promise<void> | undefined;
 }
@@ -41,7 +41,7 @@ interface Account {
 export class StartCosts implements AttemptCosts {
   /** The handler must begin by this time, or its cost does not count long enough. */
   startBy: number | undefined;
-  /** The pools that had no room for the charge. */
+  /** The budgets that had no capacity for the charge. */
   readonly lacking: string[] = [];
   readonly #awaited = new Set<string>();
   readonly #writer: BudgetWriter;
@@ -50,7 +50,7 @@ export class StartCosts implements AttemptCosts {
   #reserved: readonly BudgetLimit[];
   #hasBegun = false;
 
-  /** `charges` are reserved in the writer's book. */
+  /** `charges` are reserved in the writer's cache. */
   constructor(writer: BudgetWriter, task: Partial<ReadyRecord>, charges: readonly BudgetLimit[]) {
     this.#writer = writer;
     this.#hadSteps = hasSteps(task);
@@ -65,7 +65,7 @@ export class StartCosts implements AttemptCosts {
     });
   }
 
-  /** The pools of its budgets. */
+  /** The names (`{limit}/{key}`) of its budgets. */
   get semaphores(): readonly string[] {
     return this.#accounts.map(({ limit }) => semaphoreOf(limit));
   }
@@ -176,7 +176,7 @@ export class StartCosts implements AttemptCosts {
   }
 }
 
-/** The key of `Account.earlier` among the payments. No pool begins with a space. */
+/** The key of `Account.earlier` among the payments. No budget's name begins with a space. */
 function earlierKey(limit: LimitRecord): string {
   return ` ${semaphoreOf(limit)}`;
 }

@@ -1,8 +1,8 @@
 /**
- * Samples the lines of a queue together with their limits, if possible without their tasks, whose
- * entries hold inputs.
+ * Samples the subqueues of a queue together with their limits, if possible without their tasks,
+ * whose entries hold inputs.
  *
- * The key of a line has the names and keys of its limits, and tasks follow the stored kinds and
+ * The key of a subqueue has the names and keys of its limits, and tasks follow the stored kinds and
  * numbers (`PermitCache.inForce`). Tasks must be read only if a limit is not stored, if it is a
  * budget, or if it has become a rate limit while they wait.
  */
@@ -30,12 +30,12 @@ import {
   subqueueKinds,
 } from "./subqueue-sample.ts";
 
-/** A line with the limits that its first task waits for; `undefined` if that is damaged. */
+/** A subqueue with the limits that its first task waits for; `undefined` if that is damaged. */
 export interface LimitedSubqueue extends SubqueueSeen {
   readonly limits: readonly LimitRecord[] | undefined;
 }
 
-/** The lines of a queue, as far as they were read. */
+/** The subqueues of a queue, as far as they were read. */
 export interface LimitedSubqueues extends SubqueueSample {
   readonly subqueues: readonly LimitedSubqueue[];
   /** Their entries have no values. */
@@ -44,7 +44,9 @@ export interface LimitedSubqueues extends SubqueueSample {
 
 type SettingsByName = ReadonlyMap<string, LimitSettings>;
 
-/** Reads the lines of one queue; with `prefersKeys`, only their keys if these tell the limits. */
+/**
+ * Reads the subqueues of one queue; with `prefersKeys`, only their keys if these tell the limits.
+ */
 export async function sampleSubqueues(
   store: Store,
   queue: string,

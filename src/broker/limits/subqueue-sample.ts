@@ -1,13 +1,14 @@
 /**
- * Reads the tasks that wait in lines (`task/keys/limit-keys.ts`) at a bounded cost, however many
- * lines there are and however long they are.
+ * Reads the tasks that wait in subqueues (`task/keys/limit-keys.ts`) at a bounded cost, however
+ * many subqueues there are and however long they are.
  *
- * If there are few tasks, all are read. Otherwise only the first tasks of each line are read and
- * the rest of the line is skipped, which covers some ten thousand lines. If there are more lines,
- * some are read from each of the buckets over which lines are spread, and most from the fullest
- * buckets, because the long lines are there. Numbers that rest on such a sample are lower bounds.
+ * If there are few tasks, all are read. Otherwise only the first tasks of each subqueue are read
+ * and the rest of the subqueue is skipped, which covers some ten thousand subqueues. If there are
+ * more subqueues, some are read from each of the buckets over which subqueues are spread, and most
+ * from the fullest buckets, because the long subqueues are there. Numbers that rest on such a
+ * sample are lower bounds.
  *
- * A brief sample has only the first lines of each kind; `further-subqueues.ts` finds others.
+ * A small sample has only the first subqueues of each kind; `further-subqueues.ts` finds others.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -33,18 +34,18 @@ const MUCH = 1_000;
 /** Bytes after which only `SOME` tasks are read per bucket, and what each read counts besides. */
 const COST_MAX = 32 * 1024 * 1024;
 const READ_COST = 1_000;
-/** Tasks per read while lines are short. */
+/** Tasks per read while subqueues are short. */
 const PAGE = 64;
-/** Tasks of each kind after which a brief sample ends, and per read. */
+/** Tasks of each kind after which a small sample ends, and per read. */
 const SMALL = { most: 32, page: 16 };
-/** Average length from which lines count as long. */
+/** Average length from which subqueues count as long. */
 const SHORT = 8;
-/** Most kinds of lines that are listed. */
+/** Most kinds of subqueues that are listed. */
 const KINDS_MAX = 1_000;
-/** Most reads to find the kinds of lines. */
+/** Most reads to find the kinds of subqueues. */
 const SKIPS_MAX = 4_000;
 
-/** A line, as far as it was read. */
+/** A subqueue, as far as it was read. */
 export interface SubqueueSeen {
   readonly range: KeyRange;
   /** Its first tasks, at least one; all of them unless it is `long`. */
@@ -53,21 +54,21 @@ export interface SubqueueSeen {
   readonly long: boolean;
 }
 
-/** The lines of a queue or of some limits, as far as they were read. */
+/** The subqueues of a queue or of some limits, as far as they were read. */
 export interface SubqueueSample {
   readonly subqueues: readonly SubqueueSeen[];
-  /** False if there are more lines. */
+  /** False if there are more subqueues. */
   readonly complete: boolean;
 }
 
-/** Lines whose tasks have limits of the same names. */
+/** Subqueues whose tasks have limits of the same names. */
 export interface SubqueueKind {
   readonly queue: string;
   /** Names of the limits, joined by `+`. */
   readonly names: string;
 }
 
-/** Reads the lines of one queue, which are of these kinds. */
+/** Reads the subqueues of one queue, which are of these kinds. */
 export async function sampleQueue(
   store: Store,
   queue: string,
@@ -81,7 +82,7 @@ export async function sampleQueue(
   return all.complete ? all : sampleKinds(store, kinds, keysOnly);
 }
 
-/** Reads the lines of these kinds. */
+/** Reads the subqueues of these kinds. */
 export async function sampleKinds(
   store: Store,
   kinds: readonly SubqueueKind[],
@@ -112,7 +113,7 @@ function costOf({ key, value }: Entry): number {
   return value.byteLength || key.length;
 }
 
-/** Reads the first lines of each kind, with their values. */
+/** Reads the first subqueues of each kind, with their values. */
 export async function sampleFirstSubqueues(
   store: Store,
   kinds: readonly SubqueueKind[],
@@ -160,13 +161,13 @@ async function sampleBucket(
     const last = found.at(-1);
     if (!last?.long) return { subqueues, complete: true };
     from = last.range.end;
-    // The first few tasks of a long line are enough.
+    // The first few tasks of a long subqueue are enough.
     limit = found.length <= Math.max(1, entries.length / SHORT) ? SOME : page;
   }
   return { subqueues, complete: false };
 }
 
-/** Groups consecutive entries by line; if there are `more`, the last line may go on. */
+/** Groups consecutive entries by subqueue; if there are `more`, the last subqueue may go on. */
 function subqueuesIn(entries: readonly Entry[], more: boolean): SubqueueSeen[] {
   const subqueues = new Map<string, { readonly range: KeyRange; readonly heads: Entry[] }>();
   for (const entry of entries) {
@@ -179,7 +180,7 @@ function subqueuesIn(entries: readonly Entry[], more: boolean): SubqueueSeen[] {
   return seen.map((subqueue, index) => ({ ...subqueue, long: more && index === seen.length - 1 }));
 }
 
-/** Lists the kinds of lines in one queue or in all, with one read for each. */
+/** Lists the kinds of subqueues in one queue or in all, with one read for each. */
 export async function subqueueKinds(store: Store, only?: string): Promise<SubqueueKind[]> {
   const kinds: SubqueueKind[] = [];
   const { start, end } = only === undefined ? readyRange() : subqueuesRange(only);

@@ -2,7 +2,7 @@
  * What one try of a step pays to the budgets of its task (`docs/guides/limits.md#steps`).
  *
  * A try is charged like a start, except that it only needs budgets that are not overdrawn. If one
- * is, the workflow gives up its payment, so it waits in the budget's line like a new task.
+ * is, the workflow gives up its payment, so it waits in the budget's subqueue like a new task.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import type { Attempt, AttemptCosts } from "../../task/attempts/attempt.ts";

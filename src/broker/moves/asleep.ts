@@ -26,7 +26,7 @@ import { acquitted } from "./suspects.ts";
 /** Delay of Beat's first check of a sleeping task; see `forgotten.ts`. */
 const POLL_MS = 60_000;
 
-/** How long a task sleeps when the store had no room for its steps. */
+/** How long a task sleeps when the store had no space for its steps. */
 const NO_SPACE_MS = 10_000;
 
 /** A step that is created when its parent falls asleep. */
@@ -101,7 +101,7 @@ export function asleep(
 }
 
 /**
- * The deadline entries of a task whose first step changes its form: only versions that know steps
+ * The deadline entries of a task whose first step changes its format: only versions that know steps
  * may touch it then.
  */
 export function deadlinesWithSteps(

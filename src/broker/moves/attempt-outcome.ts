@@ -58,7 +58,7 @@ export type Outcome =
       readonly pause?: PauseCause;
       /** It starts over with this input. */
       readonly again?: TakenInput;
-      /** It waits for an agent, and resumes earlier if one has room. */
+      /** It waits for an agent, and resumes earlier if one has a free slot. */
       readonly calls?: AgentWait;
       /** Its agent has stopped. */
       readonly stopped?: true;
@@ -67,7 +67,7 @@ export type Outcome =
       /** The agent has changed since `calls` was read, so the part is not guarded by it. */
       readonly unguarded?: true;
     }
-  /** Given back: the attempt does not count, and the task returns to its old place. */
+  /** Given back: the attempt does not count, and the task returns to its old position. */
   | { readonly kind: "released"; readonly spec?: SpecRecord; readonly defers?: Deferral }
   | Sleep;
 
@@ -79,7 +79,7 @@ export interface Deferral {
 /** The facts that {@link finishPart} needs besides the outcome. */
 export interface FinishFacts {
   readonly at: number;
-  /** Generates the place of the next attempt in the queue; used only for a retry. */
+  /** Generates the position of the next attempt in the queue; used only for a retry. */
   readonly nextSequence: IdSource;
   readonly retention: RetentionRecord;
   /** `undefined` if the spec could not be read. */
@@ -90,9 +90,7 @@ export interface FinishFacts {
   readonly seeds?: boolean;
   /** This end answers a requested cancellation. */
   readonly acknowledge?: boolean;
-  /**
-   * Further writes of the same part, such as the last progress, or the deletion of a hand entry.
-   */
+  /** Further writes of the part, such as the last progress, or deleting an in-flight list. */
   readonly also: readonly Write[];
   /** Needed for steps: the states of their parents. */
   readonly parents?: Parents;

@@ -68,8 +68,8 @@ export function beginUndo(
 }
 
 /**
- * Puts a task first in line when its undo begins or is retried: it gets the highest priority, and
- * the age of its enqueue. At its end it gets its own priority back.
+ * Puts a task first in its queue when its undo begins or is retried: it gets the highest priority,
+ * and the age of its enqueue. At its end it gets its own priority back.
  */
 export function boostedForUndo(task: IndexedTask, from: StateRecord, to: StateRecord): StateRecord {
   if (!to.undo || !isWhole(task) || task.ending?.priority === undefined) return to;
@@ -79,8 +79,8 @@ export function boostedForUndo(task: IndexedTask, from: StateRecord, to: StateRe
 }
 
 /**
- * The place of an ended task. compat(data): a 0.3.0 worker ends an undo without giving the priority
- * back.
+ * The position of an ended task. compat(data): a 0.3.0 worker ends an undo without giving the
+ * priority back.
  */
 export function ownPosition(spec: SpecRecord, ended: StateRecord): ReadyPosition {
   const position = positionOf(spec, ended);

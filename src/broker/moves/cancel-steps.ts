@@ -2,9 +2,9 @@
  * Cancels the remaining steps of a task that has ended, or whose next run is deferred.
  *
  * None of them can start any more (`task/steps/over.ts`), so there is no hurry, except for those
- * that run: they are told to stop first. They are found under `hand/`, without reading a large
- * tree. Waiting steps are ended many per commit. The steps of a step are found in the same way once
- * it has ended.
+ * that run: they are told to stop first. They are found in the in-flight lists (`hand/`), without
+ * reading a large tree. Waiting steps are ended many per commit. The steps of a step are found in
+ * the same way once it has ended.
  *
  * Each part is guarded by the state of the ended task, so nothing is cancelled once that task runs
  * again.

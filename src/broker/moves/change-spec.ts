@@ -63,7 +63,7 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const items = spec.chunk && { newItems: countNewItems(task.spec, spec.input) };
   const counted = { ...rest, ...items, newInputs: (spec.newInputs ?? 0) + 1 };
   // A try that was interrupted has no record. Its key has the input, so it can only come back with
-  // the second change. Until then, a task without steps keeps its ordinary form.
+  // the second change. Until then, a task without steps keeps its ordinary format.
   if (!hasSteps(state) && (spec.newInputs ?? spec.round) === undefined) return counted;
   const next = nextRound(counted);
   return { ...next, firstRound: next.round };

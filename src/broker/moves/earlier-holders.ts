@@ -2,10 +2,11 @@
  * The earlier holders of a key with `unique.replace`; see `enqueue/replace.ts`.
  *
  * The key's entry lists those that had not stopped when its task was created, and each of them has
- * a mark under `replaced/`. The commit that ends one without effect deletes its mark. So a mark
- * whose task has ended or is gone says that the work may have been done, whatever its retention.
- * If only its children show that, the mark is written again before retention removes them.
- * A task with plain `unique` knows no marks, so its end decides for as long as that is kept.
+ * a marker under `replaced/`. The commit that ends one without effect deletes its marker. So a
+ * marker whose task has ended or is gone says that the work may have been done, whatever its
+ * retention. If only its children show that, the marker is written again before retention removes
+ * them. A task with plain `unique` knows no markers, so its end decides for as long as that is
+ * kept.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -45,7 +46,7 @@ import { deferredOutcome, untilStopped } from "./defer.ts";
 import { stoppingSteps } from "./stopping-steps.ts";
 import { awaitedZombie, type Zombie } from "./zombie-markers.ts";
 
-/** Most marks that one commit deletes. A key has one or two. */
+/** Most markers that one commit deletes. A key has one or two. */
 const MARKERS_MAX = 16;
 
 /** An earlier holder may have done the work. The fields are those of the key's entry. */
@@ -126,8 +127,8 @@ async function standingOf(
 }
 
 /**
- * Writes the mark of an ended workflow if its children say that the work may have been done, and a
- * successor may ask. Returns whether retention may remove them now.
+ * Writes the marker of an ended workflow if its children say that the work may have been done, and
+ * a successor may ask. Returns whether retention may remove them now.
  */
 export async function keepDoubt(store: Store, id: string): Promise<boolean> {
   const read = await readRecords(store, id);
@@ -141,7 +142,7 @@ export async function keepDoubt(store: Store, id: string): Promise<boolean> {
   if (standing !== "in-doubt") return standing === "stopped";
   const key = replacedKey(claim, id);
   if (await store.get(key)) return true;
-  // The Beat deletes the marks with the entry, so none may be written after that.
+  // The Beat deletes the markers with the entry, so none may be written after that.
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const [result] = await store.commit([{ guards, writes: [put(key, encodeRecord({}))] }]);
   return result?.applied === true;
@@ -203,7 +204,7 @@ export async function readOldWork(
   claim: string,
   record: ClaimRecord,
 ): Promise<{ awaited: OldWork | undefined; doubt: Doubt | undefined }> {
-  // The commit that ends a task writes the mark of its zombie, so the marks are read last.
+  // The commit that ends a task writes the marker of its zombie, so the markers are read last.
   const { earlier, doubt } = await standingsOf(store, claim, record.earlier ?? [], record);
   if (earlier[0] !== undefined) return { awaited: { is: "replaced", id: earlier[0] }, doubt };
   const zombie = refuses(doubt, spec) ? undefined : await awaitedZombie(store, spec);

@@ -264,7 +264,7 @@ type EndRefusal =
   | { readonly is: "next-step-blocked" }
   /** The agent that the task waits for may have changed. `snooze` is the outcome to try next. */
   | { readonly is: "agent-changed"; readonly snooze: Outcome }
-  /** The store has no room for the steps that the sleep would start. */
+  /** The store has no space for the steps that the sleep would start. */
   | { readonly is: "store-full"; readonly sleep: Sleep }
   /** What the task waits for may have happened, or some of its new steps exist already. */
   | { readonly is: "sleep-outdated"; readonly sleep: Sleep; readonly existing: StepStart[] };

@@ -25,7 +25,7 @@ import { seedOfHook } from "../../task/steps/seeds.ts";
 
 /** Callers add writes to the part, such as those for held permits and agent calls. */
 const WRITES_MAX = PART_OPS_MAX - 8;
-/** A part that stores a spec of this size has no room for a second, once both are encoded. */
+/** A part that stores a spec of this size has no space for a second, once both are encoded. */
 const TWICE_BYTES_MAX = 400_000;
 
 /**

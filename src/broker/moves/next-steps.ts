@@ -4,7 +4,7 @@
  *
  * If a step waits for several others, the end of each is guarded by the states of the rest as they
  * were read. So if two end at once, one of the commits is refused, and the next try sees the
- * other's result. Within one worker they take turns instead (`parents.ts`).
+ * other's result. Within one worker a mutex orders them instead (`parents.ts`).
  */
 
 import { isEnvelope } from "../../base/values/envelope.ts";

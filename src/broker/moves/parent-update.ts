@@ -9,7 +9,7 @@
  *
  * | the parent | an awaited step ends | another step ends |
  * |---|---|---|
- * | sleeps | the same part wakes it, at its old place in the queue | see `next-steps.ts` |
+ * | sleeps | the same part wakes it, at its old position in the queue | see `next-steps.ts` |
  * | runs | if the step failed, the bell tells it to read again before it sleeps | the same |
  * | has ended, or is gone | nothing | nothing |
  *
@@ -55,7 +55,7 @@ export interface ParentUpdate {
   readonly writes: readonly Write[];
 }
 
-/** What the end of step `id` adds for its parent. `refills`: it makes room in a map. */
+/** What the end of step `id` adds for its parent. `refills`: it frees a slot in a map. */
 export function parentUpdate(
   id: string,
   to: StateRecord,
@@ -78,7 +78,7 @@ export function parentUpdate(
   return { guards, writes: needsBell ? [bellWrite(parent.id, to.at)] : [] };
 }
 
-/** Makes a task that sleeps on its steps ready, at its old place in the queue. */
+/** Makes a task that sleeps on its steps ready, at its old position in the queue. */
 export function wakeWrites(state: StateRecord, { task }: AsleepRecord, at: number): Write[] {
   return moveWrites(task, state, toPending(state, at));
 }

@@ -38,8 +38,8 @@ export class Parents {
   }
 
   /**
-   * Calls `end`, which ends step `id`. The ends of steps that a next one waits for together take
-   * turns: each is guarded by the states of the others, so of two at once one would be refused.
+   * Calls `end`, which ends step `id`. The ends of steps that a next one waits for together run one
+   * at a time: each is guarded by the states of the others, so of two at once one would be refused.
    */
   async exclusively<T>(parent: string, id: string, end: () => Promise<T>): Promise<T> {
     const seen = await (this.#known.get(parent) ?? this.#read(parent));

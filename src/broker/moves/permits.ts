@@ -47,7 +47,9 @@ export function permitsIn({ permits = [], kept = [] }: StateRecord): readonly st
   return [...permits, ...kept];
 }
 
-/** Writes the permits that an attempt's next state lists again, because the task's form changes. */
+/**
+ * Writes the permits that an attempt's next state lists again, because the task's format changes.
+ */
 export function permitsMoved(attempt: Attempt, next: StateRecord, format: TaskFormat): Write[] {
   const { id, fence, state, ready, position } = attempt;
   const permit = { id, worker: state.worker, fence };

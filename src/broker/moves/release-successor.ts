@@ -1,6 +1,6 @@
 /**
  * Lets a task with `unique.replace` start beside old work that does not stop, after a cancel with
- * `undo: false`. This deletes the zombie marks at and below the cancelled task, and its permit of
+ * `undo: false`. This deletes the zombie markers at and below the cancelled task, and its permit of
  * the limit `{name}.again`. The permits of other limits stay until their handlers have ended.
  */
 import { commitEach } from "../../coordination/commit-bulk.ts";

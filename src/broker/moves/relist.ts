@@ -1,5 +1,5 @@
 /**
- * Puts a running task back on its worker's list under `hand/`.
+ * Puts a running task back on its worker's in-flight list (`hand/`).
  *
  * Rescuers find tasks only by these lists. A task is missing there if the entry was damaged, or if
  * the store lost the task's end and a worker that did not notice deleted the entry afterwards. Once
@@ -24,7 +24,7 @@ export function inFlightKeyOf({ worker = "", hand = 0 }: StateRecord): string {
   return inFlightKey(worker, hand);
 }
 
-/** Whether an entry under `hand/` lists a task. That of a newer etask is assumed to. */
+/** Whether an in-flight list names a task. That of a newer etask is assumed to. */
 export function listsTask(entry: Entry | undefined, id: string): boolean {
   if (!entry) return false;
   const record = readOr(entry, decodeInFlight);

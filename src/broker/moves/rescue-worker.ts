@@ -2,13 +2,14 @@
  * Returns the tasks of a vanished worker to their queues, and finds workers that have left
  * something behind.
  *
- * The tasks that a worker took are listed under `hand/{worker}/`. Every take is guarded by the
- * worker's key under `worker/`, so once that is gone, the list is complete. Each task is returned
- * by a part of its own, guarded by the attempt's fence and by the worker's absence. If a part is
- * refused, for example because a cancellation was requested meanwhile, the task is read and judged
- * again. The list is deleted only when all of its tasks are done. Which task is blamed for the
- * worker's end depends on the whole list, and on whether it says that the worker was told to stop
- * ({@link stoppingPart}). So if the rescuer dies halfway, the next one comes to the same verdict.
+ * The tasks that a worker took are in its in-flight lists (`hand/{worker}/`). Every take is guarded
+ * by the worker's key under `worker/`, so once that is gone, the list is complete. Each task is
+ * returned by a part of its own, guarded by the attempt's fence and by the worker's absence. If a
+ * part is refused, for example because a cancellation was requested meanwhile, the task is read and
+ * judged again. The list is deleted only when all of its tasks are done. Which task is blamed for
+ * the worker's end depends on the whole list, and on whether it says that the worker was told to
+ * stop ({@link stoppingPart}). So if the rescuer dies halfway, the next one comes to the same
+ * verdict.
  *
  * A task that a node has is not returned. The rescuer adopts it (`adopt.ts`), or else leaves it and
  * the list to the next one. An agent accepts nothing for a worker that is gone, so its records are

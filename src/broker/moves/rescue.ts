@@ -57,7 +57,7 @@ export interface RescueFacts {
 }
 
 /**
- * Returns the running task of a vanished worker to its old place in the queue, or ends it: as
+ * Returns the running task of a vanished worker to its old position in the queue, or ends it: as
  * failed if it is blamed for the loss of its workers ({@link blameFor}) or must not begin again, as
  * cancelled if that was requested.
  *

@@ -39,7 +39,7 @@ import type { Waiter } from "../limits/budget.ts";
 import type { Permits } from "../limits/permit-cache.ts";
 
 /**
- * The value of `hand/{worker}/permits`, in a form that older versions cannot read: they would
+ * The value of `hand/{worker}/permits`, in a format that older versions cannot read: they would
  * delete the entry without checking permits; compat(data).
  */
 const LENDS = formatOf({ limits: [] }).encode(NO_TASKS);
@@ -54,7 +54,8 @@ export interface ReadyEntry {
   /** The position in the key. */
   readonly position: ReadyPosition;
   /**
-   * The permits that the task gets. Required for every task that waits in the line of its limits.
+   * The permits that the task gets. Required for every task that waits in the subqueue of its
+   * limits.
    */
   readonly permits?: Permits;
 }
@@ -70,7 +71,7 @@ export function hasDatedStart({ permits }: ReadyEntry): boolean {
   return permits?.startBy !== undefined || permits?.costs !== undefined;
 }
 
-/** Whether a worker may give the task back while it runs, when its host has no more room. */
+/** Whether a worker may give the task back while it runs, when its host has no more headroom. */
 export function isPreemptible({ preempt, spec }: ReadyRecord): boolean {
   return (spec?.preempt ?? preempt) === true;
 }
@@ -148,10 +149,10 @@ export interface TakeBatch {
 
 /**
  * Takes ready tasks for a worker, each by a part of its own: it deletes the ready entry, makes the
- * state `running`, and counts the attempt. One more part lists the batch under `hand/`, so that a
- * rescuer finds the tasks of this worker. All tasks of a batch have the same form
- * ({@link takenTogether}), because a worker that may rescue some of them may not be allowed to
- * touch others.
+ * state `running`, and counts the attempt. One more part writes the batch's in-flight list
+ * (`hand/`), so that a rescuer finds the tasks of this worker. All tasks of a batch have the same
+ * format ({@link takenTogether}), because a worker that may rescue some of them may not be allowed
+ * to touch others.
  *
  * The guards are the ready entry as it was read, the worker's live session, the queue's settings as
  * the worker knows them and, for a step, that no task above it has ended. So a worker without a
@@ -240,7 +241,7 @@ function isWrittenBy(worker: string, batch: number, entry: ReadyEntry, permit: E
 
 /**
  * Splits tasks into batches that can each be one commit; usually one batch holds all. Its tasks
- * have one form. A worker whose view is behind may give a task the permit that another one has
+ * have one format. A worker whose view is behind may give a task the permit that another one has
  * kept; these go apart, because a commit whose parts write the same key is refused as a whole.
  *
  * Tasks that are taken ahead start batch by batch, so no task goes into an earlier batch than one

@@ -4,9 +4,9 @@
  * One commit ends the task, whatever its state, so no worker is needed. A running attempt loses its
  * fence, and its worker gets a signal. Its permits stay until the handler has ended (`permits.ts`).
  *
- * The same commit marks a workflow (`task/steps/no-undo-marker.ts`). The mark is the recorded
+ * The same commit marks a workflow (`task/steps/no-undo-marker.ts`). The marker is the recorded
  * intent to end all tasks and hooks below it in the same way. The caller does that, or else the
- * Beat. A worker that finds a mark above an undo or a hook does it too, instead of starting them.
+ * Beat. A worker that finds a marker above an undo or a hook does it too, instead of starting them.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -85,7 +85,7 @@ function endPart(
 }
 
 /**
- * If a task has a mark, ends all tasks and hooks below it, and deletes the mark. Any number of
+ * If a task has a marker, ends all tasks and hooks below it, and deletes the marker. Any number of
  * processes may do this at once.
  */
 export async function terminateBelow(store: Store, clock: Clock, id: string): Promise<void> {
@@ -99,7 +99,7 @@ export async function terminateBelow(store: Store, clock: Clock, id: string): Pr
   await untilHeld(pass, () => new TaskRunningError(`The steps of task ${id} kept changing.`));
 }
 
-/** One reading of the tasks below a mark. It ends those whose parents have ended. */
+/** One reading of the tasks below a marker. It ends those whose parents have ended. */
 class Pass {
   readonly #store: Store;
   readonly #clock: Clock;
@@ -144,7 +144,7 @@ class Pass {
     if (this.#parts.length === TOGETHER_MAX) await this.#commit();
   }
 
-  /** A hook is a top-level task, so it gets a mark of its own. */
+  /** A hook is a top-level task, so it gets a marker of its own. */
   async #endHook(id: string): Promise<void> {
     const { task } = await readRecords(this.#store, id);
     const part = task && (await terminatePart(this.#store, task, this.#cancel));

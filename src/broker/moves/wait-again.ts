@@ -221,8 +221,8 @@ function agentAsSeen({ agent, seen, unreachable, forgottenSeen }: AgentWait): Gu
 }
 
 /**
- * Delay after an agent got room while its task was put off. The worker that takes the task next may
- * not have seen that yet.
+ * Delay after an agent got a free slot while its task was put off. The worker that takes the task
+ * next may not have seen that yet.
  */
 const CALL_AGAIN_MS = 200;
 

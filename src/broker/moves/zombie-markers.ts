@@ -2,13 +2,14 @@
  * Records the zombies that a task with `unique.replace` waits for: handlers at or below another
  * task with its key that go on after their attempt has ended.
  *
- * The commit that ends such an attempt writes a mark under the claim, so no removal of a task hides
- * it. The worker deletes the mark when the handler has ended, and keeps the attempt's batch under
- * `hand/` until then. A mark has the record and the key family of a permit, so the rescuer of a
- * dead worker deletes it. So does a cancel with `undo: false` (`release-successor.ts`).
+ * The commit that ends such an attempt writes a marker under the claim, so no removal of a task
+ * hides it. The worker deletes the marker when the handler has ended, and keeps the attempt's
+ * in-flight list (`hand/`) until then. A marker has the record and the key family of a permit, so
+ * the rescuer of a dead worker deletes it. So does a cancel with `undo: false`
+ * (`release-successor.ts`).
  *
- * The Beat may end an attempt whose worker never learns of the mark. So a mark counts only while
- * its batch exists, and the permit sweeper deletes the others.
+ * The Beat may end an attempt whose worker never learns of the marker. So a marker counts only
+ * while that list exists, and the permit sweeper deletes the others.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { put, type Write } from "../../store/part.ts";
@@ -30,7 +31,9 @@ export interface Zombie {
   /** The topmost task above it, or else the task itself. */
   readonly root: string;
   readonly worker: string;
-  /** If it was found by its mark: that and its batch. It counts while both exist. */
+  /**
+   * If it was found by its marker: the marker and its in-flight list. It counts while both exist.
+   */
   readonly keys?: readonly string[];
 }
 
@@ -43,7 +46,7 @@ export function awaitingClaim({ name, parent, replace }: Task): string | undefin
   return replace && !isChatTag(replace.key) ? claimKey("unique", name, replace.key) : undefined;
 }
 
-/** The key of the mark for a running attempt; `undefined` if nobody would wait for it. */
+/** The key of the marker for a running attempt; `undefined` if nobody would wait for it. */
 export function zombieKey(task: Task, { worker, hand }: StateRecord): string | undefined {
   const claim = awaitingClaim(task);
   return claim && `${zombiesPrefix(claim)}${digestOf([task.id, worker, hand])}`;
@@ -57,7 +60,7 @@ export function zombieWrites(task: Task, running: StateRecord): Write[] {
   return key === undefined ? [] : [put(key, encodeRecord({ id: task.id, root, worker, hand }))];
 }
 
-/** The zombie of a mark; `undefined` if its worker is done with the attempt. */
+/** The zombie of a marker; `undefined` if its worker is done with the attempt. */
 export async function zombieOf(store: Store, marker: Entry): Promise<Zombie | undefined> {
   const { id, root, worker, hand } = readOr(marker, decodePermit) ?? {};
   if (id === undefined || worker === undefined || hand === undefined) return undefined;

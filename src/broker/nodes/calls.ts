@@ -98,7 +98,7 @@ export async function withStrayCalls(
   return [...others, ...calls];
 }
 
-/** A call in brief: its node, its task, and when it began. */
+/** The summary of a call: its node, its task, and when it began. */
 export interface CallOfNode {
   readonly agent: string;
   readonly id: string;

@@ -16,7 +16,7 @@ export interface NodeSigns {
   readonly isFailing?: boolean;
   /** Its agent keeps restarting. */
   readonly isRestarting?: boolean;
-  /** It has no room for the call in question. */
+  /** It has no free slot for the call in question. */
   readonly isFull?: boolean;
 }
 

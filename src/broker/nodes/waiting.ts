@@ -1,4 +1,4 @@
-/** The tasks that wait for a node: in its line, in a queue, for a limit, or for a time. */
+/** The tasks that wait for a node: in its waitlist, in a queue, for a limit, or for a time. */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
@@ -24,7 +24,7 @@ const SHOWN_MAX = 100;
 /** Most entries of an index that are searched, and most of its tasks that are read. */
 const ENTRIES_MAX = 10_000;
 const READS_MAX = 500;
-/** Most lines of waiting tasks that are searched. */
+/** Most waitlists that are searched. */
 const RANGES_MAX = 200;
 
 /** A task that names a node or waits for its labels, and is not running. */

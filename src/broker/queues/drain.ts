@@ -1,10 +1,10 @@
 /**
  * Waits until no task of a paused queue runs.
  *
- * Workers list under `hand/` every task that they may run, and add none of the queue once it is
- * paused. So the queue is drained when one pass over these lists finds no task of it running. If a
- * task is found running, only that one is polled until it has ended, so a long wait reads one key
- * per poll. If the store is away, polling goes on once it is back.
+ * The in-flight lists (`hand/`) name every task that may run, and workers add none of the queue
+ * once it is paused. So the queue is drained when one pass over these lists finds no task of it
+ * running. If a task is found running, only that one is polled until it has ended, so a long wait
+ * reads one key per poll. If the store is away, polling goes on once it is back.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";

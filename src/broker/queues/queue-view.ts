@@ -52,8 +52,8 @@ export interface QueueLoad {
    */
   readonly waitingSince: Date | undefined;
   /**
-   * False if limits have too many keys to read all lines. Then `waitingIdle` is a lower bound, and
-   * the true `oldestAt` and `waitingSince` may be earlier.
+   * False if limits have too many keys to read all subqueues. Then `waitingIdle` is a lower bound,
+   * and the true `oldestAt` and `waitingSince` may be earlier.
    */
   readonly oldestExact: boolean;
   /** Running tasks that were taken from this queue. */
@@ -297,15 +297,15 @@ async function sampleDepth(
   };
 }
 
-/** A shard or a line, and whether its keys suffice. */
+/** A shard or a subqueue, and whether its keys suffice. */
 interface QueueRange extends Pick<LimitedSubqueue, "limits"> {
   readonly prefix: string;
   readonly keysOnly: boolean;
 }
 
 /**
- * The first tasks of each priority in a shard or line. Within a priority, keys are in the order of
- * age, except that steps have the position of their task.
+ * The first tasks of each priority in a shard or subqueue. Within a priority, keys are in the order
+ * of age, except that steps have the position of their task.
  */
 async function oldestOfLevels(
   store: Store,

@@ -45,7 +45,7 @@ export function waitingOf(entry: Entry): WaitingEntry | undefined {
   return { ...position, id, name, enqueuedAt, readyAt, limits, unread: undefined };
 }
 
-/** The tasks in entries of a line with these limits, which were read with or without values. */
+/** The tasks in entries of a subqueue with these limits, which were read with or without values. */
 export function waitingIn(
   entries: readonly Entry[],
   keysOnly: boolean,

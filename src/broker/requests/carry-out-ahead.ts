@@ -1,7 +1,7 @@
 /**
- * Carries out some requests ahead of their turn: those of a caller's id or key, or those that wait
- * behind a large transaction. Every earlier request that concerns the same tasks goes with them, in
- * order, and so do the earlier requests of their transactions, unless those are large.
+ * Carries out some requests early: those of a caller's id or key, or those that wait behind a large
+ * transaction. Every earlier request that concerns the same tasks goes with them, in order, and so
+ * do the earlier requests of their transactions, unless those are large.
  *
  * A search returns only the first of many requests. They depend on no later one, so a backlog is
  * carried out page by page.

@@ -127,7 +127,9 @@ async function carryOutPage(
   }
 }
 
-/** Plans the first requests that are of one kind. Planning gives a task its place in its queue. */
+/**
+ * Plans the first requests that are of one kind. Planning gives a task its position in its queue.
+ */
 function planStretch(deps: RequestDeps, entries: readonly Entry[]): Planned[] {
   const stretch: Planned[] = [];
   for (const entry of entries) {

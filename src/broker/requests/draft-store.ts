@@ -25,7 +25,7 @@ import { StoreUnavailableError } from "../../store/store-errors.ts";
 
 /** Above every revision of a store. */
 const PROVISIONAL: Revision = 2 ** 52;
-/** Far below the limit of a commit, which leaves room for a codec. */
+/** Far below the limit of a commit, which leaves space for a codec. */
 const BYTES_MAX = 4_194_304;
 
 /** Collects commits until {@link DraftStore.send}. */

@@ -1,6 +1,6 @@
 /**
- * Tells a request that is stuck from one in a long line that moves. While the leader carries out
- * old requests, it records where it is. Otherwise nothing is written.
+ * Tells a request that is stuck from one in a backlog that moves. While the leader carries out old
+ * requests, it records where it is. Otherwise nothing is written.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { fieldsIn } from "../../base/values/json.ts";
@@ -33,7 +33,7 @@ export function progressNotes(store: Store, clock: Clock): NoteProgress {
   };
 }
 
-/** The key from which the line has moved in the last minute, if it has. */
+/** The key from which the backlog has moved in the last minute, if it has. */
 export async function movingFrom(store: Store, now: number): Promise<string | undefined> {
   const { at, from } = fieldsIn((await store.get(REQUEST_PROGRESS_KEY))?.value);
   return Math.abs(now - Number(at)) < STUCK_MS ? String(from) : undefined;

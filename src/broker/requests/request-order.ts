@@ -177,7 +177,7 @@ class UntilRequested extends PassingStore {
     });
   }
 
-  /** `undefined` if the parts have no room for the guard. */
+  /** `undefined` if the guard does not fit into the parts. */
   #guarded(parts: readonly Part[]): Promise<PartResult[] | undefined> {
     const guard = keyAbsent(REQUEST_PREFIX);
     const guarded = parts.map((part) => ({ ...part, guards: [...part.guards, guard] }));

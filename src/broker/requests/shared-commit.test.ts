@@ -81,7 +81,7 @@ test.each(Object.entries(CALLS))(
   },
 );
 
-test("requests: one that is refused keeps its place, and the others still share commits", async () => {
+test("requests: one that is refused keeps its position, and the others still share commits", async () => {
   const callAt: CallAt = (index) => ({
     id: "same",
     name: index === 9 ? "other" : "index",

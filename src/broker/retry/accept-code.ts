@@ -1,6 +1,6 @@
 /**
  * `retry({ acceptCode: true })`. A worker stores a divergence in the commit that pauses its
- * workflow. This turns it into marks on the skipped steps, which all later replays read; see
+ * workflow. This turns it into markers on the skipped steps, which all later replays read; see
  * `worker/steps/engine/divergence-accepted.ts`. That record changes only with the task's state, so
  * the guards of the retry cover it.
  */

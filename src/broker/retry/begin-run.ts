@@ -40,10 +40,10 @@ import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
 import { runAgain } from "./scheduled-run.ts";
 import { stillFailed, stopHooks } from "./stop-hooks.ts";
 
-/** The clock and the place of a new run. */
+/** The clock and the position of a new run. */
 export interface BeginFacts {
   readonly clock: Clock;
-  /** A fresh ULID: its place in the queue. */
+  /** A fresh ULID: its position in the queue. */
   readonly sequence: string;
   /** The part will not be committed. */
   readonly dryRun?: boolean | undefined;
@@ -109,8 +109,8 @@ export async function beginRun(
 }
 
 /**
- * Whether tasks below a workflow are open. If none is, the new run lifts the mark of a cancel
- * without undos at once, so the hooks below such a mark are ended first.
+ * Whether tasks below a workflow are open. If none is, the new run lifts the marker of a cancel
+ * without undos at once, so the hooks below such a marker are ended first.
  */
 async function leftBelow(
   store: Store,

@@ -68,7 +68,7 @@ export interface LastRun extends ChangedTask {
 /** What a new run gets from the store and the clock. */
 export interface NextRunFacts {
   readonly at: number;
-  /** Its place in the queue. */
+  /** Its position in the queue. */
   readonly sequence: string;
   /** Tasks below it may not have ended. */
   readonly hasOpenSteps: boolean;
