@@ -89,7 +89,7 @@ export interface TakenTask {
 /** Takes tasks and holds them in a session, which it opens at the first take. */
 export class Consumer {
   readonly #store: PlainStore;
-  /** Commits unless the layout is newer. It adds no guard, because parts are committed again. */
+  /** Commits unless the store's layout is too new. Adds no guard, as parts may be sent again. */
   readonly #checked: Pick<Store, "commit">;
   readonly #runtime: Runtime;
   readonly #resultBytesMax: BytesMax;
@@ -97,7 +97,7 @@ export class Consumer {
   readonly #parents: Parents;
   readonly #closing = new AbortController();
   #session: Promise<{ session: Session; worker: string }> | undefined;
-  /** Releases each held task. */
+  /** For each held task, the function that releases it. */
   readonly #held = new Set<(signal: AbortSignal) => Promise<void>>();
   #batches = 0;
   /** Revision of `hand/{worker}/refused`, by worker; see `moves/refused-takes.ts`. */
@@ -172,13 +172,13 @@ export class Consumer {
     const [attempt] = [...take.attempts(results), ...late.attempts];
     if (attempt) return this.#takenTask(attempt, task.spec, settings.record, session.lost);
     if (costs) await costs.close();
-    // If this delete fails, the entry lists tasks that are not held, which is harmless. Without a
-    // session nothing was found out, so the rescuer needs the entry.
+    // If this delete fails, the in-flight list names a task that is not held, which is harmless. If
+    // the session has ended, the take may have been applied, so the rescuer needs the list.
     const forget = { guards: [], writes: [del(inFlightKey(worker, batch))] };
     if (!late.isGone) this.#store.commit([forget]).catch(() => {});
     const [heldBack] = take.heldBack(results);
-    const isOver = heldBack?.over && (await endedBy(this.#store, heldBack.over));
-    return heldBack?.waits && !isOver ? "again" : undefined;
+    const hasAncestorEnded = heldBack?.over && (await endedBy(this.#store, heldBack.over));
+    return heldBack?.waits && !hasAncestorEnded ? "again" : undefined;
   }
 
   /**
@@ -205,11 +205,11 @@ export class Consumer {
     const current = pending && (await pending.catch(() => undefined));
     if (current && !current.session.lost.aborted) return current;
     // Another call may have opened a new session during the wait.
-    if (this.#session === pending) this.#session = this.#begin();
+    if (this.#session === pending) this.#session = this.#openSession();
     return this.#session as Promise<{ session: Session; worker: string }>;
   }
 
-  async #begin(): Promise<{ session: Session; worker: string }> {
+  async #openSession(): Promise<{ session: Session; worker: string }> {
     const worker = this.#runtime.random.hex(8);
     const value = encodeRecord({
       host: hostname(),
@@ -256,12 +256,10 @@ export class Consumer {
     return held ? undefined : "again";
   }
 
-  /**
-   * Frees the permits of an attempt that another process has ended, and that were left to this one.
-   */
-  #freeLeft({ id, fence, state }: Attempt): void {
-    const its = { id, worker: state.worker ?? "", since: fence };
-    const free = () => freePermits(this.#store, its, permitsIn(state));
+  /** Frees the permits of an attempt that another process has ended: they stay with its holder. */
+  #freeLeftPermits({ id, fence, state }: Attempt): void {
+    const owner = { id, worker: state.worker ?? "", since: fence };
+    const free = () => freePermits(this.#store, owner, permitsIn(state));
     // After the end of this session, a rescuer frees them.
     untilAnswered(free, this.#runtime, this.#closing.signal).catch(() => {});
   }
@@ -290,7 +288,7 @@ export class Consumer {
       const ended = await endAttempt(commit, attempt, outcome, facts(known.spec));
       this.#held.delete(giveBack);
       if (!ended) {
-        this.#freeLeft(attempt);
+        this.#freeLeftPermits(attempt);
         throw staleError(attempt);
       }
     };

@@ -39,9 +39,7 @@ export interface LimitListOptions extends AtOption {
 export interface SetLimitOptions extends IfRevision {
   /** Sets the number for this key only. */
   readonly key?: string;
-  /**
-   * `null`, together with `key`, removes the number of that key, so the limit's own applies again.
-   */
+  /** `null` with `key` removes the number of that key, so the limit's own applies again. */
   readonly running?: number | null;
   readonly unfinished?: number | null;
   readonly ready?: number | null;
@@ -111,9 +109,9 @@ export class Limits {
     const { key, ifRevision: _seen, ...numbers } = known("set", options, SET);
     const name = requireName(limit);
     const of = key === undefined ? undefined : storedLimitKey("key", key);
-    const taken = Object.values(numbers).every((number) => number === null);
-    if (taken && (of === undefined || Object.keys(numbers).length === 0)) limitNumberIn("set", {});
-    const number = taken ? undefined : limitNumberIn("set", numbers, true);
+    const resets = Object.values(numbers).every((number) => number === null);
+    if (resets && (of === undefined || Object.keys(numbers).length === 0)) limitNumberIn("set", {});
+    const number = resets ? undefined : limitNumberIn("set", numbers, true);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
       if (number) requireKind(name, number.kind, before);

@@ -117,7 +117,7 @@ export class Producer {
    *   with its `id` is safe.
    */
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt> {
-    const taken = this.#taken(request);
+    const taken = this.#accept(request);
     const pending = this.#pending;
     if (taken.tx !== undefined) {
       const deposit = this.#sending(wait, ({ store }) => this.#deposit([taken], store));
@@ -166,7 +166,7 @@ export class Producer {
       requireSource(requests, Symbol.iterator);
       for (const coming of requests) {
         const request = coming instanceof Promise ? await coming : coming;
-        checked.push(this.#taken(request, `[${checked.length}]`));
+        checked.push(this.#accept(request, `[${checked.length}]`));
         requireTimes(request, createdAt);
         if (breather.isDue) await store.until(() => breather.breathe());
       }
@@ -174,7 +174,7 @@ export class Producer {
       if (checked.some(({ tx }) => tx !== undefined)) {
         return (await this.#deposit(checked, store)).map((receipt) => handleOf(receipt));
       }
-      // Before the waits for limits and middleware, during which a later call could pass this one.
+      // Fixes the queue positions now: a later call could overtake this one during the waits below.
       const sequenceAt = listSequences(checked, this.#nextSequence);
       for (const { options } of checked) {
         const { limits } = options.settings;
@@ -212,7 +212,7 @@ export class Producer {
   ): Promise<EnqueuedCount> {
     requireSource(requests, "next");
     const encode = (added: Additions) => (request: EnqueueRequest, index: number) => {
-      const taken = this.#taken(request, `[${index}]`);
+      const taken = this.#accept(request, `[${index}]`);
       refuseTransaction(taken);
       const facts = { createdAt: this.#runtime.clock.now(), sequence: this.#nextSequence() };
       return encodeSpec(withAdditions(taken, added), facts);
@@ -222,7 +222,7 @@ export class Producer {
     return this.#sending(wait, (first) => {
       const enqueue = (added: Additions) => {
         const deps = { sending: this.#sending, encode: encode(added) };
-        return enqueueEach(deps, this.#limited(requests), first);
+        return enqueueEach(deps, this.#withLimits(requests), first);
       };
       return aroundEnqueue(this.#middleware, call, enqueue, summarize, first.store.signal);
     });
@@ -266,13 +266,15 @@ export class Producer {
     return earlier.drained();
   }
 
-  #taken(request: EnqueueRequest, at?: string): EnqueueRequest {
+  #accept(request: EnqueueRequest, at?: string): EnqueueRequest {
     const taken = takenRequest(request, this.#payloadBytesMax, at);
     warnOfFieldAsKey(this.#store, taken);
     return taken;
   }
 
-  async *#limited(requests: AsyncIterator<EnqueueRequest>): AsyncGenerator<EnqueueRequest, void> {
+  async *#withLimits(
+    requests: AsyncIterator<EnqueueRequest>,
+  ): AsyncGenerator<EnqueueRequest, void> {
     for await (const request of { [Symbol.asyncIterator]: () => requests }) {
       const { limits } = request.options.settings;
       if (limits) await this.#limits.use(limits);
@@ -368,8 +370,8 @@ export class Producer {
     for (const { options } of requests) {
       const { limits } = options.settings;
       if (limits) await this.#limits.budgets.require({ get }, limits);
-      // A transaction waits for no other connection. Until a limit is stored, the task's own number
-      // applies; after a failure, the next enqueue stores it.
+      // Not awaited: a transaction must not wait for another connection. Until a limit is stored,
+      // the task's own number applies; after a failure, the next enqueue stores it.
       if (limits) this.#limits.use(limits).catch(() => {});
     }
     const enqueue = async (added: Additions) => {

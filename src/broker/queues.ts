@@ -48,9 +48,7 @@ export interface DrainOptions extends PauseOptions {
 export interface PurgeOptions {
   /** The name of the queue again, as a confirmation. */
   readonly confirm: string;
-  /**
-   * Also removes scheduled tasks, for which it reads all delayed tasks of the store. Default false.
-   */
+  /** Also removes scheduled tasks, by reading all delayed tasks of the store. Default false. */
   readonly includeScheduled?: boolean;
   /** Called now and then with the number removed so far, because a long queue takes a while. */
   readonly onProgress?: (removed: number) => void;

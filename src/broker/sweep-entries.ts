@@ -1,3 +1,5 @@
+/** Removes ended tasks whose retention is over, given their entries under `expire/`. */
+
 import { pause, type Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -161,7 +163,7 @@ function stayIfFull(error: unknown): null {
   throw error;
 }
 
-/** Whether a task has succeeded over a signal for which `unread-signals.ts` will start it again. */
+/** Whether a task has succeeded with an unread signal, so `unread-signals.ts` will restart it. */
 async function awaitsRestart(store: Store, id: string): Promise<boolean> {
   const signals = await readStartSignals(store, id);
   if (signals.unread === 0) return false;
@@ -171,10 +173,7 @@ async function awaitsRestart(store: Store, id: string): Promise<boolean> {
   return hasSucceeded && !isBeingRemoved(task) && startsAgain(task.spec, signals);
 }
 
-/**
- * The parts that remove an entry with its tasks; the result of the first one shows whether the
- * entry existed.
- */
+/** The parts that remove an entry with its tasks. The first applies only if the entry exists. */
 interface Removal {
   readonly entry: Entry;
   readonly parts: readonly Part[];

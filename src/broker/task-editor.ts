@@ -163,7 +163,7 @@ export class TaskEditor implements TaskControl {
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
   async retry(id: string, options: RetryPlanOptions = {}): Promise<ManualRetryReceipt | RetryPlan> {
     const { clock } = this.#runtime;
-    const given = this.#taken(resolveManualRetry(options, clock.now()));
+    const given = this.#withCopiedInput(resolveManualRetry(options, clock.now()));
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
       const edit = await this.#withNewInput(task, given, "retry");
@@ -190,7 +190,7 @@ export class TaskEditor implements TaskControl {
   }
 
   async #edit(id: string, given: Edit): Promise<Revision> {
-    const edit = this.#taken(given);
+    const edit = this.#withCopiedInput(given);
     const decide = async (task: StoredTask) => {
       requireWaiting(task);
       if (isOtherInput(task.spec, edit.input)) await requireNotBegun(this.#store, task);
@@ -225,7 +225,7 @@ export class TaskEditor implements TaskControl {
   }
 
   /** Copies the input, so that later changes to it have no effect. */
-  #taken(edit: Edit): Edit {
+  #withCopiedInput(edit: Edit): Edit {
     if (!edit.input) return edit;
     const value = inputOf(edit.input.value, this.#payloadBytesMax);
     return { ...edit, input: { value } };

@@ -1,6 +1,7 @@
 /**
- * Compares the code of one worker or Beat with the store, at its start and then each minute. It
- * stores what `rule.ts` allows, and reports each other difference once, and its end.
+ * Compares the schedules, limits and task types in the code of one worker or Beat with the stored
+ * ones, at its start and then each minute. It stores the definitions that `rule.ts` allows. Any
+ * other difference is reported once, and again when it ends.
  *
  * While code and store agree, a check reads only the declared records. It writes only to mark a
  * definition as run, once.
@@ -35,7 +36,7 @@ export interface Comparison extends OwnDefinition {
   readonly stored: DeclaredHistory | undefined;
   /** What an operator has done to the record. */
   readonly byOperator?: Difference | undefined;
-  /** Stores the code's definition, unless the record's history is no longer `judged`. */
+  /** Stores the code's definition, unless the record's history is no longer the `judged` one. */
   restore(judged: DeclaredHistory): Promise<void>;
   /** Marks the stored definition as run, likewise. Absent: nothing depends on that flag. */
   readonly markRun?: ((judged: DeclaredHistory) => Promise<void>) | undefined;
@@ -101,7 +102,7 @@ export class DeclarationCheck {
       const { key, stored, byOperator } = each;
       const own = this.declares[key];
       if (own && stored && !isStored(own, stored)) differing.push([each, own, stored]);
-      else this.#note(each, byOperator);
+      else this.#reportChange(each, byOperator);
     }
     await this.#markRun(compared, signal);
     if (differing.length === 0) return;
@@ -110,10 +111,10 @@ export class DeclarationCheck {
     for (const [each, own, stored] of differing) {
       if (signal.aborted) return;
       const obstacle = obstacleToReturn(own, stored, live.get(each.key) ?? []);
-      if (obstacle) this.#note(each, obstacle);
+      if (obstacle) this.#reportChange(each, obstacle);
       else if (await this.#restore(each, stored, signal)) restored.add(each.key);
     }
-    if (restored.size > 0) await this.#noteRestored(restored, signal);
+    if (restored.size > 0) await this.#reportRestored(restored, signal);
   }
 
   async #markRun(compared: readonly Comparison[], signal: AbortSignal): Promise<void> {
@@ -134,19 +135,19 @@ export class DeclarationCheck {
     }
   }
 
-  async #noteRestored(keys: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
+  async #reportRestored(keys: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
     const compared = await this.#compare();
     await this.#markRun(compared, signal);
     for (const each of compared) {
       const { key, stored, hash, byOperator } = each;
       if (!keys.has(key) || stored?.hash !== hash) continue;
-      // So that the end is reported: the app has warned of this difference when it opened.
+      // The app warned of this difference when it opened, so its end must be reported.
       if (!this.#reported.has(key)) this.#reported.set(key, "earlier");
-      this.#note(each, byOperator);
+      this.#reportChange(each, byOperator);
     }
   }
 
-  #note({ key, report }: Comparison, obstacle: Difference | undefined): void {
+  #reportChange({ key, report }: Comparison, obstacle: Difference | undefined): void {
     if (!report || this.#reported.get(key) === obstacle?.is) return;
     if (obstacle) {
       this.#reported.set(key, obstacle.is);

@@ -1,6 +1,8 @@
 /**
- * Tells callers without a definition which of its options they lack. Nothing here changes a call or
- * makes it fail: if the store does not answer, the next call is checked instead.
+ * A task that is enqueued by name or from SQL lacks the options of its definition. This compares
+ * such calls with the definitions that workers have published, and warns of what they miss. Nothing
+ * here changes a call or makes it fail: if the store does not answer, the next call is checked
+ * instead.
  */
 
 import { PendingCalls } from "../../base/async/pending-calls.ts";
@@ -58,14 +60,14 @@ export class CallsByName {
     if (this.#logged.has(name)) return made;
     const checked = this.warning(name, calls);
     const result = await made;
-    // A transaction waits for no other connection.
+    // A caller in a transaction must not wait for another database connection.
     if (calls[0]?.tx === undefined) await checked;
     return result;
   }
 
   /**
-   * For a worker that has published at `startedAt`: logs a task whose caller may have come too
-   * early to be told, as may that of any schedule, which is checked only when it is stored.
+   * Checks a task in its worker, which published its definitions at `startedAt`. A call before then
+   * could not be checked, and a schedule is checked only when it is stored.
    */
   noteTaken(spec: SpecRecord, startedAt: number): void {
     const { name, queue, priority, byName = [] } = spec;

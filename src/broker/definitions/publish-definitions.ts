@@ -1,6 +1,5 @@
 /**
- * Stores what producers must know of a worker's task types, also while several versions of the code
- * run.
+ * Publishes a worker's task types, so that producers without the code know their options.
  *
  * `declarations/rule.ts` says whose definition is stored. A difference is not reported: workers of
  * two apps may serve one type for good, and a call by name warns of what it misses.

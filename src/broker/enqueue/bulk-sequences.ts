@@ -21,16 +21,16 @@ const RUNS_OF_A_SHARD = 4;
 export function bulkSequences(requests: readonly EnqueueRequest[], next: IdSource): string[] {
   const run = Math.min(RUN_MAX, Math.floor(requests.length / (QUEUE_SHARDS * RUNS_OF_A_SHARD)));
   if (run < 2) return requests.map(() => next());
-  let known = { idPrefix: "", stem: "", shardWith: shardsAfter("") };
+  let cached = { idPrefix: "", stem: "", shardWith: shardsAfter("") };
   return requests.map(({ options: { id, idPrefix } }, index) => {
     if (id !== undefined) return next();
     const shard = Math.floor(index / run) % QUEUE_SHARDS;
     // This ends soon: ids that differ only in the last character already cover all shards.
     return next((stem, last) => {
-      if (stem !== known.stem || idPrefix !== known.idPrefix) {
-        known = { idPrefix, stem, shardWith: shardsAfter(`${idPrefix}${stem}`) };
+      if (stem !== cached.stem || idPrefix !== cached.idPrefix) {
+        cached = { idPrefix, stem, shardWith: shardsAfter(`${idPrefix}${stem}`) };
       }
-      return known.shardWith(last) === shard;
+      return cached.shardWith(last) === shard;
     });
   });
 }

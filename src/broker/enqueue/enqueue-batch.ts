@@ -50,9 +50,8 @@ export type EnqueueFailure = { readonly error: unknown } | undefined;
 /**
  * Enqueues a list of tasks, and knows what became of each.
  *
- * The first task of each id and of each claim are sent together, in as few commits as possible. The
- * remaining ones have a claim that another task in the store or in this batch may hold, so they are
- * sent one by one.
+ * A claim is the key of `unique`, `throttle` or `debounce`. The first task of each id and of each
+ * claim is sent in bulk. The others may find their claim held, so they are sent one by one.
  */
 export class EnqueueBatch {
   readonly #specs: readonly EncodedSpec[];
@@ -113,7 +112,7 @@ export class EnqueueBatch {
   }
 
   async #sendTogether(store: BoundedStore, extras: EnqueueExtras): Promise<EnqueueFailure> {
-    const open = this.#open().filter((index) => {
+    const open = this.#unconfirmed().filter((index) => {
       const claim = claimOf(this.#spec(index));
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
     });
@@ -123,7 +122,7 @@ export class EnqueueBatch {
     let failure: EnqueueFailure = error === undefined ? undefined : { error };
     for (const [at, outcome] of outcomes.entries()) {
       const index = open[at] as number;
-      if (outcome.kind === "missing") this.#note(index, outcome.applied);
+      if (outcome.kind === "missing") this.#noteUnconfirmed(index, outcome.applied);
       else if (outcome.result.applied) this.#confirm(index, outcome.result);
       else failure = (await this.#readRefusal(store, index, outcome.result)) ?? failure;
     }
@@ -141,12 +140,13 @@ export class EnqueueBatch {
       } catch (error) {
         failure ??= { error };
         if (REFUSALS.some((refusal) => error instanceof refusal)) return;
-        this.#note(index, error instanceof StoreError ? error.applied : "unknown");
+        this.#noteUnconfirmed(index, error instanceof StoreError ? error.applied : "unknown");
       }
     };
-    // Where the last call wins, none is sent after a failed one, which `resume()` would send later.
+    // With `replace` or `debounce` the last call wins, so the calls of one key go in order and stop
+    // at a failure. Otherwise `resume()` would send an earlier call after a later one.
     const mutex = new KeyedMutex();
-    await mapConcurrent(this.#open(), (index) => {
+    await mapConcurrent(this.#unconfirmed(), (index) => {
       const spec = this.#spec(index);
       if (!spec.replace && !spec.debounce) return send(index);
       return mutex.pass(claimOf(spec) ?? "", () => send(index));
@@ -155,7 +155,7 @@ export class EnqueueBatch {
   }
 
   /** The first task of each id, unless it has a receipt. */
-  #open(): number[] {
+  #unconfirmed(): number[] {
     return this.#firstOfId.filter((first, index) => first === index && !this.#receipts[index]);
   }
 
@@ -168,16 +168,16 @@ export class EnqueueBatch {
 
   async #readRefusal(store: BoundedStore, index: number, result: PartResult) {
     const spec = this.#spec(index);
-    const [there] = result.reads;
+    const [existing] = result.reads;
     // The first copy of a part that was sent again may still arrive.
     if (result.resent) this.#unknown.add(index);
     else this.#unknown.delete(index);
-    // The holder of the claim is found when the task is sent by itself.
-    if (!there && claimOf(spec) !== undefined) return undefined;
-    // So is whether the task with its id is being cancelled or removed.
+    // `#sendSingly` finds the holder of the claim.
+    if (!existing && claimOf(spec) !== undefined) return undefined;
+    // It also checks whether the task with this id is being cancelled or removed.
     if (mayRefuseJoin(spec, result.reads)) return undefined;
     try {
-      if (there) await requireSameName(store, spec, there);
+      if (existing) await requireSameName(store, spec, existing);
       this.#confirm(index, result);
       return undefined;
     } catch (error) {
@@ -185,7 +185,7 @@ export class EnqueueBatch {
     }
   }
 
-  #note(index: number, applied: MissingTask["applied"]): void {
+  #noteUnconfirmed(index: number, applied: MissingTask["applied"]): void {
     // "no" does not clear an earlier "unknown": the task may have been applied by an earlier try.
     if (applied === "unknown") this.#unknown.add(index);
   }

@@ -1,5 +1,5 @@
 /**
- * Enqueues a task with a claim; see `task/define/claim.ts`.
+ * Enqueues a task with a claim: the key of `unique`, `throttle` or `debounce`.
  *
  * One part creates the task and its claim, and is refused if the claim has an entry. That entry is
  * read in the same commit. If the task that it names holds the claim, the caller gets that task: a
@@ -43,34 +43,34 @@ export async function enqueueClaimed(
   { ofEffect, ofNew }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { spec, bytes } = encoded;
-  let seen = 0;
+  let claimRevision = 0;
   let copyInFlight = false;
   /** The entry whose holder the next try replaces. */
   let held: Entry | undefined;
   const enqueue = async () => {
     const part = held
       ? await replacePart(store, encoded, held, clock.now())
-      : enqueuePart(spec, bytes, seen);
+      : enqueuePart(spec, bytes, claimRevision);
     const [result] = await commitWith(store, [part], ofEffect?.(spec.id), ofNew());
     const { applied, revision, reads, resent = false } = result as PartResult;
     copyInFlight ||= resent;
-    const [same, entry] = reads;
-    if (same) await requireSameName(store, spec, same);
-    if (same) await requireJoinableById(store, spec, reads);
-    if (applied || same) return { id: spec.id, revision, created: applied };
+    const [sameId, entry] = reads;
+    if (sameId) await requireSameName(store, spec, sameId);
+    if (sameId) await requireJoinableById(store, spec, reads);
+    if (applied || sameId) return { id: spec.id, revision, created: applied };
     // A replacement is also refused if the holder has changed, or the entry must be restored.
-    const isSameEntry = (entry?.modRevision ?? 0) === seen;
+    const isSameEntry = (entry?.modRevision ?? 0) === claimRevision;
     const isFull = isSameEntry && (!spec.replace || (await store.get(ADMISSION_KEY)));
     if (isFull) throw nearlyFull(spec.id);
     if (spec.replace) {
       held = await restoredClaim(store, claimOf(spec) as string, clock.now());
-      seen = held?.modRevision ?? 0;
+      claimRevision = held?.modRevision ?? 0;
       return AGAIN;
     }
     const joined =
       entry && (await join(store, clock.now(), encoded, { entry, revision }, ofEffect));
     if (joined) return joined;
-    seen = entry?.modRevision ?? 0;
+    claimRevision = entry?.modRevision ?? 0;
     return AGAIN;
   };
   const busy = `The claim ${claimOf(spec)} kept changing, so task ${spec.id} was not accepted.`;

@@ -58,10 +58,10 @@ class EnqueueStream {
   readonly #source: AsyncIterator<EnqueueRequest>;
   /** The pending call of the source's `next()`. */
   #next: Promise<IteratorResult<EnqueueRequest>> | undefined;
-  #read = 0;
+  #readCount = 0;
   #ended = false;
   /** The error that ended the source. */
-  #broken: EnqueueFailure;
+  #sourceError: EnqueueFailure;
   /** Tasks read but not yet being written. */
   #waiting: EncodedSpec[] = [];
   #bytes = 0;
@@ -96,18 +96,18 @@ class EnqueueStream {
     this.#failure = undefined;
     this.#write(deps);
     while (!this.#ended && !this.#failure && !signal?.aborted) {
-      await this.#take();
+      await this.#readNext();
       this.#write(deps);
       if (this.#waiting.length >= BATCH_TASKS || this.#bytes >= BATCH_BYTES) await this.#writing;
     }
     await this.#writing;
-    const end = this.#failure ?? this.#broken;
+    const end = this.#failure ?? this.#sourceError;
     if (end) throw end.error;
     if (signal && !this.#ended) throw givenUp(signal);
   }
 
   /** Reads the next task, unless the store fails or the caller gives up first. */
-  async #take(): Promise<void> {
+  async #readNext(): Promise<void> {
     this.#next ??= this.#source.next();
     const next = this.#next;
     try {
@@ -120,9 +120,9 @@ class EnqueueStream {
       if (!step) return;
       this.#next = undefined;
       this.#ended = step.done === true;
-      if (!step.done) this.#gather(this.#deps.encode(step.value, this.#read));
+      if (!step.done) this.#gather(this.#deps.encode(step.value, this.#readCount));
     } catch (error) {
-      this.#broken = { error };
+      this.#sourceError = { error };
       this.#ended = true;
       // After a refused input, the source must be closed. An error of its own would only hide the
       // first one.
@@ -131,14 +131,12 @@ class EnqueueStream {
   }
 
   #gather(encoded: EncodedSpec): void {
-    this.#read += 1;
+    this.#readCount += 1;
     this.#waiting.push(encoded);
     this.#bytes += encoded.bytes.byteLength;
   }
 
-  /**
-   * Writes the collected tasks, and those that follow meanwhile, unless this is under way already.
-   */
+  /** Starts to write the collected tasks and those that follow, unless a write is under way. */
   #write(deps: EnqueueBatchDeps): void {
     if (this.#writing || (!this.#batch && this.#waiting.length === 0)) return;
     this.#writing = this.#flush(deps).finally(() => {

@@ -1,10 +1,11 @@
 /**
  * Enqueues tasks within a transaction of the caller, through the store's inbox.
  *
- * The deposit has the writes of an ordinary enqueue, and the store makes them after the commit if
- * the id is still free. A call that needs more decisions, such as one with `unique`, leaves a
- * request instead (`broker/requests/`), as do all later calls. If the id was taken meanwhile, the
- * store keeps the spec under `refused/`, and the Beat decides what that means (`settleDeposit`).
+ * The transaction leaves a deposit: a row with the writes of an ordinary enqueue. The store applies
+ * them after the commit if the id is still free. A call that needs more decisions, such as one with
+ * `unique`, leaves a request instead (`broker/requests/`), as do all later calls. If the id was
+ * taken meanwhile, the store keeps the spec under `refused/`, and the Beat decides what that means
+ * (`settleDeposit`).
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -102,11 +103,11 @@ export async function depositTasks(
   const keys = named.flatMap(({ spec }) => [taskKey(spec.id, "spec"), removingKey(spec.id)]);
   const reader = readerIn(store, inbox, tx);
   const found = keys.length > 0 ? await reader.read([...keys, REQUEST_PREFIX]) : [];
-  const known = new Map(found.map((entry) => [entry.key, entry]));
-  if (known.has(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
+  const existing = new Map(found.map((entry) => [entry.key, entry]));
+  if (existing.has(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
   for (const { spec } of named) {
-    const there = known.get(taskKey(spec.id, "spec"));
-    if (!there || !mayRefuseJoin(spec, [there, known.get(removingKey(spec.id))])) continue;
+    const there = existing.get(taskKey(spec.id, "spec"));
+    if (!there || !mayRefuseJoin(spec, [there, existing.get(removingKey(spec.id))])) continue;
     const own = (["state", "cancel", "progress"] as const).map((part) => taskKey(spec.id, part));
     const records = await reader.read(own);
     requireOtherJoinable(store, spec, joinTask([there, ...records], 0));
@@ -114,14 +115,14 @@ export async function depositTasks(
   const fresh = new Map<string, DepositedSpec>();
   for (const task of tasks) {
     const key = taskKey(task.spec.id, "spec");
-    const there = known.get(key);
+    const there = existing.get(key);
     if (there) {
       await requireSameName(reader, task.spec, there);
       const first = fresh.get(task.spec.id);
       if (first) warnOfOtherInput(store, task.spec, first.spec);
     } else {
       fresh.set(task.spec.id, task);
-      known.set(key, unwritten({ key, value: task.bytes }));
+      existing.set(key, unwritten({ key, value: task.bytes }));
     }
   }
   const deposited = store.until(() => inbox.put(tx, [...fresh.values()].map(depositOf)));
@@ -131,7 +132,7 @@ export async function depositTasks(
   });
   return tasks.map((task) => {
     const created = fresh.get(task.spec.id) === task;
-    const joined = created ? undefined : known.get(taskKey(task.spec.id, "spec"));
+    const joined = created ? undefined : existing.get(taskKey(task.spec.id, "spec"));
     const deposited = depositedCall(task.spec, joined && readOr(joined, decodeSpec));
     return { id: deposited.id, revision, created, deposited };
   });

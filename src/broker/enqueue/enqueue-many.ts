@@ -39,10 +39,7 @@ interface EnqueueManyDeps {
   readonly clock: Clock;
   /** See {@link listSequences}. */
   readonly sequenceAt: (index: number) => string;
-  /**
-   * Encodes a request; must return the same for the same arguments, because tasks may be sent
-   * again.
-   */
+  /** Must be deterministic, because tasks may be sent again. */
   readonly encode: (request: EnqueueRequest, sequence: string) => EncodedSpec;
   readonly handleOf: HandleMaker;
 }
@@ -89,7 +86,7 @@ class EnqueueList {
   readonly #deps: EnqueueManyDeps;
   readonly #requests: readonly EnqueueRequest[];
   /** The handle of each task that was sent, or whether it may have been applied. */
-  readonly #known: (TaskHandle | MissingTask["applied"])[] = [];
+  readonly #outcomes: (TaskHandle | MissingTask["applied"])[] = [];
 
   constructor(deps: EnqueueManyDeps, requests: readonly EnqueueRequest[]) {
     this.#deps = deps;
@@ -105,7 +102,7 @@ class EnqueueList {
       let bytes = 0;
       for (; from < this.#requests.length && indexes.length < BATCH_TASKS; from += 1) {
         if (bytes >= BATCH_BYTES) break;
-        if (typeof this.#known[from] === "object") continue;
+        if (typeof this.#outcomes[from] === "object") continue;
         const encoded = this.#deps.encode(this.#request(from), this.#deps.sequenceAt(from));
         indexes.push(from);
         specs.push(encoded);
@@ -128,8 +125,8 @@ class EnqueueList {
     for (const [at, index] of indexes.entries()) {
       const outcome = batch.outcome(at);
       // An earlier try may have applied it.
-      if (outcome === "no" && this.#known[index] === "unknown") continue;
-      this.#known[index] = typeof outcome === "string" ? outcome : this.#deps.handleOf(outcome);
+      if (outcome === "no" && this.#outcomes[index] === "unknown") continue;
+      this.#outcomes[index] = typeof outcome === "string" ? outcome : this.#deps.handleOf(outcome);
     }
     return failure;
   }
@@ -140,7 +137,7 @@ class EnqueueList {
     const landed: TaskHandle[] = [];
     const missing: MissingTask[] = [];
     for (let index = 0; index < this.#requests.length; index += 1) {
-      const known = this.#known[index] ?? "no";
+      const known = this.#outcomes[index] ?? "no";
       if (typeof known === "object") landed.push(known);
       else {
         const id = idOf(this.#request(index), this.#deps.sequenceAt(index));

@@ -2,7 +2,7 @@
  * Builds the part of a call with `unique.replace` whose key has an entry: it cancels the holder,
  * creates the new task, and passes the entry to it. The entry's revision orders competing calls.
  *
- * The new task inherits the earlier holders that are still active. It is deferred until they have
+ * Replaced tasks that still run are the key's earlier holders. The new task waits until they have
  * ended (`moves/wait-for-replaced.ts`), and its worker checks how they did
  * (`moves/earlier-holders.ts`). No end deletes the entry, because it may name a later task by then;
  * the Beat does.
@@ -75,10 +75,10 @@ export async function replacePart(
   };
 }
 
-/** A check that is overdue by this much was made, and its entry was parked. */
+/** A check that is this overdue has been made, and the Beat has parked its entry. */
 const PARKED_AFTER_MS = 60_000;
 
-/** Calls in quick succession must not postpone the check, or the first refusal would never come. */
+/** When the Beat first checks the key. Calls in quick succession must not postpone that. */
 function firstCheck(record: ClaimRecord | undefined, now: number): number {
   const { checkAt = Infinity } = record ?? {};
   // The Beat would read all entries since that time again; see `beat/parked-checks.ts`.
@@ -87,8 +87,9 @@ function firstCheck(record: ClaimRecord | undefined, now: number): number {
 }
 
 /**
- * What the new task takes over. Until a doubt has refused a task, it passes from each holder to the
- * task that replaces it, so that it cannot end unnoticed. Then it passes until its end.
+ * The earlier holders and the doubt (`moves/earlier-holders.ts`) that the new task takes over. A
+ * doubt is passed on until it has failed a task, so that it is noticed, and then until
+ * `endOfDoubt`.
  */
 async function inheritance(
   store: Store,

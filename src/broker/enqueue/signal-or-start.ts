@@ -1,10 +1,9 @@
 /**
  * `signalOrStart`: one part stores the signal, and creates or restarts a task that is not active.
  *
- * The part also writes the task's start key. A run that uses signals ends only if that key is as it
- * read it, so it sees every accepted signal and starts again (`worker/run/end-with-signals.ts`).
- * Other runs end without that guard. For them the part leaves an
- * entry by which the Beat restarts the task (`beat/unread-signals.ts`).
+ * A task may end before it reads the signal, and must then start again. So the part also writes the
+ * task's start key. If a run uses signals, that key guards its end, and its worker restarts it
+ * (`worker/run/end-with-signals.ts`). For other runs, the Beat does (`beat/unread-signals.ts`).
  *
  * Every such signal has an id, so a repetition after a lost answer sends nothing.
  */
@@ -100,7 +99,7 @@ export async function signalOrStart(
   const send = async () => {
     const read = await readRecords(store, id);
     const { task } = read;
-    // The removal has taken some of its signals and their ids already.
+    // The removal has deleted some of its signals and their ids already.
     if (task && isBeingRemoved(task)) throw beingRemoved(id);
     if (task) await requireAddressee(store, spec, task);
     const before = await readSent(store, sent, task?.spec);
@@ -162,7 +161,7 @@ async function startPart(
   if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
   const signals = await readStartSignals(store, id);
   if (task) return restartPart(store, deps, task, given, signals.read);
-  // No signal that a removed task has left is unread for the new one.
+  // Signals that a removed task with this id has left count as read.
   const spec = { ...given, signalsRead: signals.read + signals.unread };
   const free = await requireFree(store, spec, deps.clock.now());
   const counted = keyUnchanged(startKey(id), signals.revision);

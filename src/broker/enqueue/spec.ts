@@ -29,10 +29,7 @@ type SpecDraft = { -readonly [Field in keyof SpecRecord]: SpecRecord[Field] };
 
 /** The facts that a new task gets from its call. */
 export interface SpecFacts {
-  /**
-   * A fresh ULID: the end of a generated id, or, for a task with a given id, its position in the
-   * queue.
-   */
+  /** A fresh ULID: the end of a generated id, or the queue position of a task with a given id. */
   readonly sequence: string;
   readonly createdAt: number;
   readonly requestedAt?: number;

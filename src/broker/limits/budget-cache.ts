@@ -14,7 +14,7 @@ export function isBudget(limit: LimitRecord): limit is BudgetLimit {
   return limit.kind === "starts" && limit.cost !== undefined;
 }
 
-interface Known {
+interface CachedBudget {
   readonly record: BudgetRecord | undefined;
   readonly revision: Revision;
 }
@@ -22,7 +22,7 @@ interface Known {
 /** A local, possibly stale cache of budgets, with the costs that are about to be charged. */
 export class BudgetCache {
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
-  readonly #known = new Map<string, Known>();
+  readonly #budgets = new Map<string, CachedBudget>();
   readonly #reserved = new Map<string, number>();
 
   constructor(numberOf: (limit: LimitRecord) => LimitNumber) {
@@ -36,24 +36,24 @@ export class BudgetCache {
     revision: Revision,
   ): void {
     if (revision <= this.revisionOf(semaphore)) return;
-    if (entry) this.#known.set(semaphore, { record: readOr(entry, decodeBudget), revision });
-    else this.#known.delete(semaphore);
+    if (entry) this.#budgets.set(semaphore, { record: readOr(entry, decodeBudget), revision });
+    else this.#budgets.delete(semaphore);
   }
 
   /** Forgets the record of one budget, or all records; reservations stay. */
   clear(semaphore?: string): void {
-    if (semaphore === undefined) this.#known.clear();
-    else this.#known.delete(semaphore);
+    if (semaphore === undefined) this.#budgets.clear();
+    else this.#budgets.delete(semaphore);
   }
 
   /** The revision that last wrote a budget; 0 if it has no record. */
   revisionOf(semaphore: string): Revision {
-    return this.#known.get(semaphore)?.revision ?? 0;
+    return this.#budgets.get(semaphore)?.revision ?? 0;
   }
 
   /** A budget as it is stored. */
   stored(limit: LimitRecord, now: number): Budget {
-    const { record } = this.#known.get(semaphoreOf(limit)) ?? {};
+    const { record } = this.#budgets.get(semaphoreOf(limit)) ?? {};
     return new Budget(record, this.#numberOf(limit) as Rate, now);
   }
 

@@ -10,7 +10,7 @@ import { requireLayout } from "../../task/records/meta.ts";
 import { isBudget } from "./budget-cache.ts";
 import { PermitCache } from "./permit-cache.ts";
 
-/** Refuses new tasks whose budgets could not hold, or could never let them start. */
+/** Refuses a new task if older versions could ignore its budget, or it costs more than that. */
 export class BudgetCheck {
   #hasLayout = false;
 

@@ -80,13 +80,13 @@ export class BudgetWriter {
     const semaphore = semaphoreOf(limit);
     const key = budgetKey(semaphore);
     for (let mayBeDone = false; ; giveUp.throwIfAborted()) {
-      const known = this.cache.revisionOf(semaphore);
+      const cachedAt = this.cache.revisionOf(semaphore);
       const budget = this.cache.stored(limit, runtime.clock.now());
       const before = budget.record;
       const answers = changes.map(({ change }) => change(budget, mayBeDone));
       if (isDeepStrictEqual(budget.record, before)) return answers;
       const value = encodeRecord({ ...budget.record, nonce: runtime.random.hex(8) });
-      const guards = [keyUnchanged(key, known)];
+      const guards = [keyUnchanged(key, cachedAt)];
       const part = { guards, writes: [put(key, value)], otherwise: [key], witness: key };
       const [result] = await commitUntilKnown(store, [part], runtime, giveUp);
       const { applied, revision, reads, resent } = result as PartResult;

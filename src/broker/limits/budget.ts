@@ -38,8 +38,8 @@ export class Budget {
     this.rate = rate;
     this.now = now;
     this.#slices = slices.filter(([, last]) => last + rate.perMs > now);
-    const isOver = !next || next.until <= now || next.cost > rate.count;
-    if (!isOver && !isFromAhead(next.until - rate.perMs - this.#graceMs, now)) this.#next = next;
+    const isLapsed = !next || next.until <= now || next.cost > rate.count;
+    if (!isLapsed && !isFromAhead(next.until - rate.perMs - this.#graceMs, now)) this.#next = next;
   }
 
   /** The budget as it is stored. */

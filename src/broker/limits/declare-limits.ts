@@ -219,7 +219,7 @@ function requireSame(
 export class UsedLimits {
   readonly budgets: BudgetCheck = new BudgetCheck();
   readonly #store: Store;
-  readonly #known = new Map<string, Promise<void>>();
+  readonly #stored = new Map<string, Promise<void>>();
   #epoch: Epoch | undefined;
 
   constructor(store: Store) {
@@ -235,10 +235,10 @@ export class UsedLimits {
   #use({ name, key, kind, count, perMs, cost }: LimitRecord): Promise<void> {
     const budget = cost !== undefined;
     const id = `${name} ${kind} ${key !== undefined} ${budget}`;
-    if (this.#epoch?.ended.aborted) this.#known.clear();
+    if (this.#epoch?.ended.aborted) this.#stored.clear();
     this.#epoch = this.#store.epochs?.current;
-    const known = this.#known.get(id);
-    if (known) return known;
+    const stored = this.#stored.get(id);
+    if (stored) return stored;
     const use = async () => {
       const { settings } = await readLimit(this.#store, name);
       if (settings?.kind === kind && (settings.budget || !budget)) {
@@ -249,9 +249,9 @@ export class UsedLimits {
       }
     };
     const used = use();
-    used.catch(() => this.#known.delete(id));
-    if (this.#known.size >= NAMES_MAX) this.#known.clear();
-    this.#known.set(id, used);
+    used.catch(() => this.#stored.delete(id));
+    if (this.#stored.size >= NAMES_MAX) this.#stored.clear();
+    this.#stored.set(id, used);
     return used;
   }
 }

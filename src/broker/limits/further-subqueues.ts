@@ -1,6 +1,7 @@
 /**
- * Finds the subqueues that a sample of the first ones misses. Pauses and permits name their keys,
- * so the subqueues behind them are read directly, however many others there are.
+ * Diagnosis reads only the first subqueues of a queue (`subqueue-sample.ts`), so it could miss a
+ * stalled key among thousands. This adds the likely ones: the subqueues of paused keys and of keys
+ * that hold permits. Each periodic check also reads a few more, from where the last one stopped.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { spreadOver } from "../../base/collections/fair-share.ts";
@@ -29,13 +30,13 @@ import type { SubqueueSeen } from "./subqueue-sample.ts";
 const PAUSED_MAX = { full: 100, small: 8 };
 /** Subqueues of each kind by which a small sample moves on in each check. */
 const NEXT_SUBQUEUES = { full: 0, small: 3 };
-/** Entries hold inputs. After a larger one, the sample rests for a check per this many bytes. */
+/** Entries contain inputs. After a large one, one check is skipped for each this many bytes. */
 const NEXT_BYTES = 400;
 /** Permits that are read of a limit. */
 const PERMITS_PAGE = { full: 1_000, small: 100 };
 /**
- * Of their keys: those at each end by age, and others round-robin. A stalled key soon becomes the
- * oldest among busy ones, and stays the newest among slow ones.
+ * Keys sampled among those with permits: the oldest, the newest, and others round-robin. A stalled
+ * key soon becomes the oldest among busy keys, and stays the newest among slow ones.
  */
 const KEYS_AT_END = { full: 4, small: 1 };
 const OTHER_KEYS = { full: 12, small: 2 };
@@ -46,7 +47,7 @@ const NEXT_PERMIT = new SampleNote<string>();
 
 type Limits = readonly LimitRecord[];
 
-/** Besides those `seen`: the subqueues of paused keys and of followed tasks, and the next ones. */
+/** Subqueues beyond `seen`: of paused keys, of tasks that diagnosis follows, and the next few. */
 export async function furtherSubqueues(
   store: Store,
   now: number,
@@ -69,7 +70,7 @@ export async function furtherSubqueues(
   return [...found.values()];
 }
 
-/** Subqueues like that of `limits`, for some of the keys of `limit` that have holders. */
+/** Reads the subqueues of `limits` for a sample of the keys of `limit` that hold permits. */
 export async function readBehindHolders(
   store: Store,
   queue: string,
@@ -115,7 +116,7 @@ async function pausedIn(store: Store, now: number, limits: Limits): Promise<Limi
   return found.flat();
 }
 
-/** Limits that share their key in one subqueue usually do so in all. */
+/** Replaces the key in all limits that have it: limits that share one key usually share all. */
 function withKey(limits: Limits, { key: former }: LimitRecord, key: string): Limits {
   return limits.map((limit) => (limit.key === former ? { ...limit, key } : limit));
 }
@@ -133,7 +134,7 @@ async function readSubqueues(
   return pages.flatMap(({ entries, more }) => entries.map((head) => subqueueAt(head, more)));
 }
 
-/** Goes on where the last check has stopped, and after the last subqueue at `first` again. */
+/** Continues where the last check stopped. After the last subqueue, it wraps to `first`. */
 async function nextSubqueues(
   store: Store,
   kind: KeyRange,

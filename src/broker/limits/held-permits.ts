@@ -1,10 +1,11 @@
 /**
- * Permits that stay taken after their task has given them up (`docs/guides/agents.md`):
+ * Keeps permits taken after their task has given them up, because the work that they limit may go
+ * on (`docs/guides/agents.md`). A permit is held:
  *
  * - while a call that the task or one of its steps made under the permit is open, or has left its
  *   node down, and while a step that was running at the end may still make such a call;
  * - while a map that the task's failure stops has tasks that could start with the permit;
- * - while a manual retry of the task uses the permit (`moves/inherit-permits.ts`).
+ * - while a manual retry of the task uses the permit (`retry/begin-run.ts`).
  *
  * The commit that would delete such a permit writes a record under `held/` instead. From then on
  * the permit names no worker and no state lists it, so no rescuer, sweeper or removal of any
@@ -40,7 +41,7 @@ import { hasClosed } from "../../task/steps/undo.ts";
 /** A task that gives up permits. */
 export interface PermitOwner extends Pick<StoredTask, "state"> {
   readonly spec: Pick<SpecRecord, "id" | "parent">;
-  /** What its attempt knows of its own calls: a node has one, or none can be open. */
+  /** What its attempt knows of its calls to agents: a node has one, or none can be open. */
   readonly calls?: "at node" | "none" | undefined;
 }
 
@@ -107,7 +108,7 @@ async function isNeeded(store: Store, hold: PermitHold): Promise<boolean> {
   return isAtNode(store, hold, (step) => step === "running");
 }
 
-/** A task that has got the limit back since its retry waits for a permit of its own. */
+/** Whether a retry uses the held permit. If its spec lists the limit again, it takes its own. */
 function inherits({ inherited, limits = [] }: SpecRecord, hold: HoldRecord): boolean {
   const { name } = parsePermitKey(hold.permit) ?? {};
   return Boolean(hold.inherited && inherited) && !limits.some((limit) => limit.name === name);

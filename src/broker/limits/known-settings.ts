@@ -50,14 +50,14 @@ export class KnownSettings {
     return seen;
   }
 
-  /** See `PermitCache.missing`. */
+  /** Records that a read found no settings; see `PermitCache.missing`. */
   missing(name: string, readAt: Revision): void {
     const { guard, revision } = this.of(name);
     const wereThere = guard.is === "unchanged" && revision <= readAt;
     if (wereThere) this.set(name, undefined, Number.POSITIVE_INFINITY);
   }
 
-  /** See `PermitCache.resetLimits`. */
+  /** Replaces all settings. Limits without an entry count as removed at `removedBy`. */
   reset(entries: readonly Entry[], removedBy: Revision): void {
     this.#settings.clear();
     this.#removedBy = removedBy;

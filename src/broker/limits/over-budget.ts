@@ -1,6 +1,6 @@
 /**
- * Whether a task waits for a budget that it can never fit. That depends on records other than its
- * own, so an open feed asks again periodically, but only for a task that may be affected.
+ * Detects that a task costs more than its whole budget, and so cannot start. The budget can change
+ * while the task does not, so a feed that follows an affected task checks again periodically.
  */
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -60,23 +60,23 @@ export async function* withFits(
     for (let next = await source.next(); !next.done; ) {
       let fit = await budgetFit(store, next.value);
       yield [next.value, fit];
-      const coming = source.next();
+      const nextState = source.next();
       const wakeup = new Wakeup();
-      let hasCome = false;
-      const come = () => {
-        hasCome = true;
+      let hasArrived = false;
+      const onArrival = () => {
+        hasArrived = true;
         wakeup.wake();
       };
-      coming.then(come, come);
+      nextState.then(onArrival, onArrival);
       while (fit !== "unaffected") {
         await wakeup.waitFor(RECHECK_MS, systemClock);
-        if (hasCome) break;
+        if (hasArrived) break;
         const before = fit;
         // The task's own watch waits out an outage, and so does this.
         fit = await budgetFit(store, next.value).catch(() => before);
         if (fit !== before) yield [next.value, fit];
       }
-      next = await coming;
+      next = await nextState;
     }
   } finally {
     // Not awaited: a generator returns only after its pending step.
@@ -86,8 +86,8 @@ export async function* withFits(
 
 /** One read for each period serves all workflows. */
 function hasBudgets(store: Store): Promise<boolean> {
-  const [known, at] = [storesWithBudget.get(store), systemClock.monotonic()];
-  if (known && at < known.at + RECHECK_MS) return known.has;
+  const [cached, at] = [storesWithBudget.get(store), systemClock.monotonic()];
+  if (cached && at < cached.at + RECHECK_MS) return cached.has;
   const has = listAll(store, LIMITS_RANGE).then(
     ({ entries }) => entries.some((entry) => readOr(entry, decodeLimit)?.budget),
     () => true,

@@ -114,7 +114,7 @@ export class PermitCache {
   readonly #from: number;
   /** The cache has all permits up to this revision. */
   #permitsSeen: Revision = 0;
-  /** Stands for every semaphore without held permits. */
+  /** Shared by every semaphore without held permits. */
   readonly #untouched: Semaphore;
 
   constructor(from = 0) {

@@ -76,7 +76,7 @@ export type MayStart = (tasks: readonly (readonly LimitRecord[])[]) => Promise<r
 
 /** Answers for the time `now`. Tasks with the same limits are checked once. */
 export function mayStartAt(store: Store, now: number): MayStart {
-  const known = new Map<string, boolean>();
+  const answers = new Map<string, boolean>();
   return async (tasks) => {
     const subqueues = tasks.map(
       (limits) => `${subqueueOf(limits)} ${limits.map(({ cost }) => cost)}`,
@@ -84,12 +84,12 @@ export function mayStartAt(store: Store, now: number): MayStart {
     const unknown = new Map(
       tasks.flatMap((limits, index) => {
         const subqueue = subqueues[index] as string;
-        return known.has(subqueue) ? [] : [[subqueue, limits] as const];
+        return answers.has(subqueue) ? [] : [[subqueue, limits] as const];
       }),
     );
     const cache = await readPermitCache(store, [...unknown.values()].flat());
     for (const [subqueue, limits] of unknown)
-      known.set(subqueue, cache.obstacle(limits, now) === undefined);
-    return subqueues.map((subqueue) => known.get(subqueue) === true);
+      answers.set(subqueue, cache.obstacle(limits, now) === undefined);
+    return subqueues.map((subqueue) => answers.get(subqueue) === true);
   };
 }

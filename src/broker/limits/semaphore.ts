@@ -9,7 +9,7 @@ export interface HeldPermit {
   readonly preempt?: boolean;
   /** Reserved for a take that is not committed yet. */
   readonly reserved?: true;
-  /** Issued while it was reserved here, for a take that has not ended yet. */
+  /** Issued by the store while it was reserved here for a take that has not ended yet. */
   readonly contested?: true;
   /** Time of the past start that it replaces. */
   readonly past?: number;

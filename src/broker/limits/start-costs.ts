@@ -2,8 +2,9 @@
  * What one attempt pays to its budgets: reserved in the cache, charged before the take, corrected
  * by the handler, and refunded if the handler never begins.
  *
- * A share has one owner, so it is never freed twice. The take removes a workflow's shares from its
- * state, and only the fenced outcome puts the remaining ones back. After a crash, they stay spent.
+ * A share is an amount that this task has added to a budget, and may refund. It has one owner, so
+ * it is never freed twice: the take removes a workflow's shares from its state, and only the
+ * attempt's outcome puts the remaining ones back. After a crash, they stay spent.
  */
 import { publish } from "../../base/events/events.ts";
 import type { AttemptCosts } from "../../task/attempts/attempt.ts";
@@ -115,13 +116,13 @@ export class StartCosts implements AttemptCosts {
     const named = this.#accounts.filter(({ limit }) => name === undefined || limit.name === name);
     for (const account of named) {
       account.real = 1;
-      this.#want(account, Math.max(0, cost - account.earlier));
+      this.#setCost(account, Math.max(0, cost - account.earlier));
     }
     return named.length > 0;
   }
 
   refundEstimate(): void {
-    for (const account of this.#accounts) if (!account.real) this.#want(account, 0);
+    for (const account of this.#accounts) if (!account.real) this.#setCost(account, 0);
   }
 
   waitFor(semaphores: readonly string[]): void {
@@ -131,7 +132,7 @@ export class StartCosts implements AttemptCosts {
   async close(isUnbegun = false, isReleased = false): Promise<Paid> {
     this.#unreserve();
     const stays = ({ isNew }: Account) => !isNew || (this.#hasBegun && !isUnbegun);
-    for (const account of this.#accounts) if (!stays(account)) this.#want(account, 0);
+    for (const account of this.#accounts) if (!stays(account)) this.#setCost(account, 0);
     await Promise.all(this.#accounts.map(({ writing }) => writing));
     const paid: Record<string, Payment> = {};
     for (const account of this.#accounts) {
@@ -150,7 +151,7 @@ export class StartCosts implements AttemptCosts {
     this.#reserved = [];
   }
 
-  #want(account: Account, cost: number): void {
+  #setCost(account: Account, cost: number): void {
     account.wanted = cost;
     if (cost !== account.cost) account.writing ??= this.#correct(account);
   }
@@ -166,7 +167,7 @@ export class StartCosts implements AttemptCosts {
             : withLess(mayBeDone ? undefined : budget, account.shares, -more),
         );
       } catch (error) {
-        // They may have been freed.
+        // The failed write may have freed the shares, so they must not be freed again.
         account.shares = [];
         if (this.#writer.hasGivenUp) continue;
         publish("etask:loop:failed", { loop: `budget ${account.limit.name}`, error });

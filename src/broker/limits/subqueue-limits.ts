@@ -1,6 +1,6 @@
 /**
- * Samples the subqueues of a queue together with their limits, if possible without their tasks,
- * whose entries hold inputs.
+ * Samples the subqueues of a queue with their limits. It reads only keys if possible, because the
+ * values contain the inputs of tasks.
  *
  * The key of a subqueue has the names and keys of its limits, and tasks follow the stored kinds and
  * numbers (`PermitCache.inForce`). Tasks must be read only if a limit is not stored, if it is a

@@ -1,6 +1,6 @@
 /**
- * Reads the tasks that wait in subqueues (`task/keys/limit-keys.ts`) at a bounded cost, however
- * many subqueues there are and however long they are.
+ * Samples waiting tasks for views and diagnosis, at a bounded cost. Tasks with the same limits and
+ * keys wait in one subqueue (`task/keys/limit-keys.ts`), and there may be any number of these.
  *
  * If there are few tasks, all are read. Otherwise only the first tasks of each subqueue are read
  * and the rest of the subqueue is skipped, which covers some ten thousand subqueues. If there are
@@ -119,16 +119,16 @@ export async function sampleFirstSubqueues(
   kinds: readonly SubqueueKind[],
 ): Promise<SubqueueSample> {
   const page = { limit: SMALL.page, keysOnly: false };
-  const looks = await mapConcurrent(kinds, ({ queue, names }) =>
+  const samples = await mapConcurrent(kinds, ({ queue, names }) =>
     sampleBucket(store, subqueuesOf(queue, names), page, () => SMALL.most),
   );
-  return joined(looks);
+  return joined(samples);
 }
 
-function joined(looks: readonly SubqueueSample[]): SubqueueSample {
+function joined(samples: readonly SubqueueSample[]): SubqueueSample {
   return {
-    subqueues: looks.flatMap(({ subqueues }) => subqueues),
-    complete: looks.every(({ complete }) => complete),
+    subqueues: samples.flatMap(({ subqueues }) => subqueues),
+    complete: samples.every(({ complete }) => complete),
   };
 }
 

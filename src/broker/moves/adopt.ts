@@ -51,7 +51,7 @@ export function atNode(
     (call) => call.id === task.id && !isLost(call) && decides(call.record, attempt),
   );
   const isSuspect = (state.adopted ?? 0) >= ADOPTIONS_MAX && !accepted.some(isUnderWay);
-  // With `began`, it has also begun something of which there is no record.
+  // With `began`, the handler has also begun `atMostOnce` work that no call records.
   return accepted.length === 0 || isSuspect || state.began ? undefined : { task, state, accepted };
 }
 

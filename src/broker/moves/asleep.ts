@@ -1,10 +1,11 @@
 /**
  * Puts a task to sleep while it waits for its steps.
  *
- * One part does this. It is guarded by the states of the steps as they were read and by an
- * unchanged bell, and it also creates the steps that the task has just asked for. If it is refused,
- * something has happened meanwhile, and the task resumes at once. Only if the store accepts no new
- * tasks does it sleep for {@link NO_SPACE_MS} first.
+ * One commit stores the sleep and creates the steps that the task has just requested. It is guarded
+ * by the states of the steps as they were read, and by the bell: a key that is written when
+ * something happens while the task runs. If it is refused, something has happened meanwhile, and
+ * the task resumes at once. Only if the store accepts no new tasks does it sleep for
+ * {@link NO_SPACE_MS} first.
  */
 import { type Guard, keyAbsent, type Part, type Write } from "../../store/part.ts";
 import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
@@ -39,9 +40,7 @@ export interface StepStart {
   readonly taken: Write;
 }
 
-/**
- * The outcome of an attempt that waits for steps: what wakes the task, and what to write with it.
- */
+/** The outcome of an attempt that waits for steps: what wakes the task, and what to write. */
 export interface Sleep extends Omit<AsleepRecord, "task"> {
   readonly kind: "asleep";
   readonly waitsFor: string;

@@ -1,5 +1,5 @@
 /**
- * Puts off the end of a workflow that has steps to undo (rule 11).
+ * Postpones the end of a workflow that has steps to undo (rule 11 of the workflow engine).
  *
  * Whoever would end it, a worker, a caller of `cancel`, a rescuer or the Beat, makes it wait in its
  * queue instead, with the intended end in its spec. Its steps are closed as after an end
@@ -78,10 +78,7 @@ export function boostedForUndo(task: IndexedTask, from: StateRecord, to: StateRe
   return begins ? amended(to, { priority: PRIORITY_MAX, sequence: sequenceOf(task) }) : to;
 }
 
-/**
- * The position of an ended task. compat(data): a 0.3.0 worker ends an undo without giving the
- * priority back.
- */
+/** The queue position of an ended task. compat(data): 0.3.0 keeps the priority of an undo. */
 export function ownPosition(spec: SpecRecord, ended: StateRecord): ReadyPosition {
   const position = positionOf(spec, ended);
   return { ...position, priority: spec.ending?.priority ?? position.priority };

@@ -1,6 +1,6 @@
 /**
- * Sends a value to a callback, and takes it back if the callback has closed without it (rule 15).
- * Only the worker accepts a value, in the commit that ends the wait.
+ * Sends a value to a callback, and takes it back if the callback has closed without it (rule 15 of
+ * the workflow engine). Only the worker accepts a value, in the commit that ends the wait.
  */
 import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../base/time/clock.ts";

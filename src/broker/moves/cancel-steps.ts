@@ -68,8 +68,8 @@ export async function* cancelSteps(
     // A paused generator would keep its page of large tasks.
     if (isChunk) yield;
   }
-  const goOn = await cancelBelow(store, runtime, ended, running);
-  left.push(...goOn.filter((step) => !step.includes("/", id.length + 1)));
+  const stillOpen = await cancelBelow(store, runtime, ended, running);
+  left.push(...stillOpen.filter((step) => !step.includes("/", id.length + 1)));
   left.push(...(await endWaiting(store, runtime, ended, waiting)));
   if (seen > 0) await releaseHolds(store, id);
   return left;
@@ -121,12 +121,12 @@ async function endWaiting(
 ): Promise<readonly string[]> {
   const parent: ParentSeen = { id, state, revision: stateRevision };
   const facts = orphaned(id, runtime.clock.now());
-  const kept = new Map<string, ReturnType<typeof readRetention>>();
+  const retentions = new Map<string, ReturnType<typeof readRetention>>();
   const parts = await mapConcurrent(tasks, async (task) => {
     const { queue } = positionOf(task.spec, task.state);
-    const read = task.spec.retention ? undefined : kept.get(queue);
+    const read = task.spec.retention ? undefined : retentions.get(queue);
     const retention = read ?? readRetention(store, task.spec, queue);
-    if (!task.spec.retention) kept.set(queue, retention);
+    if (!task.spec.retention) retentions.set(queue, retention);
     const { failedMs } = await retention;
     const current = currentState(task.spec, task.state);
     return holdingPermits(store, task, cancelledPart(task, current, facts, { failedMs, parent }));

@@ -1,4 +1,4 @@
-/** What follows in a task's spec from another input or time, for an edit and for every new run. */
+/** Updates a task's spec for another input or start time, in an edit or for a new run. */
 
 import { isDeepStrictEqual } from "node:util";
 import { kindOf } from "../../base/values/canvas-names.ts";
@@ -62,8 +62,8 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const { origin: _input, ...rest } = spec;
   const items = spec.chunk && { newItems: countNewItems(task.spec, spec.input) };
   const counted = { ...rest, ...items, newInputs: (spec.newInputs ?? 0) + 1 };
-  // A try that was interrupted has no record. Its key has the input, so it can only come back with
-  // the second change. Until then, a task without steps keeps its ordinary format.
+  // An interrupted try of a step leaves no record. Its idempotency key includes the input, so only
+  // a second change can repeat that key. Until then, a task without steps needs no new round.
   if (!hasSteps(state) && (spec.newInputs ?? spec.round) === undefined) return counted;
   const next = nextRound(counted);
   return { ...next, firstRound: next.round };
@@ -109,7 +109,7 @@ export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
   return { id, name, queue, priority, ...(input === undefined ? undefined : { input }), ...rest };
 }
 
-/** The spec of a task that takes all its permits itself; see `retry/inherit-permits.ts`. */
+/** The spec of a task that takes all its permits itself; see `retry/begin-run.ts`. */
 export function withOwnLimits(spec: SpecRecord): SpecRecord {
   const { inherited, ...own } = spec;
   return inherited ? { ...own, limits: inherited } : spec;
@@ -124,21 +124,21 @@ const PLANS = ["task", "chain", "group", "each"];
  */
 function storedInput({ name, input }: SpecRecord, given: unknown): unknown {
   const isCanvas = kindOf(name) !== name;
-  if (isPlayable(given)) return isCanvas || given.plan.task !== name ? given : given.input;
+  if (hasPlan(given)) return isCanvas || given.plan.task !== name ? given : given.input;
   if (!isCanvas) return given;
   const { plan } = Object(input) as { readonly plan?: unknown };
   return { plan, ...(given !== undefined && { input: given }) };
 }
 
-interface Playable {
+interface InputWithPlan {
   readonly plan: { readonly task?: unknown };
   readonly input?: unknown;
 }
 
-function isPlayable(given: unknown): given is Playable {
+function hasPlan(given: unknown): given is InputWithPlan {
   // First, because the rest of a string or a list has a field for each of its items.
   if (Object(given).plan === undefined) return false;
-  const { plan, input: _its, ...rest } = given as Record<string, unknown>;
+  const { plan, input: _input, ...rest } = given as Record<string, unknown>;
   const parts = Object.keys(Object(plan));
   return PLANS.some((kind) => parts.includes(kind)) && Object.keys(rest).length === 0;
 }

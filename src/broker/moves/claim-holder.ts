@@ -1,6 +1,4 @@
-/**
- * Finds the task that holds a claim, by the claim's entry and the state of the task that it names.
- */
+/** Finds the task that holds a claim: the key of `unique`, `throttle` or `debounce`. */
 
 import { RecordMalformedError } from "../../base/errors.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -37,10 +35,7 @@ import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/reco
 import { isFinal } from "../../task/records/state.ts";
 import { claimWrites } from "./claim-part.ts";
 
-/**
- * The task that holds a claim. `task` is `undefined` for a throttle, which does not depend on its
- * state.
- */
+/** The task that holds a claim. A throttle does not depend on its state, and has no `task`. */
 export interface Holder {
   readonly id: string;
   readonly task: StoredTask | undefined;

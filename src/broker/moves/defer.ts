@@ -1,4 +1,4 @@
-/** Defers a task whose run exists already; `retry/deferral.ts` starts it. */
+/** Defers a task: it stays scheduled until other tasks have ended; see `retry/deferral.ts`. */
 import { DEFERRED_CHECK_MS, deferredUntil } from "../../task/records/next-state.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 

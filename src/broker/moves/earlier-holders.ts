@@ -1,12 +1,12 @@
 /**
- * The earlier holders of a key with `unique.replace`; see `enqueue/replace.ts`.
+ * With `unique.replace`, a new task cancels the one that has its key (`enqueue/replace.ts`). The
+ * new task must wait until these earlier holders have stopped. If one may have done the work all
+ * the same, that is a doubt, and the new task is refused: it fails with `REPLACED_TOO_LATE`.
  *
- * The key's entry lists those that had not stopped when its task was created, and each of them has
- * a marker under `replaced/`. The commit that ends one without effect deletes its marker. So a
- * marker whose task has ended or is gone says that the work may have been done, whatever its
- * retention. If only its children show that, the marker is written again before retention removes
- * them. A task with plain `unique` knows no markers, so its end decides for as long as that is
- * kept.
+ * The key's entry lists the holders that had not stopped, and each has a marker under `replaced/`.
+ * The commit that ends one without effect deletes its marker. So a marker whose task has ended or
+ * is gone means a doubt. If only its children show the doubt, the marker is written again before
+ * retention removes them. A task with plain `unique` deletes no marker, so its end state decides.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -114,7 +114,8 @@ async function standingOf(
     for await (const { task: child } of tasksBelow(store, id)) {
       const step = currentState(child.spec, child.state);
       if (!isFinal(step.state)) return "active";
-      // An earlier end was for the workflow to handle. Revisions decide where clocks disagree.
+      // A child that ended before the cancel was handled by its workflow. Revisions decide where
+      // clocks disagree.
       const isLate =
         step.at >= (end.cancel?.at ?? end.at) || child.stateRevision > task.stateRevision;
       hasDoubt ||= isLate && (isInDoubt(step) || (await hasLastingEffect(store, child, id)));
@@ -182,7 +183,7 @@ async function checkEarlier(store: Store, spec: SpecRecord, now: number) {
   const entry = await restoredClaim(store, claim, now);
   const record = entry && readOr(entry, decodeClaim);
   if (record?.id !== spec.id) {
-    // It has been replaced itself. A task that waits again with a request is cancelled.
+    // This task has been replaced too. A snooze is enough: its cancel request then ends it.
     const request = await store.get(taskKey(spec.id, "cancel"));
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
@@ -193,7 +194,7 @@ async function checkEarlier(store: Store, spec: SpecRecord, now: number) {
   return { kind: "failed", ...tooLate(spec.id, doubt.inDoubt) } as const;
 }
 
-/** What a task with `replace` waits for: an earlier holder that is active, or a zombie. */
+/** What a task with `replace` waits for: an active holder, or a handler that outlives its task. */
 export type OldWork =
   { readonly is: "replaced"; readonly id: string } | ({ readonly is: "zombie" } & Zombie);
 

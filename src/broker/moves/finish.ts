@@ -74,11 +74,11 @@ export async function endAttempt(
   commit: EndingCommit,
   running: Attempt,
   decided: Outcome,
-  known: FinishFacts,
+  given: FinishFacts,
 ): Promise<Ended | undefined> {
   let attempt = running;
   let outcome = decided;
-  let facts = known;
+  let facts = given;
   let mustWake = false;
   const { id } = attempt;
   const { parents, spec, at } = facts;

@@ -19,12 +19,12 @@ import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { movePart } from "./move.ts";
 
-/** Diagnosis samples the tasks that are due soon, so one that waits too long stays this near. */
+/** Diagnosis samples the tasks that are due soon, so an overlong wait is due within this time. */
 const OVERLONG_CHECK_MS = 86_400_000;
 
 /**
  * The part that lets a task sleep on until the next check. `undefined` if it must resume now; if
- * that is because it was forgotten, publishes `etask:task:woken-late`.
+ * that is because its wake-up was lost, publishes `etask:task:woken-late`.
  */
 export async function sleepOnPart(
   store: Store,

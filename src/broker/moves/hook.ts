@@ -25,7 +25,7 @@ import { seedOfHook } from "../../task/steps/seeds.ts";
 
 /** Callers add writes to the part, such as those for held permits and agent calls. */
 const WRITES_MAX = PART_OPS_MAX - 8;
-/** A part that stores a spec of this size has no space for a second, once both are encoded. */
+/** Above this size, two encoded copies of a spec do not fit into one part. */
 const TWICE_BYTES_MAX = 400_000;
 
 /**
@@ -89,7 +89,7 @@ export function hookWrites(hook: SpecRecord, others: readonly Write[]): Write[] 
   return [...own, ...(tagsFit ? tags : tagWrites({ ...spec, tags: [UNINDEXED] }))];
 }
 
-/** A large task that fails as it is created keeps the only copy of its input. */
+/** Drops the hook's copy of the input if the same part also stores a large spec of the task. */
 function fitting(hook: SpecRecord, others: readonly Write[]): SpecRecord {
   const { input: _large, hookOf, ...rest } = hook;
   const writes = others.filter(({ key }) => hookOf && key === taskKey(hookOf.id, "spec"));

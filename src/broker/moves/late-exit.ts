@@ -1,4 +1,3 @@
-/** Keeps the exit of a stopped program that has outlasted its attempt. */
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import { progressWrite } from "../../task/attempts/progress.ts";
 import type { TaskFailure } from "../../task/failure.ts";
@@ -6,8 +5,8 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 
 /**
- * For the attempt that ended the task. The exit goes beside the progress, like a late result,
- * because the end of a task is written only once.
+ * Records how a stopped program exited after its attempt had ended the task. The end of a task is
+ * written only once, so the exit goes into the progress record.
  */
 export function lateExitPart(task: StoredTask, error: TaskFailure, at: number): Part {
   const { id, state, progressRevision } = task;

@@ -1,11 +1,13 @@
-/** Keeps a result that arrives after its task has ended, for the person who checks the outcome. */
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import { progressWrite } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { LateResult, ProgressRecord } from "../../task/records/entry-records.ts";
 
-/** Stores it beside the task's progress, which every version removes with the task. */
+/**
+ * Records a result that arrives after its task has ended, for the person who checks the outcome. It
+ * goes into the progress record, which every version removes with the task.
+ */
 export function lateResultPart(
   task: StoredTask,
   late: LateResult,

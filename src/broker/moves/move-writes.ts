@@ -29,8 +29,7 @@ export function moveWrites(
   const before = entriesOf(task, from);
   const after = entriesOf(spec, to, attempts);
   const writes: Write[] = [put(taskKey(task.id, "state"), encodeState(spec, to))];
-  // A ready entry is always written again: it can only be taken if it has the revision of the
-  // state.
+  // A ready entry is always written again: a take needs it to have the revision of the state.
   for (const { key, stays, value } of after) {
     if (!(stays && hasKey(before, key))) writes.push(put(key, value()));
   }

@@ -61,8 +61,8 @@ export function movePart(
   const end = isUndoing(boosted) && isEnded(boosted) ? undoFailed(id, boosted) : boosted;
   const hook = isFinal(from.state) ? undefined : hookFor(spec, end, facts.seeds);
   const to = hook ? withHook(end, hook.id) : end;
-  const of = isFinal(to.state) ? spec.parent : undefined;
-  const update = of && parentUpdate(id, to, required(parent), of.wakes === 1);
+  const parentRef = isFinal(to.state) ? spec.parent : undefined;
+  const update = parentRef && parentUpdate(id, to, required(parent), parentRef.wakes === 1);
   const leavesSteps = isFinal(to.state) && hasSteps(to) && !stepsEnded;
   const writes = [
     ...(spec === task ? [] : [put(taskKey(id, "spec"), formatOf(spec).encode(spec))]),
@@ -87,10 +87,7 @@ function withHook(end: StateRecord, hook: string): StateRecord {
   return isEnded(end) ? amendedEnd(end, { hooks: [...(end.hooks ?? []), hook] }) : end;
 }
 
-/**
- * Without the parent's state, the end of a step could not wake the parent, which would sleep for
- * ever.
- */
+/** Without the parent's state, the end of a step could not wake it, so it would sleep for ever. */
 function required(parent: ParentSeen | undefined): ParentSeen {
   if (parent) return parent;
   throw new Error("A step's parent must be read before the step is ended.");

@@ -61,9 +61,7 @@ export function blockingKeys(sleeper: Sleeper, id: string): string[] {
   return specs.length === 0 ? [] : [ADMISSION_KEY, ...specs];
 }
 
-/**
- * Creates the steps that can start after the success of `id`; `undefined` if the parent must do it.
- */
+/** Creates the steps that can start after the success of `id`; `undefined` if the parent must. */
 export function beginNext(
   id: string,
   to: StateRecord,

@@ -1,6 +1,6 @@
 /**
- * Checks the key that refused the take of a step, because a task above it has ended
- * (`task/steps/over.ts`).
+ * When a workflow ends, its key under `over/` keeps its steps from being taken
+ * (`task/steps/over.ts`). A worker whose take was refused by that key checks here that it is valid.
  *
  * compat(data): an older release may have retried the task above, started its deferred run, or
  * removed and recreated it, and left the key behind. Then the key is obsolete, and is deleted here.

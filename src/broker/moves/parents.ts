@@ -7,7 +7,7 @@ import { othersOf, type StateSeen } from "./next-steps.ts";
 import { type ParentSeen, parentIn } from "./parent-update.ts";
 
 /** Most parents remembered; more than the tasks of a worker usually have at a time. */
-const KNOWN_MAX = 1_000;
+const CACHED_MAX = 1_000;
 
 /**
  * Caches the states of parents. Thousands of steps may have the same parent, whose state rarely
@@ -16,7 +16,7 @@ const KNOWN_MAX = 1_000;
  */
 export class Parents {
   readonly #readEntry: (key: string) => Promise<Entry | undefined>;
-  readonly #known = new Map<string, Promise<ParentSeen>>();
+  readonly #cache = new Map<string, Promise<ParentSeen>>();
   readonly #joins = new KeyedMutex();
 
   /** `read` reads an entry; it retries while the store is away. */
@@ -29,7 +29,7 @@ export class Parents {
    * states of other steps that the next ones wait for are always read.
    */
   async of(parent: string, id: string): Promise<ParentSeen> {
-    const seen = await (this.#known.get(parent) ?? this.#read(parent));
+    const seen = await (this.#cache.get(parent) ?? this.#read(parent));
     const others = othersOf(seen, id);
     if (others.length === 0) return seen;
     const read = others.map((each) => this.#readEntry(taskKey(each, "state")));
@@ -42,7 +42,7 @@ export class Parents {
    * at a time: each is guarded by the states of the others, so of two at once one would be refused.
    */
   async exclusively<T>(parent: string, id: string, end: () => Promise<T>): Promise<T> {
-    const seen = await (this.#known.get(parent) ?? this.#read(parent));
+    const seen = await (this.#cache.get(parent) ?? this.#read(parent));
     return othersOf(seen, id).length === 0 ? end() : this.#joins.pass(parent, end);
   }
 
@@ -67,12 +67,12 @@ export class Parents {
   #read(id: string): Promise<ParentSeen> {
     const read = this.#readEntry(taskKey(id, "state")).then((entry) => parentIn(id, entry));
     this.#remember(id, read);
-    read.catch(() => this.#known.delete(id));
+    read.catch(() => this.#cache.delete(id));
     return read;
   }
 
   #remember(id: string, seen: Promise<ParentSeen>): void {
-    remember(this.#known, id, seen, KNOWN_MAX);
+    remember(this.#cache, id, seen, CACHED_MAX);
   }
 }
 

@@ -91,8 +91,8 @@ export interface PermitsOf {
 
 function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
   const permit = readOr(entry, decodePermit);
-  const isIts = permit?.id === id && permit.worker === worker;
-  return isIts && (permit.fence ?? entry.modRevision) <= since;
+  const isOwner = permit?.id === id && permit.worker === worker;
+  return isOwner && (permit.fence ?? entry.modRevision) <= since;
 }
 
 /**
@@ -101,12 +101,12 @@ function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
  */
 export async function endPreemption(
   store: Store,
-  its: PermitsOf,
+  owner: PermitsOf,
   keys: readonly string[],
 ): Promise<void> {
   for (const key of keys) {
     const entry = await store.get(key);
-    if (!entry || !isPermitOf(entry, its)) continue;
+    if (!entry || !isPermitOf(entry, owner)) continue;
     const { preempt, ...permit } = fieldsIn(entry.value);
     if (!preempt) continue;
     const writes = [put(key, encodeJson({ fence: entry.modRevision, ...permit }))];

@@ -3,9 +3,9 @@
  *
  * The obstacle may be gone a moment later: the permit is free again, or the task above was retried.
  * If the answer to the take was lost before, a copy of it may still be on its way. It could then
- * take the task without anyone noticing. So all such takes of the worker are made void first, and
- * then the tasks are read to see whether a copy had arrived before. A take that was sent only once
- * has no copy, and the worker's other takes go on undisturbed.
+ * take the task without anyone noticing. So the worker first voids such takes, by writing a key
+ * that guards them all. Then the tasks are read to see whether a copy had arrived before. A take
+ * that was sent only once has no copy, and the worker's other takes go on undisturbed.
  *
  * A copy may also have taken a task that somebody has ended by force since. Its permits were then
  * left to this worker, whose handler might still run (`permits.ts`). No handler has begun, so they
@@ -96,10 +96,10 @@ export async function settleRefused(
     }
     return [];
   });
-  const asked = held.flatMap(({ entry: { permits } }) =>
+  const needed = held.flatMap(({ entry: { permits } }) =>
     permits ? [...permits.guards, ...permits.wanted] : [],
   );
-  const keys = [...new Set(asked.map(({ key }) => key))];
+  const keys = [...new Set(needed.map(({ key }) => key))];
   const [session, guard, entries] = await Promise.all([
     read(taker.alive.key),
     read(refusedKey(taker.worker)),

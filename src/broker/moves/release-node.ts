@@ -1,4 +1,4 @@
-/** Ends the calls of a node that is forgotten, and frees its permits. */
+/** The part of `app.agents.forget` that ends a node's open calls and frees their permits. */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
@@ -74,7 +74,7 @@ async function deleteRestarts(store: Store, agent: string): Promise<void> {
   }
 }
 
-/** A retry that goes on waiting for a node of this name must not keep the permits. */
+/** A retry that still waits for this node gives up the permits that it has inherited. */
 async function disinherit(store: Store, id: string): Promise<void> {
   const task = await readTask(store, id);
   const state = task?.state;

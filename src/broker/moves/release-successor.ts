@@ -1,7 +1,7 @@
 /**
- * Lets a task with `unique.replace` start beside old work that does not stop, after a cancel with
- * `undo: false`. This deletes the zombie markers at and below the cancelled task, and its permit of
- * the limit `{name}.again`. The permits of other limits stay until their handlers have ended.
+ * A task with `unique.replace` waits until the handlers of the task that it replaces have stopped.
+ * If one hangs, a cancel with `undo: false` ends the wait. It deletes the markers of these handlers
+ * (`zombie-markers.ts`), and the permit of the limit `{name}.again`. Other permits stay taken.
  */
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";

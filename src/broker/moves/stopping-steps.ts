@@ -6,10 +6,7 @@ import { isDeferred } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 
-/**
- * The tasks that an ended run of a task has left below it, and that have not stopped yet; at most
- * `most`. There are none unless it has ended, or its next run is deferred.
- */
+/** Up to `most` tasks below this one that its ended run has left, and that have not stopped yet. */
 export async function stoppingSteps(
   store: Store,
   { id, state }: StoredTask,

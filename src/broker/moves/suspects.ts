@@ -41,10 +41,7 @@ const SUSPECT_FROM = 2;
 /** Losses after which a task fails, whatever ran beside it. */
 const LOST_WORKERS_MAX = 10;
 
-/**
- * Times in a row that a suspect was started last, after which it fails although others ran beside
- * it.
- */
+/** A suspect fails after being started last this many times in a row, even beside other tasks. */
 const ACCUSED_MAX = 3;
 
 const GROUPS = 32;
@@ -124,10 +121,7 @@ export function startedTogether<Task extends Partial<Counts>>(
   return alike.slice(0, level === SUSPECT_FROM ? Math.ceil(slots / GROUPS) : 1);
 }
 
-/**
- * 0 for no suspect, then one level for suspects that start in groups and one for those that start
- * alone.
- */
+/** 0 for no suspect, one level for suspects that start in groups, and one for the others. */
 function levelOf(counts?: Partial<Counts>): number {
   const lost = lossesOf(counts);
   return lost < SUSPECT_FROM ? 0 : Math.min(lost, SUSPECT_FROM + 1);

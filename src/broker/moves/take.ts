@@ -53,10 +53,7 @@ export interface ReadyEntry {
   readonly bytes: number;
   /** The position in the key. */
   readonly position: ReadyPosition;
-  /**
-   * The permits that the task gets. Required for every task that waits in the subqueue of its
-   * limits.
-   */
+  /** The permits that the task gets. Required for every task that waits in a subqueue. */
   readonly permits?: Permits;
 }
 
@@ -81,7 +78,7 @@ export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "r
   return position.idle === true && isPreemptible(record);
 }
 
-/** A task as a budget ranks it from `now` on; `count` orders those of one millisecond. */
+/** A task's rank among those that wait for a budget. `count` orders those of one millisecond. */
 export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
   const since = `${sequenceFloor(now)}${String(count).padStart(16, "0")}`;
   return {
@@ -417,9 +414,9 @@ function addPermits(
   const preempt = givesBack(entry) && { preempt: true };
   for (const { key, revision, startRecord, lentFor, kind } of permits.wanted) {
     guards.push(keyUnchanged(key, revision));
-    const its = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
+    const own = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
     // No state lists a start or a permit of the worker, so all versions may read those.
     const encode = startRecord || lentFor ? encodeRecord : encodePermit;
-    writes.push(put(key, encode(startRecord ? { ...its, ...startRecord } : { ...its, hand })));
+    writes.push(put(key, encode(startRecord ? { ...own, ...startRecord } : { ...own, hand })));
   }
 }

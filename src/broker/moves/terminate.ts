@@ -99,7 +99,7 @@ export async function terminateBelow(store: Store, clock: Clock, id: string): Pr
   await untilHeld(pass, () => new TaskRunningError(`The steps of task ${id} kept changing.`));
 }
 
-/** One reading of the tasks below a marker. It ends those whose parents have ended. */
+/** One pass over the tasks below a marked one. It ends those whose parents have ended. */
 class Pass {
   readonly #store: Store;
   readonly #clock: Clock;

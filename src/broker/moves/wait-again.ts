@@ -88,7 +88,7 @@ export function retried(
 ): FinishPart {
   const { at, nextSequence } = facts;
   const changes = {
-    ...waiting(attempt, attempt.state.attempt),
+    ...waitChanges(attempt, attempt.state.attempt),
     ...acquitted(attempt.state),
     sequence: requeueSequence(attempt, nextSequence()),
     error,
@@ -111,7 +111,7 @@ export function retried(
 
 /** The task waits as if it had not been taken. */
 export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
-  const waits = waiting(attempt, attempt.state.attempt - 1);
+  const waits = waitChanges(attempt, attempt.state.attempt - 1);
   const starts = hasSteps(attempt.state) && startsOf(attempt.state);
   const state = toPending(attempt.state, facts.at, { ...waits, ...starts });
   return waitsAgain(attempt, state, withExpiry(attempt, facts));
@@ -120,7 +120,7 @@ export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
 /** The task waits as if it had not been taken, and is not taken until other tasks have ended. */
 export function deferred(attempt: Attempt, deferral: Deferral, facts: FinishFacts): FinishPart {
   const { at } = facts;
-  const waits = waiting(attempt, attempt.state.attempt - 1);
+  const waits = waitChanges(attempt, attempt.state.attempt - 1);
   const starts = hasSteps(attempt.state) && startsOf(attempt.state);
   const deferring = deferredFor(deferral.waitsFor, at, undefined);
   const state = toScheduled(attempt.state, at, { ...waits, ...starts, ...deferring });
@@ -131,7 +131,7 @@ export function deferred(attempt: Attempt, deferral: Deferral, facts: FinishFact
 /** The task waits as if it had not been taken, with a spec that may have more limits and times. */
 export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts): FinishPart {
   // Kept permits would pass for those of all its limits, so it takes them again.
-  const changes = { ...waiting(attempt, attempt.state.attempt - 1), kept: undefined };
+  const changes = { ...waitChanges(attempt, attempt.state.attempt - 1), kept: undefined };
   const state = toPending(attempt.state, facts.at, changes);
   return waitsWith(attempt, { spec, state, writes: [] }, facts);
 }
@@ -175,7 +175,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
   const { refused = 0 } = attempt.state;
   const earlier = attempt.state.attempt - 1;
   const state = toScheduled(attempt.state, at, {
-    ...waiting(attempt, earlier),
+    ...waitChanges(attempt, earlier),
     ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlier)),
     ...acquitted(attempt.state),
     // A whole backlog may be paused in this way, and would keep all newer tasks waiting.
@@ -247,7 +247,7 @@ export function snoozeAgain(
 
 /** The task sleeps; its handler is called again when its steps have ended. */
 export function sleeps(attempt: Attempt, sleep: Sleep, facts: FinishFacts): FinishPart {
-  const waits = waiting(attempt, attempt.state.attempt - 1);
+  const waits = waitChanges(attempt, attempt.state.attempt - 1);
   const spec = requireSpec(attempt, facts);
   const { state, guards, also } = asleep(attempt, spec, sleep, facts.at, waits);
   const keys = sleepRefusalKeys(attempt, sleep);
@@ -255,7 +255,7 @@ export function sleeps(attempt: Attempt, sleep: Sleep, facts: FinishFacts): Fini
 }
 
 /** What changes in every task that waits again: it has its old position, and its pause is over. */
-function waiting({ position }: Attempt, attempt: number): SharedChanges {
+function waitChanges({ position }: Attempt, attempt: number): SharedChanges {
   return { attempt, pausedAt: undefined, ...position };
 }
 

@@ -1,6 +1,6 @@
 /**
- * The wait of a task with `unique.replace` for the tasks that it replaces. It is a deferred run
- * (`retry/deferral.ts`). Whether it may start after that is decided in `earlier-holders.ts`.
+ * A task with `unique.replace` stays scheduled until the tasks that it replaces have stopped
+ * (`retry/deferral.ts`). `earlier-holders.ts` decides whether it may start after that.
  */
 
 import type { Write } from "../../store/part.ts";
@@ -20,8 +20,8 @@ import { moveWrites } from "./move-writes.ts";
 
 /**
  * The writes that defer a new task in the part that creates it; they override those for its first
- * entry. Without a Beat there are none, because workers only start deferred runs that they have
- * met. The worker that takes the task defers it then.
+ * entry. Without a Beat there are none, because a worker only starts the deferred runs that it
+ * knows of. The worker that takes the task then defers it.
  */
 export async function deferredAtBirth(
   store: Store,

@@ -1,4 +1,4 @@
-/** The calls that occupy a node. */
+/** Lists the calls that run on a node, from its agent's records and from the running tasks. */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";

@@ -29,9 +29,7 @@ export interface DrainNodeOptions {
   readonly wait?: Duration;
 }
 
-/**
- * Lets a node finish its calls and gives it no new ones. Returns false if it was drained already.
- */
+/** Lets a node finish its calls and gives it no new ones. False if it was drained already. */
 export async function drainNode(
   store: Store,
   clock: Clock,

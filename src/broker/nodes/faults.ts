@@ -1,4 +1,4 @@
-/** The recorded evidence against nodes whose agents run: failing attempts, and restarts. */
+/** Finds nodes whose agents run but are unhealthy: attempts fail there, or the agent restarts. */
 import { groupBy } from "../../base/collections/group-by.ts";
 import type { Store } from "../../store/store.ts";
 import { NODES_RANGE } from "../../task/keys/node-keys.ts";
@@ -9,7 +9,7 @@ import { decodeNode } from "../../task/records/decode-members.ts";
 import type { NodeSigns } from "./judge-node.ts";
 import type { NodeFailures } from "./list.ts";
 
-/** Maintenance by hand restarts an agent once or twice. */
+/** Fewest restarts that count as a fault. Manual maintenance causes one or two. */
 const RESTARTS_MIN = 3;
 /** Restarts count together if they are within this time. */
 const RESTARTS_MS = 900_000;

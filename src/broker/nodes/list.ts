@@ -71,7 +71,7 @@ export async function listNodes(store: Store, options: ListNodesOptions = {}): P
   return nodes.filter(({ labels }) => wanted.every(([name, value]) => labels[name] === value));
 }
 
-/** All nodes, given the live agents. One that has gone since is in both lists, not in neither. */
+/** All nodes. `live` is read first, so an agent that leaves meanwhile is not missed. */
 export async function nodesWith(
   store: Store,
   live: ReadonlyMap<string, AgentRecord>,
@@ -95,16 +95,16 @@ export async function nodesWith(
       reports.get(name),
     ];
     const { labels = {}, host = "" } = agent ?? known.get(name) ?? gone ?? {};
-    const isCut = report !== undefined && report.incarnation === agent?.incarnation;
+    const isCutOff = report !== undefined && report.incarnation === agent?.incarnation;
     return {
       name,
-      state: stateOf(agent, drain !== undefined, isCut),
+      state: stateOf(agent, drain !== undefined, isCutOff),
       labels,
       host,
       offSince: !agent && gone ? new Date(gone.since) : undefined,
       reboot: reboots.get(name),
       drain: drain && { at: new Date(drain.at), by: drain.by, reason: drain.reason },
-      unreachable: isCut ? `From ${report.from}: ${report.error}` : undefined,
+      unreachable: isCutOff ? `From ${report.from}: ${report.error}` : undefined,
       recordsCalls: agent ? agent.records === true : known.has(name),
     };
   });
@@ -133,11 +133,11 @@ export async function hasNodes(store: Store): Promise<boolean> {
   return false;
 }
 
-function stateOf(agent: AgentRecord | undefined, isDrained: boolean, isCut: boolean): NodeState {
+function stateOf(agent: AgentRecord | undefined, isDrained: boolean, isCutOff: boolean): NodeState {
   if (!agent) return "off";
   if (agent.leaving) return "leaving";
   if (isDrained && agent.records) return agent.drained ? "drained" : "draining";
-  return isCut ? "unreachable" : "open";
+  return isCutOff ? "unreachable" : "open";
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */

@@ -1,4 +1,7 @@
-/** Tells a node that a task has rebooted from one that has died. */
+/**
+ * Distinguishes a planned reboot from a dead node. A method that reboots its node first stores a
+ * restart record with a deadline. The reboot lasts until a new agent process registers there.
+ */
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
 import { restartKey, restartsRange } from "../../task/keys/call-keys.ts";
@@ -36,12 +39,12 @@ export async function readReboots(
     const { agent, id, record } = call;
     const restart = restarts.get(restartKey(agent, id));
     if (restart?.edition !== record.edition) continue;
-    const life = live.get(agent)?.incarnation;
-    const overdue = isDown(call) && life === undefined;
-    if (!overdue && !(isUnderWay(call) && (life ?? record.incarnation) === record.incarnation)) {
+    const current = live.get(agent)?.incarnation;
+    const overdue = isDown(call) && current === undefined;
+    if (!overdue && !(isUnderWay(call) && (current ?? record.incarnation) === record.incarnation)) {
       continue;
     }
-    const since = (life === undefined && away.get(agent)?.since) || record.at;
+    const since = (current === undefined && away.get(agent)?.since) || record.at;
     reboots.set(agent, { since: new Date(since), until: new Date(restart.by), overdue });
   }
   return reboots;

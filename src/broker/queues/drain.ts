@@ -37,15 +37,15 @@ export async function untilDrained(
   signal: AbortSignal,
 ): Promise<void> {
   let last: Held | undefined;
-  const look = async () =>
+  const findRunning = async () =>
     last && (await isRunning(store, last)) ? last : await firstRunning(store, queue);
-  for (let looks = 0; ; looks += 1) {
-    const found = await untilAnswered(look, runtime, signal);
+  for (let polls = 0; ; polls += 1) {
+    const found = await untilAnswered(findRunning, runtime, signal);
     signal.throwIfAborted();
     if (!found) return;
-    if (found !== last) looks = 0;
+    if (found !== last) polls = 0;
     last = found;
-    await runtime.clock.sleep(backoffMs(looks, POLL_MS_FIRST, POLL_MS_MAX, runtime.random), signal);
+    await runtime.clock.sleep(backoffMs(polls, POLL_MS_FIRST, POLL_MS_MAX, runtime.random), signal);
   }
 }
 

@@ -109,8 +109,8 @@ async function countScheduled(store: Store, now: number, most: number) {
 }
 
 /**
- * Visits the entries that are due first, and returns whether those were all. The index is by time,
- * so after a crowd it visits a page at each of some later times, where other queues may have tasks.
+ * Visits the entries that are due first, and returns whether those were all. If not, it also visits
+ * a page at each of some later times, where other queues may have tasks.
  */
 async function readDue(
   store: Store,

@@ -1,3 +1,8 @@
+/**
+ * Reads the queues for `app.queues`, the dashboard and diagnosis. Short queues are read whole. Of a
+ * long one, the tasks are counted, and ages come from the first tasks of each shard and priority.
+ */
+
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -168,7 +173,7 @@ const NO_DEPTH: Depth = {
   oldestExact: true,
 };
 
-/** All that a diagnosis needs, and keys suffice for it. */
+/** A depth without ages. Diagnosis needs no more, so it reads only keys. */
 function withoutAges(waiting: number): Depth {
   return { ...NO_DEPTH, waiting, oldestExact: false };
 }
@@ -281,7 +286,7 @@ async function sampleDepth(
       .filter(({ long }) => long)
       .map(({ range, limits }) => ({ prefix: range.start, keysOnly, limits })),
   ];
-  const lined = subqueues.flatMap(({ heads, long, limits }) =>
+  const inShortSubqueues = subqueues.flatMap(({ heads, long, limits }) =>
     long ? [] : waitingIn(heads, keysOnly, limits),
   );
   const oldest = await mapConcurrent(ranges, (range) => oldestOfLevels(store, range));
@@ -291,8 +296,8 @@ async function sampleDepth(
       : 0,
   );
   return {
-    waitingIdle: idle.reduce((sum, each) => sum + each, idleIn(lined)),
-    ...(await agesOf(store, [...oldest.flat(), ...lined], mayStart)),
+    waitingIdle: idle.reduce((sum, each) => sum + each, idleIn(inShortSubqueues)),
+    ...(await agesOf(store, [...oldest.flat(), ...inShortSubqueues], mayStart)),
     oldestExact: complete,
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Waiting tasks as the ready index tells them, and the search for those that have waited longest.
+ * Reads waiting tasks from the ready index, and finds those that have waited longest.
  *
  * No task is ready before the time in its key, and most are ready since then. So a search reads
  * tasks in the order of these times, and ends when no other key can beat what it has found.
@@ -71,7 +71,7 @@ export function timeOf(sequence: string): number | undefined {
 
 class TooManyUnread extends Error {}
 
-/** Runs `look` on keys, and again on values if it has needed too many of them. */
+/** Runs `look` on keys alone, and again with values if it had to read too many of them singly. */
 export async function keysFirst<T>(look: (prefersKeys: boolean) => Promise<T>): Promise<T> {
   try {
     return await look(true);

@@ -22,7 +22,7 @@ export async function viewWorkersWork(
   return { running, workers: viewWorkers(await readWorkers(store), running) };
 }
 
-/** Reads queues, workers and running tasks at the price of the queues alone. */
+/** Reads queues, workers and running tasks and shares the reads between them. */
 export async function viewWork(store: Store, now: number): Promise<WorkView> {
   const running = await listRunning(store);
   const workers = await readWorkers(store);

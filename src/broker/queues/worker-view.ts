@@ -6,9 +6,7 @@ import { listRunning, type RunningList } from "../../task/read/running-view.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
 import { decodeLost } from "../../task/records/decode-members.ts";
 
-/**
- * A live worker. One that takes single tasks by `app.tasks.take` has concurrency 0 and no queues.
- */
+/** A live worker. One that only calls `app.tasks.take` has concurrency 0 and no queues. */
 export interface WorkerView {
   /** New after each loss of its lease: random, behind the name if it was given one. */
   readonly id: string;

@@ -1,7 +1,8 @@
 /**
- * Carries out some requests early: those of a caller's id or key, or those that wait behind a large
- * transaction. Every earlier request that concerns the same tasks goes with them, in order, and so
- * do the earlier requests of their transactions, unless those are large.
+ * Requests (calls made in a user's transaction) are normally carried out in commit order. Some go
+ * early: those for an id or key on which a caller waits, and those behind a large transaction. To
+ * keep the order, all earlier requests for the same tasks go with them, and so do the earlier
+ * requests of their transactions, unless those are large.
  *
  * A search returns only the first of many requests. They depend on no later one, so a backlog is
  * carried out page by page.
@@ -13,7 +14,7 @@ import { getSince } from "../../store/read-since.ts";
 import { carryOutEntries, type RequestDeps } from "./carry-out.ts";
 import { SubjectSet, type Subjects, subjectsOfRequest } from "./subjects.ts";
 
-/** The requests that are to go ahead. It lasts over all their pages. */
+/** Selects the requests that go early, and keeps the state of the search from page to page. */
 export interface Overtaking {
   readonly subjects: readonly Subjects[];
   /** Requests among `subjects` whose transactions have no earlier ones outside, by number. */
@@ -24,7 +25,7 @@ export interface Overtaking {
   newest?: string | undefined;
   /** The numbers of the last page. */
   page?: readonly string[];
-  /** Called when more is known of a page, or more of it is taken in. */
+  /** Called on progress: the search has grown, or more of a page was moved into the store. */
   onStep?(): void;
 }
 
@@ -131,9 +132,9 @@ class PageFinder {
     const { leading } = this.#overtaking;
     const isOwn = (request: WaitingRequest) => {
       if (leading?.has(request.number)) return true;
-      const its = subjectsOf(request);
-      if (!this.#own.overlaps(its)) return false;
-      this.#own.add(its);
+      const subjects = subjectsOf(request);
+      if (!this.#own.overlaps(subjects)) return false;
+      this.#own.add(subjects);
       return true;
     };
     const own = new Set(found.filter(isOwn));
@@ -145,9 +146,9 @@ class PageFinder {
       const before = this.#lastOfTransaction.get(request.transaction);
       const isLater = !before || BigInt(request.number) > BigInt(before.number);
       if (!own.has(request)) {
-        const its = subjectsOf(request);
-        if (isLater && !isCrowded && !this.#others.overlaps(its)) return false;
-        this.#others.add(its);
+        const subjects = subjectsOf(request);
+        if (isLater && !isCrowded && !this.#others.overlaps(subjects)) return false;
+        this.#others.add(subjects);
       }
       if (isLater) this.#lastOfTransaction.set(request.transaction, request);
       return true;

@@ -1,7 +1,8 @@
 /**
- * Carries out the waiting requests in order. Consecutive ones of one kind that concern different
- * tasks run together, so that they share commits. Enqueues of one id or key share them too; see
- * `shared-commit.ts`.
+ * A request is an enqueue, signal or cancel that a user's transaction has left for after its
+ * commit. This carries out the waiting ones in order. Consecutive ones of one kind that concern
+ * different tasks run together, so that they share commits. Enqueues of one id or key share them
+ * too; see `shared-commit.ts`.
  *
  * A request that cannot be written now, as when its tenant's key is unavailable, stays. So do later
  * ones for the same id or key, and for a minute those of its transaction. All others go ahead.
@@ -81,14 +82,14 @@ interface PlannedValid extends Planned, DraftableRequest {
 
 /** Returns the revision up to which no request is left. Throws the error of one that stays. */
 export async function carryOutRequests(deps: RequestDeps, signal: AbortSignal): Promise<Revision> {
-  const left: Left = { failures: [], held: new Set(), cancels: [] };
+  const blocked: Blocked = { failures: [], held: new Set(), cancels: [] };
   let revision = 0;
   for await (const page of pagesOf(deps.store, REQUESTS_RANGE, { limit: PAGE })) {
     revision ||= page.revision;
-    await carryOutPage(deps, page.entries, left, signal);
+    await carryOutPage(deps, page.entries, blocked, signal);
     if (signal.aborted) break;
   }
-  if (left.failures.length > 0) throw left.failures[0];
+  if (blocked.failures.length > 0) throw blocked.failures[0];
   return revision;
 }
 
@@ -98,15 +99,15 @@ export async function carryOutEntries(
   entries: readonly Entry[],
   signal: AbortSignal,
 ): Promise<void> {
-  const left: Left = { failures: [], held: new Set(), cancels: [] };
+  const blocked: Blocked = { failures: [], held: new Set(), cancels: [] };
   for (let from = 0; from < entries.length; from += PAGE) {
-    await carryOutPage(deps, entries.slice(from, from + PAGE), left, signal);
+    await carryOutPage(deps, entries.slice(from, from + PAGE), blocked, signal);
   }
-  if (left.failures.length > 0) throw left.failures[0];
+  if (blocked.failures.length > 0) throw blocked.failures[0];
 }
 
-/** Why requests have stayed so far, and the subjects and transactions that wait for them. */
-interface Left {
+/** The errors of requests that stay, and the subjects and transactions that these block. */
+interface Blocked {
   readonly failures: unknown[];
   readonly held: Set<string>;
   /** The tasks of cancels that stay, until their claims are held too. */
@@ -116,14 +117,14 @@ interface Left {
 async function carryOutPage(
   deps: RequestDeps,
   entries: readonly Entry[],
-  left: Left,
+  blocked: Blocked,
   signal: AbortSignal,
 ): Promise<void> {
   for (let from = 0; from < entries.length && !signal.aborted; ) {
     const stretch = planStretch(deps, entries.slice(from));
     from += stretch.length;
-    if (stretch.every(isEnqueue)) await carryOutEnqueues(deps, stretch, left, signal);
-    else await carryOutEach(deps, stretch, left, signal);
+    if (stretch.every(isEnqueue)) await carryOutEnqueues(deps, stretch, blocked, signal);
+    else await carryOutEach(deps, stretch, blocked, signal);
   }
 }
 
@@ -147,30 +148,30 @@ function isEnqueue(request: Planned): request is PlannedValid {
 async function carryOutEnqueues(
   deps: RequestDeps,
   requests: readonly PlannedValid[],
-  left: Left,
+  blocked: Blocked,
   signal: AbortSignal,
 ): Promise<void> {
   let rest = requests;
-  for (let alone = 1; left.failures.length === 0 && !signal.aborted && gainsBySharing(rest); ) {
+  for (let alone = 1; blocked.failures.length === 0 && !signal.aborted && gainsBySharing(rest); ) {
     const done = await carryOutTogether(deps.store, rest).catch(() => undefined);
-    // One by one, only those requests meet the error that it concerns.
+    // Fall back to single commits, so that only the affected requests get the error.
     if (!done) break;
     await Promise.all(done.map(({ note }) => note().then(deps.onConsumed)));
     rest = rest.filter((request) => !done.includes(request));
     if (done.length > 0) continue;
     // The first one may have to be refused. If many do, drafts are tried less and less often.
-    await carryOutEach(deps, rest.slice(0, alone), left, signal);
+    await carryOutEach(deps, rest.slice(0, alone), blocked, signal);
     rest = rest.slice(alone);
     alone *= 2;
   }
-  await carryOutEach(deps, rest, left, signal);
+  await carryOutEach(deps, rest, blocked, signal);
 }
 
 /** Carries out requests of one kind, each with commits of its own. */
 async function carryOutEach(
   deps: RequestDeps,
   requests: readonly Planned[],
-  { failures, held, cancels }: Left,
+  { failures, held, cancels }: Blocked,
   signal: AbortSignal,
 ): Promise<void> {
   const running: Promise<void>[] = [];
@@ -214,7 +215,7 @@ function planned(deps: RequestDeps, entry: Entry): Planned | PlannedValid {
         await consumption.finish(draft ?? deps.store, target);
       } catch (error) {
         if (consumption.isDone) return false;
-        if (draft || mayPass(error)) throw error;
+        if (draft || isTransient(error)) throw error;
         await refuse(explainedIfTooLarge(error));
       }
       return true;
@@ -266,13 +267,13 @@ async function perform(
   return id;
 }
 
-/** Since when the id can have meant the request's task; a generated id has never meant another. */
+/** Since when the id refers to this request's task; 0 for a generated id, which has no other. */
 function requestedAt({ task, at }: RequestRecord): number {
   return task?.options.id === undefined ? 0 : at;
 }
 
-/** Whether the error says nothing about the request. `TASK_RUNNING`: its task kept changing. */
-function mayPass(error: unknown): boolean {
+/** Whether the error is transient, so the request stays. `TASK_RUNNING`: its task kept changing. */
+function isTransient(error: unknown): boolean {
   if (error instanceof StoreError) return !(error instanceof InvalidCommitError);
   return ["SCHEMA_VERSION", "TASK_RUNNING"].includes(Object(error).code);
 }

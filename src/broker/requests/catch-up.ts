@@ -12,8 +12,8 @@ const AGAIN_MS = 100;
 /**
  * Carries out the committed requests for some subjects, for all calls that wait for them.
  *
- * Progress is a request that is done, in whichever process. So is each step towards the first try
- * of a page, which may be slow beside a large backlog. A try that is only repeated is none.
+ * A call waits for as long as there is progress: a request is done, in any process, or the search
+ * for a page advances, which may be slow beside a large backlog. A repeated try does not count.
  */
 export class CatchUp {
   /** Why the last try has failed, if there was no progress since. */
@@ -23,7 +23,7 @@ export class CatchUp {
   readonly #onUnused: () => void;
   readonly #unused = new AbortController();
   #calls = 0;
-  #movedAt = Number.NEGATIVE_INFINITY;
+  #progressAt = Number.NEGATIVE_INFINITY;
 
   /** `onUnused` is called when the last call has left. No other may come then. */
   constructor(deps: RequestDeps, subjects: Subjects, onUnused: () => void) {
@@ -41,7 +41,7 @@ export class CatchUp {
     try {
       for (let ms = NO_PROGRESS_MS; ms > 0 && !signal?.aborted; ) {
         if (await within(done, { ms, clock, signals })) return true;
-        ms = Math.ceil(this.#movedAt + NO_PROGRESS_MS - clock.monotonic());
+        ms = Math.ceil(this.#progressAt + NO_PROGRESS_MS - clock.monotonic());
       }
       return false;
     } finally {
@@ -57,7 +57,7 @@ export class CatchUp {
     const { signal } = this.#unused;
     let [isRepeat, hasConsumed] = [false, false];
     const onStep = () => {
-      if (!isRepeat) this.#movedAt = this.#deps.clock.monotonic();
+      if (!isRepeat) this.#progressAt = this.#deps.clock.monotonic();
     };
     const onConsumed = () => {
       [isRepeat, hasConsumed] = [false, true];

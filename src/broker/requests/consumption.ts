@@ -13,7 +13,8 @@ interface JoinableCall {
 }
 
 /**
- * The extras with which an ordinary operation carries out a request exactly once.
+ * Makes an ordinary enqueue, signal or cancel carry out a stored request exactly once, by adding
+ * guards and writes (`Extras`) to its commit.
  *
  * The part of the operation's effect is guarded by the request and deletes it. If that part is
  * full, {@link finish} deletes the request. Only a cancel or a `signalOrStart` can be that large,
@@ -25,7 +26,7 @@ export class Consumption {
   readonly #request: Entry;
   readonly #call: JoinableCall | undefined;
 
-  /** The id of `call` will lead to the task that it joins. */
+  /** If the enqueue joins another task, the id of `call` becomes an alias of that task. */
   constructor(request: Entry, call?: JoinableCall) {
     this.#request = request;
     this.#call = call;

@@ -1,10 +1,9 @@
 /**
- * # Many commits as one
- *
- * A draft is a view of a store on which ordinary operations run unchanged. It judges their commits
- * itself, keeps the writes in memory, and shows them to later reads. At the end, one part has the
- * last write of each key. Its guards require that every key which was judged or read singly is
- * unchanged. So if it applies, the commits would have had the same results one after another.
+ * Merges many commits into one. A draft wraps a store, and ordinary operations run on it unchanged.
+ * It checks their guards itself, keeps the writes in memory, and shows them to later reads. At the
+ * end, one part has the last write of each key. Its guards require that every key which was checked
+ * or read by `get` is unchanged. So if it applies, the commits would have had the same results one
+ * after another.
  *
  * The revisions of a draft are provisional, so an operation must not store or return them. A draft
  * throws where it cannot stand in for the store. To the operation that is like an outage: what it
@@ -49,7 +48,7 @@ export class DraftStore extends PassingStore {
 
   /** Takes an entry as read. */
   assume(entry: Entry): void {
-    this.#learn(entry.key, entry);
+    this.#remember(entry.key, entry);
   }
 
   /** Calls `act` if the draft is applied. */
@@ -58,7 +57,7 @@ export class DraftStore extends PassingStore {
   }
 
   override async get(key: string): Promise<Entry | undefined> {
-    if (!this.#isKnown(key)) this.#learn(key, await this.below.get(key));
+    if (!this.#isKnown(key)) this.#remember(key, await this.below.get(key));
     // A key that was written without a read does not depend on what the store has.
     if (this.#stored.has(key) || !this.#writes.has(key)) this.#guarded.add(key);
     return this.#current.get(key);
@@ -70,7 +69,7 @@ export class DraftStore extends PassingStore {
     if (!this.#ranges.some(({ start, end }) => start <= range.start && range.end <= end)) {
       const page = await this.below.range(range, { limit });
       if (page.more) throw unable("read more than a page");
-      for (const entry of page.entries) this.#learn(entry.key, entry);
+      for (const entry of page.entries) this.#remember(entry.key, entry);
       this.#ranges.push(range);
     }
     const keys = [...this.#current.keys()].filter((key) => inRange(range, key)).sort();
@@ -116,7 +115,7 @@ export class DraftStore extends PassingStore {
     return this.#current.has(key) || this.#ranges.some((range) => inRange(range, key));
   }
 
-  #learn(key: string, entry: Entry | undefined): void {
+  #remember(key: string, entry: Entry | undefined): void {
     if (this.#isKnown(key)) return;
     this.#stored.set(key, entry);
     this.#current.set(key, entry);

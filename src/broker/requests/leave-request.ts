@@ -1,4 +1,4 @@
-/** Leaves requests in a transaction of the caller. Uses only that transaction's connection. */
+/** Stores a call as a request in the caller's transaction, using only that connection. */
 
 import { fieldsIn } from "../../base/values/json.ts";
 import { type BoundedStore, givenUp } from "../../store/bounded-store.ts";
@@ -68,8 +68,8 @@ export async function requestTasks(
 }
 
 /**
- * The task will get a new `sequence`, so one that a worker may complete needs its creator's name
- * for the handle. Settings reach the spec whichever release carries the request out.
+ * Names the call in the settings of a task by name: the task will get a new `sequence`, and its
+ * handle must still recognize it. Every release copies the settings into the spec.
  */
 function withCall(request: EnqueueRequest, spec: SpecRecord): EnqueueRequest {
   if (!spec.byName) return request;
@@ -89,7 +89,7 @@ async function requireOwnIds(reader: TransactionReader, calls: readonly Call[]):
   }
 }
 
-/** After the commit, nobody could tell a handler that it has used the key of its own task. */
+/** Checks now whether a handler uses its own task's key: after the commit it cannot be told. */
 async function checkCaller(reader: TransactionReader, call: Call): Promise<void> {
   const { caller } = call.request;
   if (caller === undefined || call.signal) return;

@@ -1,5 +1,5 @@
 /**
- * Puts an operation on a filter after the committed requests for the tasks that it may select.
+ * Before a bulk operation, carries out the committed requests for tasks that its filter may select.
  *
  * No index leads from a filter to requests, so all that wait are read. Only those that match are
  * carried out: the backlog or the lost key of another tenant does not hold up the caller.
@@ -51,10 +51,10 @@ export async function carryOutMatching(
 ): Promise<StuckRequest[]> {
   const stuck: StuckRequest[] = [];
   /** After a whole page has stayed, the others are not tried: each would take 5 s. */
-  let isUnable = false;
+  let hasGivenUp = false;
   for await (const page of matchingPages(store, filter, signal)) {
-    const left: readonly Match[] = isUnable ? page : await carryOut(store, order, page, signal);
-    isUnable ||= left.length >= PAGE;
+    const left: readonly Match[] = hasGivenUp ? page : await carryOut(store, order, page, signal);
+    hasGivenUp ||= left.length >= PAGE;
     stuck.push(...left.filter(({ creates }) => creates));
   }
   return stuck;

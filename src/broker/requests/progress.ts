@@ -1,6 +1,6 @@
 /**
- * Tells a request that is stuck from one in a backlog that moves. While the leader carries out old
- * requests, it records where it is. Otherwise nothing is written.
+ * Lets diagnosis distinguish a stuck request from one in a backlog that advances. While the leader
+ * carries out old requests, it stores its position every few seconds.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { fieldsIn } from "../../base/values/json.ts";
@@ -16,7 +16,7 @@ const NOTE_EVERY_MS = 10_000;
 /** Is told the key of each request that has been carried out, and the time of its call. */
 export type NoteProgress = (key: string, calledAt: number) => Promise<void>;
 
-/** Each note has the first key that was done since the one before. */
+/** Returns the callback that stores the position: the lowest key done since the last write. */
 export function progressNotes(store: Store, clock: Clock): NoteProgress {
   let notedAt = Number.NEGATIVE_INFINITY;
   let first: string | undefined;

@@ -40,7 +40,7 @@ export async function refuseRequest(
   const { input } = sql ?? task ?? {};
   const given = isTask ? input : { id, name, input, signal, value: (sql ?? record).value };
   const kept = ifValid(() => inputOf(given, KEPT_BYTES_MAX));
-  // A call from SQL does not know the tags of its task. One that clashes with it is not for it.
+  // A call from SQL has no tags, so it gets those of its target, unless it clashed with that task.
   const isForTarget = !isTask && !["TAG_MISMATCH", "ID_TAKEN"].includes(Object(reason).code);
   const target =
     isForTarget && isId(id) ? await readTask(store, await joinedId(store, id)) : undefined;

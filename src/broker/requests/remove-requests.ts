@@ -6,7 +6,7 @@ import { prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { parseRequestKey, requestedRange } from "../../task/keys/request-keys.ts";
 
-/** Also takes a refused deposit. Returns false if it was carried out first. */
+/** Deletes a request or a refused deposit. Returns false if it was carried out first. */
 export async function deleteRequest(store: Store, { key, modRevision }: Entry): Promise<boolean> {
   const keys = key.startsWith(REQUEST_PREFIX) ? [key, parseRequestKey(key).marker] : [key];
   const writes = keys.map((each) => del(each));

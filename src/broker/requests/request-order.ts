@@ -1,9 +1,10 @@
 /**
- * What has committed comes first: a call takes effect after the committed requests for its id or
- * key. The caller carries them out itself, so it needs no worker.
+ * A call in a user's transaction may leave a request, which is carried out after the commit. A
+ * later call for the same id or key must not overtake it, so the caller carries it out first.
  *
- * Until the store has had a request, a call asks nothing. Its commit has a guard instead, which
- * fails once there has been one. Then the requests are carried out, and the commit is sent again.
+ * Until the store has had a request, a call does not look for any. Its commit has a guard instead,
+ * which fails once there has been one. Then the requests are carried out, and the commit is sent
+ * again.
  */
 import { messageOf } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -105,11 +106,11 @@ export class RequestOrder {
     const names = [...ids, ...claims];
     const earlier = new Set(names.map((name) => this.#lastWaits.get(name)));
     const inOrder = Promise.allSettled([wait, ...earlier]).then(() => wait);
-    const over = Promise.allSettled([inOrder]).then(() => {
+    const settled = Promise.allSettled([inOrder]).then(() => {
       for (const name of names)
-        if (this.#lastWaits.get(name) === over) this.#lastWaits.delete(name);
+        if (this.#lastWaits.get(name) === settled) this.#lastWaits.delete(name);
     });
-    for (const name of names) this.#lastWaits.set(name, over);
+    for (const name of names) this.#lastWaits.set(name, settled);
     return inOrder;
   }
 

@@ -1,6 +1,7 @@
 /**
- * Every app that works waits for the first request, and then stands for an election. It is not that
- * of the Beat, whose leader may know neither requests nor the codec. Two leaders do no harm.
+ * The background loop that carries out the requests of users' transactions. At the first request,
+ * the apps that run it elect a leader. The Beat cannot do this job, because it may know neither
+ * requests nor the codec. Two leaders do no harm.
  *
  * A transaction notifies nobody, because that would make the application's commits wait for each
  * other. So the leader polls: often after a request, and less often when none has come for a while.

@@ -8,7 +8,10 @@ import { taskRange } from "../../task/keys/keyspace.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { DraftStore } from "./draft-store.ts";
 
-/** With fewer waves, the reads of a draft cost more round trips than it saves. */
+/**
+ * A wave is a run of independent requests. With fewer, the reads of a draft cost more round trips
+ * than it saves.
+ */
 const WAVES_MIN = 3;
 /** Another process may be carrying out the same requests. */
 const REFUSALS_MAX = 3;

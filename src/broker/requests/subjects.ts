@@ -1,6 +1,6 @@
 /**
- * What a request or a call concerns: the id of a task, and perhaps a claim. Those that concern the
- * same task must keep their order, although one may name it by its id and another by its key.
+ * The subjects of a call are the task id and the claim (as for `unique`) that it uses. Calls for
+ * the same task must keep their order, although one may name it by its id and another by its key.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { fieldsIn } from "../../base/values/json.ts";

@@ -1,8 +1,8 @@
 /**
- * `retry({ acceptCode: true })`. A worker stores a divergence in the commit that pauses its
- * workflow. This turns it into markers on the skipped steps, which all later replays read; see
- * `worker/steps/engine/divergence-accepted.ts`. That record changes only with the task's state, so
- * the guards of the retry cover it.
+ * `retry({ acceptCode: true })` resumes a workflow that was paused because its code no longer
+ * matches its history. The worker has stored that divergence. This turns it into markers on the
+ * skipped steps, which later replays read (`worker/steps/engine/divergence-accepted.ts`). The
+ * record changes only with the task's state, so the guards of the retry cover it.
  */
 
 import { isDeepStrictEqual } from "node:util";

@@ -1,4 +1,4 @@
-/** Shows a history as it will be once the commit of a resolve has changed it. */
+/** Applies the writes of a resolve to a history in memory, so that its retry can be planned. */
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";

@@ -40,7 +40,7 @@ import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
 import { runAgain } from "./scheduled-run.ts";
 import { stillFailed, stopHooks } from "./stop-hooks.ts";
 
-/** The clock and the position of a new run. */
+/** What the caller supplies for a new run. */
 export interface BeginFacts {
   readonly clock: Clock;
   /** A fresh ULID: its position in the queue. */
@@ -77,7 +77,7 @@ export async function beginRun(
   const discards = isOther && (await discardedSignals(store, id, since)).length > 0;
   const { hasOpenSteps, ...unmarked } =
     isWorkflow && !dryRun
-      ? await leftBelow(store, clock, task)
+      ? await checkTasksBelow(store, clock, task)
       : { ...NOTHING, hasOpenSteps: false };
   const { hookOf } = task.spec;
   const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
@@ -112,7 +112,7 @@ export async function beginRun(
  * Whether tasks below a workflow are open. If none is, the new run lifts the marker of a cancel
  * without undos at once, so the hooks below such a marker are ended first.
  */
-async function leftBelow(
+async function checkTasksBelow(
   store: Store,
   clock: BeginFacts["clock"],
   { id }: StoredTask,

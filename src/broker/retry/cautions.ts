@@ -1,8 +1,8 @@
 /**
  * The cautions of a retry's plan: what runs again although it may have done its work.
  *
- * They are no warnings, because `skipWarnings` selects by those, and scripts rely on that. A task
- * that `at-most-once.ts` warns of gets no caution.
+ * They are separate from warnings, because scripts rely on what `skipWarnings` skips. A task that
+ * `at-most-once.ts` warns of gets no caution.
  */
 
 import { firstFew } from "../../base/text/first-few.ts";

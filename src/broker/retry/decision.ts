@@ -1,5 +1,6 @@
 /**
- * Decides what a manual retry does with each step (rules 10 and 12), without any I/O.
+ * Decides what a manual retry does with each step (rules 10 and 12 of the workflow engine), without
+ * any I/O. A step is kept, rerun, or forgotten: its record is discarded, so it runs as a new step.
  *
  * A plan shows the decision, and the retry stores it in the task's spec, where the engine reads it.
  * It is not made again in a replay, because the steps that run again change the history.
@@ -135,9 +136,9 @@ function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice)
 }
 
 /**
- * A stale or reversed step that `rerun` names is forgotten like an undone one, without the steps
- * after it. The responses go with a reversed step, so that another failure refunds the new charge.
- * A wait can always be named, and with it the work that has asked for its answer or followed that.
+ * Adds the kept steps that `rerun` names to those that are forgotten. It may name a stale step, a
+ * wait, the work around that wait, or a step that was reversed, as a charge by a refund. The refund
+ * is then forgotten too, so that another failure refunds the new charge.
  */
 function decideSteps(run: EndedRun, choice: RetryChoice, generation: number): StepsDecision {
   const isNamed = (key: string) => choice.rerun?.includes(nameInPlan(run, key));

@@ -1,10 +1,11 @@
 /**
- * The one way in which a task waits for other tasks before it runs (rule 12). It waits for:
+ * A deferred run stays scheduled until other tasks end (rule 12 of the workflow engine). It waits
+ * for:
  *
  * - the tasks of its earlier runs, at any depth;
  * - the hooks of its own earlier failures (`stop-hooks.ts`), and those of its forgotten steps
  *   (`forgotten-hooks.ts`);
- * - the tasks that it replaces, and their zombies (`moves/wait-for-replaced.ts`).
+ * - the tasks that it replaces, and their running handlers (`moves/wait-for-replaced.ts`).
  *
  * The commit that begins the run makes it `deferred` and writes `over/{id}`. Together they are a
  * recorded intent, like the end of a workflow: no task below can be taken, and whoever follows the
@@ -87,8 +88,8 @@ export interface StillDeferred {
 }
 
 /**
- * Lets a deferred run start if it waits for nothing. Otherwise cancels the hooks of failures that
- * it takes back, and gives up those that no worker has. Pass the same `missingSince` each time.
+ * Lets a deferred run start if it waits for nothing. Otherwise cancels the hooks of retried
+ * failures, and stops waiting for those that no worker has. Pass the same `missingSince` each time.
  */
 export async function startDeferred(
   store: Store,
@@ -155,8 +156,8 @@ function startPart(task: StoredTask, at: number): Part {
   const dueAt = wanted > at ? wanted : undefined;
   const ready = toPending(waits, at, { waitsFor: undefined });
   const state = waitingState(ready, at, { dueAt, dated: true });
-  const counts = !deferred.loop && task.spec.deadlineAt !== undefined;
-  const spec = counts ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
+  const restartsTimeout = !deferred.loop && task.spec.deadlineAt !== undefined;
+  const spec = restartsTimeout ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
   const deadlines = deadlinesMoved([task.spec, ready], [spec, state]);
   return move(task, state, { spec, also: [del(overKey(task.id)), ...deadlines] });
 }

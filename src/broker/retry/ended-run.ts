@@ -23,7 +23,7 @@ import { undosIn } from "../../task/steps/undo.ts";
 import { type Amendment, amendedTask, amendSteps } from "./amendment.ts";
 import { asEnded, resultOfUndo, type TaskAtEnd } from "./open-tasks.ts";
 
-/** All that decides about a retry. */
+/** The task, its steps and its children: all that the decision about a retry depends on. */
 export interface EndedRun {
   readonly task: TaskAtEnd;
   /** The records of its steps, races and undos, without forgotten ones, the oldest first. */
@@ -35,7 +35,10 @@ export interface EndedRun {
   readonly error: TaskFailure | undefined;
   /** The handler was stopped before it returned or threw, so a retry continues it. */
   readonly wasStopped: boolean;
-  /** It has been applied to `records` and `tasks`, and holds for all tasks below them too. */
+  /**
+   * A resolve's changes. They are applied to `records` and `tasks`, and hold for all tasks below
+   * them.
+   */
   readonly amendment?: Amendment | undefined;
 }
 

@@ -1,9 +1,9 @@
 /**
- * The hooks of tasks whose steps a new run has forgotten, at any depth.
+ * Finds the `onFailed` hooks of child tasks whose steps a new run discards and starts afresh.
  *
- * Such a hook must not run beside the step that takes the place of its task, so the run waits for
- * it (`deferral.ts`). A retry takes the failure back, and the hook is cancelled. After `again` or a
- * restart for a signal the failure stands, and the hook runs to its end.
+ * Such a hook must not run beside the new step, so the run waits for it (`deferral.ts`). After a
+ * retry the failure no longer counts, and the hook is cancelled. After `again` or a restart for a
+ * signal the failure stands, and the hook runs to its end.
  *
  * No record lists these hooks, because a map may have thousands. They follow from the run's spec
  * and the states of the failed tasks, which stay until the run removes them.

@@ -1,9 +1,10 @@
 /**
- * Gives a manual retry the calls that have outlasted its task (`docs/guides/agents.md`).
+ * A call to an agent may outlast its task. A manual retry then takes its result instead of calling
+ * again (`docs/guides/agents.md`).
  *
- * The commit of the retry writes the new edition into each call's record, as `retriedAs`. If the
- * Beat has moved the result to the task already, the record is restored. So a worker reads only the
- * record, and deletes it with the outcome that has used it.
+ * The retry's commit writes the id of the new run (its edition) into the call's record, as
+ * `retriedAs`. If the Beat has already moved the result to the task, the record is restored. So a
+ * worker reads only the record, and deletes it with the outcome that has used it.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -38,7 +39,7 @@ async function readLateCalls(
   if (!state || !mayHaveCalls(state)) return { calls: [], clear: NOTHING };
   const { entries } = await listAll(store, acceptancesRange());
   const all = entries.flatMap((entry) => acceptanceIn(entry) ?? []).filter((it) => it.id === id);
-  // Read second, because the Beat moves a result in this direction.
+  // Read after the calls, because the Beat moves a result from the call to the progress.
   const entry = await store.get(taskKey(id, "progress"));
   const stored = entry && readOr(entry, decodeProgress);
   let clear = NOTHING;

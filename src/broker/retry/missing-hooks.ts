@@ -1,5 +1,5 @@
 /**
- * Ends the wait for hooks that a deploy has removed from the code.
+ * Ends a new run's wait for `onFailed` hooks that a deploy has removed from the code.
  *
  * A hook is missing if live workers serve its queue, and none of them has it. A queue without
  * workers may be scaled to zero, so the wait for its hooks goes on. The finding `hook-missing` is

@@ -1,6 +1,6 @@
 /**
- * How a step that is still open will end. The end of its workflow cancels it, and a retry runs no
- * step before that is done. So the retry decides as it would an hour later.
+ * Predicts how a step that is still open will end. The end of its workflow cancels it, and a retry
+ * waits for that. So a retry decides the same, whether it comes at once or an hour later.
  */
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasBegun, UNDO } from "../../task/records/current.ts";

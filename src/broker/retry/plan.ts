@@ -1,6 +1,6 @@
 /**
  * The plan of a manual retry: its decision (`broker/retry/decision.ts`) in names and sentences,
- * together with those for the child workflows that it retries.
+ * with the plans of the child workflows that it retries.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -330,13 +330,13 @@ async function planChild(
     const end = endOfStep(run, other);
     return other !== key && end !== undefined && startedAfter(run, key, end);
   });
-  const seen = namesInPlan(
+  const visible = namesInPlan(
     run,
     earlier.filter((other) => isVisible(run, other)),
     path,
   );
   const child = await readEndedRun(store, task, run.amendment);
-  const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...seen] });
+  const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...visible] });
   const hasLooped = loopRound(task.spec) > 1;
   if ((plan.keeps.length === 0 && !hasLooped) || isUndoing(child.task.state)) return plan;
   if (earlier.length === 0) return plan;

@@ -3,8 +3,8 @@
  *
  * A schedule stores its last runs and how they ended, so that it need not read their tasks at every
  * instant. The commit of a new run lists the task without an end, so that `overlap` applies to it.
- * It writes the schedule even if no end is stored yet: whoever has just read that end must not
- * store it.
+ * It writes the schedule even if no end is stored yet, so that a Beat which has just read the old
+ * end fails to store it.
  */
 
 import { fieldsIn } from "../../base/values/json.ts";

@@ -1,4 +1,4 @@
-/** Which steps `retry({ from })` forgets (rule 12). */
+/** Finds the steps that `retry({ from })` starts afresh (rule 12 of the workflow engine). */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
@@ -10,7 +10,7 @@ import { raceIn, racesIn, type StoredStep } from "../../task/steps/step-record.t
 import { type EndedRun, endOfStep, startedAfter } from "./ended-run.ts";
 
 /**
- * The keys of a step, of what started after its end, and of the losers of races among that.
+ * The keys of step `from`, of the steps that started after its end, and of their races' losers.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the task cannot be retried from that step.
  */

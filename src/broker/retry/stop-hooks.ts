@@ -1,12 +1,13 @@
 /**
- * Keeps the hook of an earlier failure (`moves/hook.ts`) from marking a success as failed.
+ * Keeps the `onFailed` hook of an earlier failure (`moves/hook.ts`) from marking a success as
+ * failed.
  *
  * The commit that retries or resolves a task also cancels its hook. If the hook is running, the new
  * run is deferred until it has ended (`deferral.ts`). That commit is guarded by the hook, and a
  * retry of the hook by the task, so only one of the two applies.
  *
- * A hook that makes the call itself has taken the failure back, and is neither cancelled nor
- * awaited. A workflow repeats its failed steps in later commits, so its spec names that hook.
+ * A hook that retries or resolves its own task is neither cancelled nor awaited. A workflow repeats
+ * its failed steps in later commits, so its spec names that hook.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -43,7 +44,7 @@ export interface StoppedHooks extends Part {
 
 /**
  * Cancels the unfinished hooks of an ended task, and records a cancel beside a failed one.
- * `byHook`: the hook that takes the failure back.
+ * `byHook`: the hook that makes the call.
  */
 export async function stopHooks(
   store: Store,

@@ -1,6 +1,7 @@
 /**
- * A signal or a callback answers what its sender has seen. These functions find the repeated steps
- * that an answer may refer to, and what belongs to a wait that `rerun` names (rule 12).
+ * A signal or callback may approve the result of an earlier step. If a retry repeats that step, the
+ * answer may no longer apply. These functions find such steps for the warnings, and the steps that
+ * start afresh when `rerun` names a wait (rule 12 of the workflow engine).
  */
 
 import { isRaceKey } from "../../task/keys/step-keys.ts";
@@ -99,7 +100,7 @@ export function sendersOfOldToken({ run, keeps, forgets }: Decided, wait: string
   return askers.filter((key) => forgets.has(wait) || hasOldToken(run, key));
 }
 
-/** Such a step is older than the new token, so only the last retry's decision identifies it. */
+/** Whether a step sent a replaced token. It predates the new one, so the last retry lists it. */
 function hasOldToken({ task }: EndedRun, key: string): boolean {
   return task.spec.retried?.senders?.includes(key) === true;
 }
