@@ -109,7 +109,7 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/retry/deferral.ts",
-        find: "counts ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;",
+        find: "restartsTimeout ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;",
         replace: "task.spec;",
       },
     ],

@@ -64,22 +64,14 @@ export async function sweepEntries(
     await Promise.all(Array.from({ length: atOnce }, loop));
   };
   const sweepWorkflows = async (group: readonly Entry[]) => {
-    const small = await readBounded(
-      store,
-      group,
-      (entry, store) => wholeRemoval(store, entry),
-      READS_AT_ONCE,
-    );
+    const readRemoval = (entry: Entry, store: Store) => wholeRemoval(store, entry);
+    const small = await readBounded(store, group, readRemoval, READS_AT_ONCE);
     for (const chunk of chunksOf(small)) await remove(chunk);
     // Everything that belongs to a task is removed first, and the task with its entry last.
     const others = group.filter((entry) => !swept.has(entry));
-    const freed = await readBounded(
-      store,
-      others,
-      async (entry, store) =>
-        signal.aborted ? null : removeBelongings(store, entry).catch(stayIfFull),
-      SWEEP_WRITES_MAX / DELETIONS_MAX,
-    );
+    const free = async (entry: Entry, store: Store) =>
+      signal.aborted ? null : removeBelongings(store, entry).catch(stayIfFull);
+    const freed = await readBounded(store, others, free, SWEEP_WRITES_MAX / DELETIONS_MAX);
     for (const chunk of chunksOf(freed)) await remove(chunk);
   };
   const plain = entries.filter(({ key }) => !mayHaveSteps(key));

@@ -167,10 +167,8 @@ export class TaskEditor implements TaskControl {
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
       const edit = await this.#withNewInput(task, given, "retry");
-      const { answer: plan, ...part } = await planAndRetry(this.#store, task, edit, {
-        clock,
-        sequence,
-      });
+      const facts = { clock, sequence };
+      const { answer: plan, ...part } = await planAndRetry(this.#store, task, edit, facts);
       return { ...part, answer: { task, plan } };
     };
     const { answer, revision } = await this.#act("retry", id, given, decide);
@@ -213,12 +211,8 @@ export class TaskEditor implements TaskControl {
     edit: Edit,
     decide: (task: StoredTask) => Promise<Decision<T>>,
   ) {
-    const record = {
-      action,
-      at: this.#runtime.clock.now(),
-      ...edit.author,
-      detail: editText(edit),
-    };
+    const at = this.#runtime.clock.now();
+    const record = { action, at, ...edit.author, detail: editText(edit) };
     return this.#order.change(this.#store, id, (store, found) =>
       actOnTask(store, found, record, decide, edit),
     );

@@ -59,8 +59,7 @@ export async function replacePart(
   const soon = (earlier.length > 0 || doubt) && { checkAt: firstCheck(record, now) };
   const writes = [
     ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
-    // The holder may be about to read the marker of the doubt; `staleMarkerDeletes` removes it
-    // later.
+    // The holder may be about to read the doubt's marker; `staleMarkerDeletes` removes it later.
     ...settled.filter((id) => id !== doubt?.inDoubt).map((id) => del(replacedKey(claim, id))),
     ...own.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
     ...(await deferredAtBirth(store, spec, earlier)),

@@ -10,7 +10,7 @@ import { requireLayout } from "../../task/records/meta.ts";
 import { isBudget } from "./budget-cache.ts";
 import { PermitCache } from "./permit-cache.ts";
 
-/** Refuses a new task if older versions could ignore its budget, or it costs more than that. */
+/** Refuses a task that costs more than its whole budget, or whose budget old versions ignore. */
 export class BudgetCheck {
   #hasLayout = false;
 

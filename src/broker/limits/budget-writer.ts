@@ -90,11 +90,8 @@ export class BudgetWriter {
       const part = { guards, writes: [put(key, value)], otherwise: [key], witness: key };
       const [result] = await commitUntilKnown(store, [part], runtime, giveUp);
       const { applied, revision, reads, resent } = result as PartResult;
-      this.cache.note(
-        semaphore,
-        applied ? { key, value } : reads[0],
-        reads[0]?.modRevision ?? revision,
-      );
+      const stored = applied ? { key, value } : reads[0];
+      this.cache.note(semaphore, stored, reads[0]?.modRevision ?? revision);
       if (applied) return answers;
       mayBeDone ||= resent === true;
     }

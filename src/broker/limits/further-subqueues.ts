@@ -30,7 +30,7 @@ import type { SubqueueSeen } from "./subqueue-sample.ts";
 const PAUSED_MAX = { full: 100, small: 8 };
 /** Subqueues of each kind by which a small sample moves on in each check. */
 const NEXT_SUBQUEUES = { full: 0, small: 3 };
-/** Entries contain inputs. After a large one, one check is skipped for each this many bytes. */
+/** Entries contain inputs. After a large one, this many of its bytes skip one check. */
 const NEXT_BYTES = 400;
 /** Permits that are read of a limit. */
 const PERMITS_PAGE = { full: 1_000, small: 100 };
@@ -95,11 +95,8 @@ export async function readBehindHolders(
     ...byAge.slice(-atEnd),
     ...spreadOver(keys, sampleSize(store, OTHER_KEYS), sampleIteration(store)),
   ];
-  return readSubqueues(
-    store,
-    queue,
-    chosen.map((key) => withKey(limits, limit, key)),
-  );
+  const keyed = chosen.map((key) => withKey(limits, limit, key));
+  return readSubqueues(store, queue, keyed);
 }
 
 /** The same limits for each paused key of one of them. */

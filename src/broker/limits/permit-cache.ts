@@ -180,11 +180,8 @@ export class PermitCache {
   /** A task's limit, adapted to the stored kind if that has changed since the task was enqueued. */
   inForce(limit: LimitRecord): LimitRecord {
     const { record } = this.#settings.of(limit.name);
-    if (
-      record?.kind === "starts" &&
-      limit.kind === "starts" &&
-      !record.budget === isBudget(limit)
-    ) {
+    const areRates = record?.kind === "starts" && limit.kind === "starts";
+    if (areRates && Boolean(record.budget) !== isBudget(limit)) {
       const { cost: _uncounted, ...plain } = limit;
       return record.budget ? { ...plain, cost: 1 } : plain;
     }
@@ -268,17 +265,11 @@ export class PermitCache {
   /** How many tasks of this cost fit into a budget now. */
   #fitting(limit: BudgetLimit, now: number): number {
     const { rate, used } = this.budgets.expected(limit, now);
-    return used > rate.count
-      ? 0
-      : limit.cost === 0
-        ? rate.count
-        : Math.floor((rate.count - used) / limit.cost);
+    if (used > rate.count) return 0;
+    return limit.cost === 0 ? rate.count : Math.floor((rate.count - used) / limit.cost);
   }
 
-  /**
-   * The first semaphore that keeps a task with these limits from starting; `undefined` if none
-   * does.
-   */
+  /** The first semaphore that blocks a task with these limits; `undefined` if none does. */
   obstacle(limits: readonly LimitRecord[], now: number, lender?: Lender): PermitLack | undefined {
     // Budgets come last: they keep no capacity for a task that could not use it.
     let budget: PermitLack | undefined;
@@ -388,11 +379,8 @@ export class PermitCache {
       if (!held?.reserved) continue;
       hasFreed ||= revision === undefined;
       if (revision !== undefined) {
-        this.#hold(
-          semaphore,
-          number,
-          startRecord ? { revision, at: startRecord.at } : { revision },
-        );
+        const taken = startRecord ? { revision, at: startRecord.at } : { revision };
+        this.#hold(semaphore, number, taken);
       } else if (held.revision === 0) this.#drop(semaphore, number);
       // Restore the previous start time, in case the rate limit's period has grown.
       else this.#hold(semaphore, number, { revision: held.revision, at: held.past ?? 0 });
@@ -476,8 +464,6 @@ interface Choice {
 }
 
 function lackOf(semaphore: string, permits: Semaphore, perMs: number | undefined): PermitLack {
-  return {
-    semaphore,
-    until: perMs === undefined ? Number.POSITIVE_INFINITY : permits.nextAt(perMs),
-  };
+  const until = perMs === undefined ? Number.POSITIVE_INFINITY : permits.nextAt(perMs);
+  return { semaphore, until };
 }

@@ -44,9 +44,7 @@ export interface LimitedSubqueues extends SubqueueSample {
 
 type SettingsByName = ReadonlyMap<string, LimitSettings>;
 
-/**
- * Reads the subqueues of one queue; with `prefersKeys`, only their keys if these tell the limits.
- */
+/** Reads a queue's subqueues; with `prefersKeys`, only their keys if these tell the limits. */
 export async function sampleSubqueues(
   store: Store,
   queue: string,

@@ -186,11 +186,9 @@ export async function subqueueKinds(store: Store, only?: string): Promise<Subque
   const { start, end } = only === undefined ? readyRange() : subqueuesRange(only);
   let from = start;
   for (let skips = 0; skips < SKIPS_MAX && kinds.length < KINDS_MAX; skips += 1) {
-    const page = await new PageReader(store).range(
-      { start: from, end },
-      { limit: 1, keysOnly: true },
-    );
-    const [{ key } = { key: undefined }] = page.entries;
+    const rest = { start: from, end };
+    const page = await new PageReader(store).range(rest, { limit: 1, keysOnly: true });
+    const key = page.entries[0]?.key;
     if (key === undefined) break;
     const queue = /^ready\/([^/]+)\//.exec(key)?.[1];
     const subqueues = queue === undefined ? undefined : subqueuesRange(queue);

@@ -47,11 +47,7 @@ export function claimAddition(spec: SpecRecord, seen: Revision): ClaimAddition {
   const guards = [keyUnchanged(key, seen)];
   // The entry may only seem absent; see `restoredClaim`.
   if (spec.replace && seen === 0) guards.push(keyAbsent(claimCopyKey(key)));
-  return {
-    guards,
-    writes: claimWrites(key, firstClaim(spec)),
-    otherwise: [key],
-  };
+  return { guards, writes: claimWrites(key, firstClaim(spec)), otherwise: [key] };
 }
 
 /** Writes a claim, and the entry by which Beat finds it when it expires. */

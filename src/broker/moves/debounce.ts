@@ -48,12 +48,8 @@ export function debouncePart(
   const kept = isDeepStrictEqual(spec.limits, task.spec.limits) ? current.kept : undefined;
   const before = positionOf(task.spec, task.state);
   const position = { ...before, priority: Math.max(before.priority, priority) };
-  const next = waitingState(
-    current,
-    at,
-    { dueAt: due > at ? due : undefined },
-    { ...position, kept },
-  );
+  const dueAt = due > at ? due : undefined;
+  const next = waitingState(current, at, { dueAt }, { ...position, kept });
   const deadlines = deadlineWrites(spec);
   const written = new Set(deadlines.map(({ key }) => key));
   const gone = deadlineDeletes(task).filter(({ key }) => !written.has(key));

@@ -145,14 +145,10 @@ export function finishPart(
   facts: FinishFacts,
   parent?: ParentSeen,
 ): FinishPart {
-  const final = (end: AttemptEnd, to: FinalState, more: Partial<FinishFacts> = {}) =>
-    ended(
-      attempt,
-      "undone" in outcome ? { ...end, undo: UNDO.done } : end,
-      to,
-      { ...facts, ...more },
-      parent,
-    );
+  const final = (end: AttemptEnd, to: FinalState, more: Partial<FinishFacts> = {}) => {
+    const fields = "undone" in outcome ? { ...end, undo: UNDO.done } : end;
+    return ended(attempt, fields, to, { ...facts, ...more }, parent);
+  };
   switch (outcome.kind) {
     case "succeeded": {
       const { result } = outcome;

@@ -36,10 +36,8 @@ export async function releaseNode(store: Store, agent: string): Promise<void> {
     // A task with labels can go on elsewhere, unless it has taken this node down.
     const mayMove = call.record.byLabels && !restart && !isDown(call);
     const asRead = mayMove ? [keyAbsent(restartKey(agent, call.id))] : [];
-    const part = callEndPart(call, mayMove ? GONE : FORGOTTEN, [
-      keyAbsent(agentKey(agent)),
-      ...asRead,
-    ]);
+    const guards = [keyAbsent(agentKey(agent)), ...asRead];
+    const part = callEndPart(call, mayMove ? GONE : FORGOTTEN, guards);
     const writes = [...part.writes, del(restartKey(agent, call.id))];
     const [result] = await store.commit([{ ...part, writes }]);
     if (result?.applied) await disinherit(store, call.id);

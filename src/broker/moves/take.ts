@@ -169,10 +169,8 @@ export function takeBatch(
   const states = entries.map((entry) => {
     const state = entry.record.attempt === undefined ? fresh.state : stateAgain(fresh.state, entry);
     const { costs } = entry.permits ?? {};
-    const permitted = withPermits(
-      costs ? toRunning(state, at, { paid: costs.paid }) : state,
-      entry,
-    );
+    const charged = costs ? toRunning(state, at, { paid: costs.paid }) : state;
+    const permitted = withPermits(charged, entry);
     return permitted === fresh.state ? fresh : running(permitted, format);
   });
   const inFlight = {

@@ -12,7 +12,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
-import { del, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { del, keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
 import { drainKey, forgottenNodeKey, nodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
@@ -57,8 +57,9 @@ export async function forgetNode(
   const author = whoAndWhy(options);
   await requireNode(store, name);
   const markers = keepTasks ? [] : [put(forgottenNodeKey(name), encodeRecord({ at: clock.now() }))];
-  const begin = await writeIfOff(store, name, [del(unreachableKey(name)), ...markers]);
-  if (!begin.applied) {
+  const writes = [del(unreachableKey(name)), ...markers];
+  const [begin] = await store.commit([{ guards: [keyAbsent(agentKey(name))], writes }]);
+  if (!begin?.applied) {
     throw new InvalidOptionsError(`Node ${name} has a live agent. Stop the agent first.`);
   }
   const { done, skipped, ids } = await cancelTasksOf(store, clock, name, { keepTasks, ...author });
@@ -86,15 +87,6 @@ async function deleteIfOffSince(store: Store, name: string, since: Revision): Pr
   const { applied, reads } = result as PartResult;
   // Another caller, or an earlier copy of this commit, may have deleted it.
   return applied || reads.every((entry) => entry === undefined);
-}
-
-async function writeIfOff(
-  store: Store,
-  name: string,
-  writes: readonly Write[],
-): Promise<PartResult> {
-  const [result] = await store.commit([{ guards: [keyAbsent(agentKey(name))], writes }]);
-  return result as PartResult;
 }
 
 /** Reads all tasks by id, because one that moves between two indexes could be missed in both. */

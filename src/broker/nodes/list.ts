@@ -88,12 +88,10 @@ export async function nodesWith(
     readReboots(store, live, away),
   ]);
   return names.map((name): NodeView => {
-    const [agent, gone, drain, report] = [
-      live.get(name),
-      away.get(name),
-      drains.get(name),
-      reports.get(name),
-    ];
+    const agent = live.get(name);
+    const gone = away.get(name);
+    const drain = drains.get(name);
+    const report = reports.get(name);
     const { labels = {}, host = "" } = agent ?? known.get(name) ?? gone ?? {};
     const isCutOff = report !== undefined && report.incarnation === agent?.incarnation;
     return {

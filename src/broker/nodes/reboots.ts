@@ -41,9 +41,8 @@ export async function readReboots(
     if (restart?.edition !== record.edition) continue;
     const current = live.get(agent)?.incarnation;
     const overdue = isDown(call) && current === undefined;
-    if (!overdue && !(isUnderWay(call) && (current ?? record.incarnation) === record.incarnation)) {
-      continue;
-    }
+    const isSameProcess = current === undefined || current === record.incarnation;
+    if (!overdue && !(isUnderWay(call) && isSameProcess)) continue;
     const since = (current === undefined && away.get(agent)?.since) || record.at;
     reboots.set(agent, { since: new Date(since), until: new Date(restart.by), overdue });
   }

@@ -56,14 +56,11 @@ export async function readNodeWaiters(store: Store, agent: string): Promise<Node
     candidatesIn(store, readyRange(), decodeReady, agent),
     candidatesIn(store, dueRange(INSTANT_MS_MAX), decodeDue, agent),
   ]);
-  const ids = new Set([
-    ...[...waitlist, ...expected].map(({ id }) => id),
-    ...ready.ids,
-    ...due.ids,
-  ]);
+  const named = [...waitlist, ...expected].map(({ id }) => id);
+  const ids = new Set([...named, ...ready.ids, ...due.ids, ...labelled]);
   const read = (id: string, store: Store) =>
     readWaiter(store, labelled.includes(id) ? undefined : agent, id);
-  const found = (await readBounded(store, [...new Set([...ids, ...labelled])], read))
+  const found = (await readBounded(store, [...ids], read))
     .filter((each) => each !== undefined)
     .sort((a, b) => (a.order < b.order ? -1 : 1));
   return {

@@ -77,10 +77,8 @@ async function startableIn(store: Store, queue: string, now: number): Promise<St
     const { limits } = subqueue;
     return limits ? [{ limits, count: await lengthOf(store, subqueue) }] : [];
   });
-  const cache = await readPermitCache(
-    store,
-    waiting.flat().flatMap(({ limits }) => limits),
-  );
+  const allLimits = waiting.flat().flatMap(({ limits }) => limits);
+  const cache = await readPermitCache(store, allLimits);
   let startable = 0;
   for (const { limits, count } of waiting.flat()) {
     for (let task = 0; task < count && cache.reserve(limits, now); task += 1) {

@@ -196,16 +196,8 @@ function decideForgetting(
   const reruns = steps.filter(runsAgain);
   const remaining = steps.filter((key) => !forgets.has(key));
   const stale = staleSteps(run, remaining, undone[0]);
-  return {
-    run,
-    reruns,
-    keeps,
-    forgets,
-    ...chosen,
-    undone,
-    stale,
-    choices: [...new Set([...open, ...stale])],
-  };
+  const choices = [...new Set([...open, ...stale])];
+  return { run, reruns, keeps, forgets, ...chosen, undone, stale, choices };
 }
 
 function failuresOf({ records, tasks }: EndedRun): Failure[] {
@@ -315,11 +307,8 @@ function requireRerun(decision: StepsDecision, { rerun = [] }: RetryChoice): voi
   const isBelow = (name: string) => rerunBelow(decision, { rerun: [name] }).length > 0;
   const wrong = rerun.find((name) => !names.includes(name) && !isBelow(name));
   if (wrong === undefined) return;
-  const choices = firstFew(
-    names.map((name) => shown(name)),
-    50,
-  );
-  const fix = names.length > 0 ? `Choose among ${choices}` : "Retry it without rerun";
+  const choices = names.map((name) => shown(name));
+  const fix = names.length > 0 ? `Choose among ${firstFew(choices, 50)}` : "Retry it without rerun";
   throw new InvalidOptionsError(
     `rerun: Task ${run.task.id} has no failed step ${shown(wrong)} that can run again. ${fix}, ` +
       "or use from to repeat a step that has succeeded; nothing was changed.",

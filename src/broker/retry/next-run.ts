@@ -167,12 +167,8 @@ export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boole
 
 /** Drops what was only valid for one run. Of its claims, `unique` stays. */
 function withoutLastRun(spec: SpecRecord): SpecRecord {
-  const {
-    dueAt: _due,
-    ending: _end,
-    byHook: _hook,
-    ...timeless
-  } = withoutDeadlines(withOwnLimits(spec));
+  const own = withoutDeadlines(withOwnLimits(spec));
+  const { dueAt: _due, ending: _end, byHook: _hook, ...timeless } = own;
   const { throttle: _throttle, debounce: _debounce, requestRevision: _old, ...rest } = timeless;
   return rest;
 }

@@ -106,20 +106,14 @@ export async function planRetry(
   const steps = await planSteps(store, run, edit, { path: [], above: [] });
   // A workflow that only continues after a resolved step repeats nothing.
   const isResolved = amendment !== undefined && steps.reruns.length === 0;
-  const {
-    repeats: _forParents,
-    mayBeDone = [],
-    ...plan
-  } = mergedPlan([
-    {
-      reruns: [],
-      keeps: [],
-      warnings: [...warnings, ...(await aboutFailedUndos(store, task, amendment))],
-      lateResults,
-      mayBeDone: isResolved ? [] : repeatedTask(run.task, prospects),
-    },
-    steps,
-  ]);
+  const own: Subplan = {
+    reruns: [],
+    keeps: [],
+    warnings: [...warnings, ...(await aboutFailedUndos(store, task, amendment))],
+    lateResults,
+    mayBeDone: isResolved ? [] : repeatedTask(run.task, prospects),
+  };
+  const { repeats: _forParents, mayBeDone = [], ...plan } = mergedPlan([own, steps]);
   requireListed(task.id, edit, plan.reruns);
   const cautions = cautionsOf(run.task, mayBeDone);
   return { ...plan, ...(cautions.length > 0 && { cautions }) };
@@ -174,18 +168,12 @@ async function planSteps(
   }
   if (isUndoing(task.state)) {
     const open = [...undosIn(run.records)].filter(([, { record }]) => !record.done || record.error);
-    const names = namesInPlan(
-      run,
-      open.map(([key]) => key),
-      path,
-    );
+    const keys = open.map(([key]) => key);
+    const names = namesInPlan(run, keys, path);
     return { reruns: names.map((name) => `undo of ${name}`), keeps: all, warnings: [] };
   }
-  if (
-    task.spec.chunk &&
-    all.length > 0 &&
-    isEnvelope(run.records.get(chunkKey(task.spec))?.record.result)
-  ) {
+  const chunk = task.spec.chunk ? run.records.get(chunkKey(task.spec)) : undefined;
+  if (all.length > 0 && chunk && isEnvelope(chunk.record.result)) {
     return { reruns: [], keeps: [], warnings: [encryptedChunksWarning(path)] };
   }
   const { histories, spec } = decideRetry(run, edit);
@@ -209,18 +197,10 @@ async function planHistory(
   const tasks = children.map(({ task }) => task);
   const plain = tasks.filter(({ state }) => !hasSteps(state));
   // The call of a task that still runs is about to be stopped.
-  const { lateResults, prospects } = await lateCallsOf(
-    store,
-    plain.filter(({ open }) => open?.state !== "running"),
-  );
-  const repeated = [
-    ...tasks,
-    ...(await forgottenAtMostOnce(
-      store,
-      run,
-      reruns.filter((key) => forgets.has(key)),
-    )),
-  ];
+  const notRunning = plain.filter(({ open }) => open?.state !== "running");
+  const { lateResults, prospects } = await lateCallsOf(store, notRunning);
+  const forgotten = reruns.filter((key) => forgets.has(key));
+  const repeated = [...tasks, ...(await forgottenAtMostOnce(store, run, forgotten))];
   const flows = children.filter(({ task }) => hasSteps(task.state));
   const plans = await readBounded(store, flows, (child, store) =>
     planChild(store, decision, child, choiceBelow(retried, child.key), position),
@@ -330,13 +310,10 @@ async function planChild(
     const end = endOfStep(run, other);
     return other !== key && end !== undefined && startedAfter(run, key, end);
   });
-  const visible = namesInPlan(
-    run,
-    earlier.filter((other) => isVisible(run, other)),
-    path,
-  );
+  const visible = earlier.filter((other) => isVisible(run, other));
+  const names = namesInPlan(run, visible, path);
   const child = await readEndedRun(store, task, run.amendment);
-  const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...visible] });
+  const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...names] });
   const hasLooped = loopRound(task.spec) > 1;
   if ((plan.keeps.length === 0 && !hasLooped) || isUndoing(child.task.state)) return plan;
   if (earlier.length === 0) return plan;

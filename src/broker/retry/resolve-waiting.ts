@@ -86,11 +86,8 @@ async function resolveWhole(store: Store, task: StoredTask, given: GivenResult) 
   const result = givenResultOf(id, given.result, bytesMaxOf(spec, given.bytesMax));
   // A step keeps its time, so that no timer which has fired since wins a race against it.
   const at = spec.parent ? current.at : resolved.at;
-  const end = toEnded(current, "succeeded", at, succeededMs, {
-    result,
-    resolved,
-    error: undefined,
-  });
+  const changes = { result, resolved, error: undefined };
+  const end = toEnded(current, "succeeded", at, succeededMs, changes);
   const parent = await readParent(store, spec);
   const part = move(task, end, { parent: parent && { ...parent, mustWake: true } });
   return { part: guarded(await holdingPermits(store, task, part), paused), warnings };
@@ -141,11 +138,8 @@ async function resolveUnseen(store: Store, child: StoredTask, given: GivenResult
   const hasFailed = state?.state === "failed" || state?.state === "expired";
   const workflow = hasFailed && spec.parent && (await readTask(store, spec.parent.id));
   if (!workflow || hasEnded(workflow)) return undefined;
-  const paused = await requirePaused(
-    store,
-    workflow,
-    `The workflow of ${id}, task ${workflow.id},`,
-  );
+  const subject = `The workflow of ${id}, task ${workflow.id},`;
+  const paused = await requirePaused(store, workflow, subject);
   requireNoChunk(child);
   const steps = await readNamedSteps(store, workflow);
   const own = stepOfTask(id.slice(workflow.id.length + 1), new Set(steps.map(({ key }) => key)));

@@ -202,11 +202,8 @@ async function resume(
     });
   }
   const amendment = { writes, revision: task.readRevision + 1 };
-  const { part, answer } = await planAndRetry(store, task, facts.edit, {
-    ...facts,
-    amendment,
-    stopping,
-  });
+  const retryFacts = { ...facts, amendment, stopping };
+  const { part, answer } = await planAndRetry(store, task, facts.edit, retryFacts);
   const { needsFrom: _from, expiresAt: _date, ...plan } = answer;
   return {
     ...(part && {

@@ -137,13 +137,8 @@ export async function retryMany(
 ): Promise<RetryManyReport> {
   requireKnownKeys("retryMany", options, OPTIONS);
   const { limit = 1_000, cursor: from, dryRun = false, change = {}, ...rest } = options;
-  const {
-    skipWarnings = false,
-    skipCautions = false,
-    acceptCode: _,
-    ifDivergence: _shown,
-    ...filter
-  } = rest;
+  const { skipWarnings = false, skipCautions = false, ...others } = rest;
+  const { acceptCode: _, ifDivergence: _shown, ...filter } = others;
   requireBoolean("skipWarnings", skipWarnings);
   requireBoolean("skipCautions", skipCautions);
   requireInteger("limit", limit, 1, 10_000);
@@ -186,14 +181,7 @@ export async function retryMany(
     return true;
   };
   const { skipped, ...report } = await actOnMany(
-    {
-      store,
-      clock,
-      order: isFailed ? "letters" : "id",
-      ...selection,
-      can: () => true,
-      act,
-    },
+    { store, clock, order: isFailed ? "letters" : "id", ...selection, can: () => true, act },
     { limit, onProgress, ...(start && { cursor: start }) },
   );
   const cursor = report.cursor && isFailed ? `${begin}/${report.cursor}` : report.cursor;

@@ -46,14 +46,8 @@ export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
     "acceptCode",
     "ifDivergence",
   ]);
-  const {
-    from,
-    rerun = [],
-    dryRun = false,
-    acceptCode: _,
-    ifDivergence: _shown,
-    ...changes
-  } = given;
+  const { acceptCode: _, ifDivergence: _shown, ...rest } = given;
+  const { from, rerun = [], dryRun = false, ...changes } = rest;
   const edit = resolveEdit("retry", changes, now);
   requireBoolean("dryRun", dryRun);
   if (!Array.isArray(rerun)) {

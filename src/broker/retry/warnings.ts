@@ -33,10 +33,8 @@ export function namesInPlan(
 
 /** The first few names, for a sentence. */
 export function quotedNames(names: readonly string[]): string {
-  return firstFew(
-    names.map((name) => shown(name)),
-    NAMES_SHOWN,
-  );
+  const quoted = names.map((name) => shown(name));
+  return firstFew(quoted, NAMES_SHOWN);
 }
 
 /** All warnings about the history of one workflow. */
