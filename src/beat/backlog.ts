@@ -7,7 +7,7 @@ import { PRIORITY_MAX } from "../task/keys/names.ts";
 const TAKEN_MAX = 200;
 /** An entry has up to 4 KiB. */
 const READ_MAX = 500;
-/** Room for about 20,000 tasks with small inputs. */
+/** Enough for about 20,000 tasks with small inputs. */
 const BYTES_MAX = 8 * 1024 * 1024;
 
 /** The order of an index: by time, and among due entries by urgency. */
@@ -53,7 +53,7 @@ export class Backlog {
     return this.#more || this.#bytes > 0;
   }
 
-  /** Reads entries that are due by `now`, as far as there is room. */
+  /** Reads entries that are due by `now`, as many as fit. */
   async readUntil(now: number): Promise<void> {
     const { end } = this.#index.range(now);
     do {

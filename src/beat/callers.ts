@@ -1,15 +1,15 @@
 /**
  * Releases tasks that wait for an agent.
  *
- * A task whose agent is absent or has no room is listed under `call/`, by that agent's name or by a
- * selector (`task/nodes/node-selector.ts`). It was only put there if the agent's key was unchanged
- * since the worker had read it, so whatever happens to the agent later changes its key and is seen
- * here. Then as many tasks are released as the agent accepts, in one order across all its lines.
- * While more are waiting and it still has room, others follow every {@link PACE_MS}. If it has few
- * free slots, one is reserved for each task with labels, so that a later task cannot take it
- * meanwhile. If its key has not changed after {@link STUCK_ROUNDS} rounds, the released tasks are
- * waiting for something else, such as a limit. Then the lines are emptied, so that those behind
- * them can start.
+ * A task whose agent is absent or has no free slot is listed under `call/`, by that agent's name or
+ * by a selector (`task/nodes/node-selector.ts`). It was only put there if the agent's key was
+ * unchanged since the worker had read it, so whatever happens to the agent later changes its key
+ * and is seen here. Then as many tasks are released as the agent accepts, in one order across all
+ * its waitlists. While more are waiting and it still has capacity, others follow every
+ * {@link PACE_MS}. If it has few free slots, one is reserved for each task with labels, so that a
+ * later task cannot take it meanwhile. If its key has not changed after {@link STUCK_ROUNDS}
+ * rounds, the released tasks are waiting for something else, such as a limit. Then the waitlists
+ * are emptied, so that those behind them can start.
  *
  * An agent that workers cannot reach (`unreachable/`) gets one task every {@link PROBE_MS}, so that
  * some worker tries again. If none repeats its report, the record goes, and the others follow.
@@ -53,7 +53,7 @@ import { handoverOf } from "./handover.ts";
 import type { LeaderWaits } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
 
-/** Pause between two groups of tasks for an agent that still has room. */
+/** Pause between two groups of tasks for an agent that still has capacity. */
 const PACE_MS = 1_000;
 /** Tasks released at once for an agent that has never been full. */
 const RELEASE_MAX = 1_000;
@@ -81,7 +81,7 @@ interface Seen {
   readonly record: AgentRecord;
   /** Set if the agent is drained. */
   readonly drained: DrainedWaitlist | undefined;
-  /** How often in a row it has got as many tasks as it has room for, with this key. */
+  /** How often in a row it has got as many tasks as it has free slots, with this key. */
   rounds: number;
 }
 
@@ -135,7 +135,7 @@ class Callers implements ActingSink {
     }
   }
 
-  /** Checks the agents that have a report or a line by labels, and deletes old reports. */
+  /** Checks the agents that have a report or a waitlist by labels, and deletes old reports. */
   async #probe(): Promise<void> {
     const { store, clock } = this.#beat;
     const [{ entries }, { waitlists }] = await Promise.all([
@@ -206,7 +206,7 @@ class Callers implements ActingSink {
   }
 
   /**
-   * Releases up to `most` tasks of these lines in their order. The first line is the agent's own.
+   * Releases up to `most` tasks of these waitlists in their order. The first is the agent's own.
    * Returns their number; if some had changed meanwhile, `most`, so that others follow.
    */
   async #release(
@@ -243,7 +243,7 @@ class Callers implements ActingSink {
   }
 }
 
-/** The lines by labels from which an agent can get tasks now. */
+/** The waitlists by labels from which an agent can get tasks now. */
 function waitlistsOf(
   { name, record, drained }: Seen,
   waitlists: readonly LabelWaitlist[],

@@ -1,11 +1,11 @@
-/** Finds the tasks with `whileDrained` in the line of a drained agent, behind any others. */
+/** Finds the tasks with `whileDrained` in the waitlist of a drained agent, behind any others. */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { parseCallKey } from "../task/keys/call-keys.ts";
 import { runsWhileDrained } from "../task/nodes/nodes.ts";
 
-/** The line of one drained agent. */
+/** The waitlist of one drained agent. */
 export class DrainedWaitlist {
   /** No entry in `range` that was written up to `revision` has such a task. */
   #searched: { readonly range: KeyRange; readonly revision: Revision } | undefined;

@@ -23,7 +23,7 @@ import { LeaderWaits } from "./leader-waits.ts";
 const HANDOVER_KEY = heartbeatKey(PREFIX.beat);
 /** A shorter leadership may end before each loop has had its first round. */
 const SHORT_TERM_MS = 30_000;
-/** One brief leadership is an accident. This many in a row are likely to go on. */
+/** One short leadership is an accident. This many in a row are likely to go on. */
 const SHORT_IN_A_ROW = 2;
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -67,7 +67,7 @@ export class Handover {
     return this.#ledBeforeMs + this.ownMs;
   }
 
-  /** Whether this leadership may be as brief as the last ones, so that loops must start at once. */
+  /** Whether this leadership may be as short as the last ones, so that loops must start at once. */
   get mayBeShort(): boolean {
     return this.#shortBefore >= SHORT_IN_A_ROW && this.ownMs < SHORT_TERM_MS;
   }

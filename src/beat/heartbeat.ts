@@ -64,7 +64,7 @@ export async function runHeartbeat(
     if (handover) writes.push(handover.toWrite());
     const [result] = await store.commit([{ guards: [], writes }]);
     if (result) handover?.written(result.revision);
-    // Growing intervals record at least two thirds of a brief leadership.
+    // Growing intervals record at least two thirds of a short leadership.
     const ms = handover?.mayBeShort ? Math.max(EARLY_MS, handover.ownMs / 2) : HEARTBEAT_MS;
     await pause(beat, Math.min(ms, HEARTBEAT_MS), signal);
   }

@@ -1,7 +1,7 @@
 /**
  * Finds orphaned tasks: running tasks that no live worker has. Either their worker is gone, or its
- * list under `hand/` does not name them. Rescuers find only listed tasks, and no index has the
- * others, so the search reads all tasks. `doctor` and `store repair` share it; the Beat has
+ * in-flight list (`hand/`) does not name them. Rescuers find only listed tasks, and no index has
+ * the others, so the search reads all tasks. `doctor` and `store repair` share it; the Beat has
  * `damage-scan.ts`.
  */
 

@@ -1,7 +1,7 @@
 /**
  * Removes rate limit (`starts`) permits whose period has passed. They are harmless, because whoever
  * needs a permit reuses them. But if each customer has a limit of its own, nobody may ever need
- * them again. The same goes for the records of budgets, and for zombie marks left behind.
+ * them again. The same goes for the records of budgets, and for zombie markers left behind.
  *
  * A process whose clock was ahead writes permits with a start time in the future, which would block
  * their limit until then. The Beat's own clock could be the wrong one instead, so the wall clock
@@ -93,7 +93,7 @@ async function sweepPermits(
   signal: AbortSignal,
 ): Promise<void> {
   const limits = new Map<string, StoredLimit>();
-  /** The current period of a pool, which may have been changed. */
+  /** The current period of a semaphore, which may have been changed. */
   const periodOf = async (semaphore: string) => {
     const name = semaphore.slice(0, semaphore.indexOf("/"));
     const limit = limits.get(name) ?? (await readLimit(store, name));

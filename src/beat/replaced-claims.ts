@@ -1,10 +1,9 @@
 /**
  * Checks the claim of a task with `unique.replace`; see `broker/moves/earlier-holders.ts`.
  *
- * The claim is checked whenever an earlier holder changes, and records how they have ended. If
- * one may have done the work, a task that still waits fails now, and not days later when it is
- * due, unless it has `replace: "always"`. The claim is removed with its marks once no task
- * needs it.
+ * The claim is checked whenever an earlier holder changes, and records how they have ended. If one
+ * may have done the work, a task that still waits fails now, and not days later when it is due,
+ * unless it has `replace: "always"`. The claim is removed with its markers once no task needs it.
  */
 import { holderOf, restoredClaim } from "../broker/moves/claim-holder.ts";
 import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.ts";

@@ -2,10 +2,11 @@
  * Rescues the tasks of vanished workers when no worker is left to do it.
  *
  * Workers rescue each other's tasks immediately (`worker/peers/rescuer.ts`). But if the last one
- * vanishes, its tasks would appear to be running until a new worker comes. So every {@link
- * AUDIT_MS} the leading Beat, too, compares the entries under `hand/` and `signal/` with the live
- * workers. Each rescue is guarded by "the worker is gone" and by the task's fence, so it does not
- * matter who else does the same. If the process dies half-way, the next audit continues.
+ * vanishes, its tasks would appear to be running until a new worker comes. So every
+ * {@link AUDIT_MS} the leading Beat, too, compares the in-flight lists (`hand/`) and the entries
+ * under `signal/` with the live workers. Each rescue is guarded by "the worker is gone" and by the
+ * task's fence, so it does not matter who else does the same. If the process dies half-way, the
+ * next audit continues.
  *
  * While none of these keys changes, the audit is skipped.
  */
@@ -47,7 +48,7 @@ export async function runRescueAudit(
     waits.keep((worker) => spared.has(worker));
     return restMs;
   };
-  // Brief leaders share the pause below. Only workers can tell an outage from a crash.
+  // Short leaderships share the pause below. Only workers can tell an outage from a crash.
   if (handover.mayBeShort && !signal.aborted) await audit(AUDIT_MS);
   const ranges = [WORKERS_RANGE, inFlightRange(), signalRange()];
   const audits = new AuditWhenChanged(store, beat.clock, ranges);

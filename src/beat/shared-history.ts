@@ -5,7 +5,7 @@
  * `beat/history` says `guest` if the namespace was created with that promise. A guest's Beat
  * compacts early only if `compaction` is set, or if it has just read the rest of etcd and found
  * nothing. It reads before each compaction, because another program may arrive at any time.
- * compat(data): a namespace without the mark compacts as it always has.
+ * compat(data): a namespace without the marker compacts as it always has.
  *
  * The record also has a `note`: `chosen` while the leader has `compaction` set, so that `doctor`
  * does not question that choice, and `warned` once a guest has asked for one.

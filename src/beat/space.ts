@@ -20,7 +20,7 @@
  * guarded. Deleting also works when the store is out of space.
  *
  * Without a leader nothing changes, and nothing is swept either. Nothing that somebody wants to
- * keep is removed early to make room: retention and `keep` say what may go.
+ * keep is removed early to make space: retention and `keep` say what may go.
  */
 
 import { pause } from "../base/async/loop.ts";

@@ -72,7 +72,7 @@ const POLL_MS = 500;
 const FORMER_TASK_MS = 15_000;
 const REFUSED_MS = 1_000;
 const MIDDLEWARE_MS_MAX = 2_000;
-/** Steps of one schedule before others have their turn, and schedules handled in parallel. */
+/** Steps of one schedule before others are served, and schedules handled in parallel. */
 const STEPS_MAX = 8;
 const SCHEDULES_AT_ONCE = 64;
 

@@ -77,7 +77,7 @@ test("timed index: urgent entries go before thousands that were due earlier", {
   expect(new Set(handedOut).size).toBe(3_002);
 });
 
-test("timed index: late additions have their turn even under overload", async () => {
+test("timed index: late additions are served even under overload", async () => {
   const clock = createVirtualClock();
   const storage = createMemoryStorage({ clock });
   const begin = clock.now();

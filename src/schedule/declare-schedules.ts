@@ -119,7 +119,7 @@ export async function declareSchedules(
     }));
 }
 
-/** Changes the marks of the stored definition, unless its history is no longer `judged`. */
+/** Changes the flags of the stored definition, unless its history is no longer `judged`. */
 function setFlags(
   store: Store,
   name: string,

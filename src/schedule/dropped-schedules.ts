@@ -7,8 +7,8 @@
  * A program that opens an app with schedules marks those stored for the app that are not among
  * them. A program without schedules may be another part of the same app, such as a web server. So
  * it marks nothing when it opens. Only its starting worker does, and only a schedule of one of its
- * own tasks that a worker or Beat has declared before. Declaring a schedule again removes the mark.
- * It does not count while a live worker or Beat declares the schedule.
+ * own tasks that a worker or Beat has declared before. Declaring a schedule again removes the
+ * marker. It does not count while a live worker or Beat declares the schedule.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { publish } from "../base/events/events.ts";

@@ -1,6 +1,6 @@
 /**
  * Finds out whether a branch of a handler waits for real I/O, so that a test does not skip time
- * past it. In production the handler's patience covers that, but a test's clock stands still.
+ * past it. In production the handler's awake timeout covers that, but a test's clock stands still.
  *
  * Node reports timers, files, programs and connections to an async hook, and `fetch` to its
  * diagnostics channels. It does not report a request on a pooled connection, so `write` of sockets

@@ -14,7 +14,7 @@ import { currentState, ownDueAt } from "../task/records/current.ts";
 
 /**
  * The next time after `now`, and not after `until`, at which anything is due: a task that waits for
- * it, such as a retry or a pause in a workflow, a time limit, a schedule, or room in a limit.
+ * it, such as a retry or a pause in a workflow, a time limit, a schedule, or capacity in a limit.
  */
 export async function nextDue(app: App, now: number, until: number): Promise<number | undefined> {
   const times = await Promise.all([

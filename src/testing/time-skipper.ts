@@ -133,7 +133,7 @@ export class TimeSkipper {
     do {
       await this.#clock.advance(0);
       for (let looks = 0; this.#standsStill() && !this.#closing; looks += 1) {
-        // Most handlers are done after a few turns, others wait for something real.
+        // Most handlers end within a few turns of the event loop; others wait for real I/O.
         if (looks > 50) await systemClock.sleep(1);
         await this.#clock.settle();
       }

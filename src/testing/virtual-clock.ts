@@ -3,7 +3,7 @@ import { WaitTimeoutError } from "../base/errors.ts";
 import { type CancelTimer, type Clock, nextTurn, systemClock } from "../base/time/clock.ts";
 import { type Duration, durationMs } from "../base/time/duration.ts";
 
-/** More turns than this without a timer mean an endless loop. */
+/** More turns of the event loop than this without a timer mean an endless loop. */
 const TURNS_MAX = 100_000;
 /** The most time that may pass at once: a hundred years. */
 export const PASSING_MS_MAX = 3_155_760_000_000;

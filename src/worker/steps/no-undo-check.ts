@@ -1,6 +1,7 @@
 /**
  * Keeps an undo or a hook from starting below a task that was cancelled without undos
- * (`broker/moves/terminate.ts`). Nothing else stops them, so their workers look for such a mark.
+ * (`broker/moves/terminate.ts`). Nothing else stops them, so their workers look for that task's
+ * marker.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -14,13 +15,13 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 
-/** The ids at which a mark may apply to this task. A hook stands where its failed task does. */
+/** The ids at which a marker may apply to this task. A hook stands where its failed task does. */
 export function possibleMarkers({ id, parent, hookOf }: SpecRecord): string[] {
   const names = (hookOf?.id ?? (parent ? id : "")).split("/");
   return names.slice(1).map((_, index) => names.slice(0, index + 1).join("/"));
 }
 
-/** Carries out the marks above a task. Resolves to whether this attempt has lost the task. */
+/** Carries out the markers above a task. Resolves to whether this attempt has lost the task. */
 export function isTerminated(
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
   attempt: Attempt,

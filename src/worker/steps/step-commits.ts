@@ -1,10 +1,10 @@
 /**
  * Commits the writes of a workflow under its attempt's fence.
  *
- * The first write also notes in the task's state that there are steps. This may change the form of
- * the task (`task/records/task-format.ts`): it moves into a batch of its own, which only workers
- * that know steps rescue. It also moves the attempt's fence, so other writes wait for it, or are
- * repeated. The same happens for the first step that has an undo.
+ * The first write also notes in the task's state that there are steps. This may change the format
+ * of the task (`task/records/task-format.ts`): it moves into an in-flight list of its own, which
+ * only workers that know steps rescue. It also moves the attempt's fence, so other writes wait for
+ * it, or are repeated. The same happens for the first step that has an undo.
  *
  * The worker learns of a cancel by a watch, which may be late. So each record is also guarded by
  * the absence of a cancel. If that guard fails, the record is written without it, and the cancel is

@@ -28,7 +28,7 @@ const CHECK = { everyMs: () => 5_000 };
 const MISSED_MAX = 1_000;
 const SUCCESSES_MAX = { count: 1_000, bytesEach: 4_096 };
 
-/** The news about the steps of one worker's handlers. */
+/** The notifications for the handlers of one worker. */
 export class StepNotifier {
   readonly #store: Store;
   readonly #runtime: Runtime;

@@ -89,7 +89,7 @@ export interface StepsOptions {
   readonly awakeTimeoutMs: number;
   /** The task or its app has `replay: "strict"`. */
   readonly isStrict: boolean;
-  /** A place in the queue for the next task that it starts. */
+  /** A position in the queue for the next task that it starts. */
   nextSequence(): string;
   /** The outcome after `tries` failures, by the policy of a step or else that of the task. */
   verdict(end: unknown, tries: number, retry: RetryRecord | undefined, isUndo?: boolean): Outcome;

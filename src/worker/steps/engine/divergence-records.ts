@@ -229,7 +229,7 @@ function firstChangeByRetry(flow: Engine): Revision {
     if (isRepeated(flow, predecessor)) first = Math.min(first, stored.created);
   }
   for (const { key, stored } of steps.values()) {
-    // The record of a forgotten step is gone, and with it its place in the history.
+    // The record of a forgotten step is gone, and with it its position in the history.
     if (isRepeated(flow, key)) return 0;
     if (!stored) continue;
     const task = journal.tasks.get(key);

@@ -24,7 +24,7 @@ export class History {
   isReacting = false;
   /** True if the last event is only the end of a race that a branch has won without a step. */
   followsNoStep = false;
-  /** The steps whose failures the handler is receiving in this turn. */
+  /** The steps whose failures the handler is receiving in this reaction. */
   failures: readonly string[] = [];
   readonly #clock: Clock;
   readonly #startedIn: MicrotaskRun | undefined;
@@ -104,7 +104,7 @@ export class History {
         this.moved();
         settle();
       };
-      // The first call begins the turn and the second ends it. No timer or I/O runs in between.
+      // The first call begins the reaction and the second ends it, with no timer or I/O between.
       this.#clock.nextTurn(toggle);
       this.#clock.nextTurn(toggle);
     });

@@ -46,8 +46,8 @@ import type { StepsHost } from "./host.ts";
 import { removeForgotten } from "./remove-forgotten.ts";
 
 /**
- * Most writes in one part. A change of the task's form may add ten (`step-commits.ts`): its state,
- * its batch, four for its deadlines, and four permits.
+ * Most writes in one part. A change of the task's format may add ten (`step-commits.ts`): its
+ * state, its in-flight list, four for its deadlines, and four permits.
  */
 const WRITES_MAX = PART_OPS_MAX - 10;
 /** Most bytes written together; one more result of the largest size fits beside them. */
@@ -406,7 +406,7 @@ export class Journal {
   }
 
   async #writeQueue(): Promise<void> {
-    // Steps that end in the same turn are written together.
+    // Steps that end in the same turn of the event loop are written together.
     await Promise.resolve();
     let batch: readonly Queued[] = [];
     try {

@@ -1,8 +1,9 @@
 /**
  * The reads that etask makes for a handler between two steps: those of a map's results.
  *
- * Such a read prolongs the handler's turn. The loop does nothing until it has ended, so the next
- * step is requested at the same point in every replay, however long the store takes (rule 3).
+ * Such a read prolongs the handler's reaction to the last event. The loop does nothing until it has
+ * ended, so the next step is requested at the same point in every replay, however long the store
+ * takes (rule 3).
  */
 import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { History } from "./history.ts";

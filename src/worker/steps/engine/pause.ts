@@ -30,7 +30,7 @@ export interface PausableWorkflow extends Engine {
   close(continues: boolean): void;
 }
 
-/** Returns a pausing outcome if a deploy caused the error. Call it between two turns. */
+/** Returns a pausing outcome if a deploy caused the error. Call it between two reactions. */
 export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | undefined {
   return comesFromDeploy(flow, error) ? pauseWorkflow(flow, error) : undefined;
 }
@@ -57,7 +57,7 @@ export async function pauseAfter(
 ): Promise<Outcome | undefined> {
   const error = flow.misuse ?? thrown;
   if (!comesFromDeploy(flow, error)) return undefined;
-  // Other branches may still request their steps in this turn, as they did in the earlier call.
+  // Other branches may still request steps in this reaction, as they did in the earlier call.
   const { hasReturned } = flow;
   flow.hasReturned = true;
   await nextTurn(flow.host.runtime.clock);

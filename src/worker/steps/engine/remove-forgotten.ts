@@ -1,6 +1,6 @@
 /**
  * Removes what forgotten steps have left (`task/steps/forgotten-steps.ts`), so that an endless loop
- * needs no more room than one round. A record goes last: until then, the next attempt finds the
+ * needs no more space than one round. A record goes last: until then, the next attempt finds the
  * rest.
  */
 

@@ -121,7 +121,7 @@ export interface StepWork {
   record?(cause: "timer" | "arrival", position: Position): Promise<void>;
   /** Stores its timer again, so that everything stored until now comes before it. */
   postpone?(): void;
-  /** Called in the turn of its delivery. The step's promise waits for the returned one. */
+  /** Called when its event is delivered. The step's promise waits for the returned one. */
   delivering?(): Promise<void> | undefined;
   /** Tells its running function to stop. */
   abort?(reason: AbortReason): void;

@@ -373,7 +373,7 @@ export class Workflow implements Engine {
     if (isNew && step.renaming && error instanceof StepFailedError) {
       Object.assign(error, { step: step.renaming.name });
     }
-    // The end of a race continues the turn in which its winner settled.
+    // The end of a race continues the reaction in which its winner settled.
     const race = step.kind === "race" ? this.journal.get(step.key)?.record : undefined;
     const failures = [...new Set([...(race?.handles ?? []), ...this.failuresIn(error)])];
     if (!race || race.late) this.history.followsNoStep = race !== undefined;

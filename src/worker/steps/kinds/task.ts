@@ -126,7 +126,7 @@ export class TaskWork implements StepWork {
     }
   }
 
-  /** After a pause in which the store had no room. */
+  /** Called after a pause in which the store had no space. */
   start(): void {
     this.step.state = { is: "ready" };
   }
@@ -296,7 +296,7 @@ export class TaskWork implements StepWork {
     const spec = childSpec(host, childRequest(this.#request, this.#id, {}));
     // These times count from its start, which is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
-    // The worker that ends the step before may be too old to store it in its form.
+    // The worker that ends the step before may be too old to store it in its format.
     if (spec.atMostOnce) return false;
     // Or too old to index its tags.
     if (ownTags(spec).length > 0) return false;

@@ -37,7 +37,7 @@ export class WaitWork implements StepWork {
   readonly #since: number;
   readonly #requestedAt: number = 0;
   readonly #due: number | undefined;
-  /** Set if a manual retry has kept its deadline, which keeps its place among the events too. */
+  /** Set if a manual retry has kept its deadline, which keeps its position among the events too. */
   #storedAt: Revision | undefined;
   /** The oldest unread signal, in state `arrived`. */
   #mail: Entry | undefined;

@@ -52,7 +52,7 @@ interface Later {
   readonly tries: number;
   /** When it runs next. */
   readonly until: number;
-  /** 1: it waits for room at an agent. The task resumes when there is some, so it is due then. */
+  /** 1: it waits for a slot at an agent, so it is due whenever the task resumes. */
   readonly calls?: number;
 }
 

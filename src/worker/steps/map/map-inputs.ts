@@ -35,7 +35,7 @@ const INPUTS_BYTES_MAX = 64 * 1_048_576;
 const PAGE_BYTES = 150_000;
 /** Most bytes of inputs in one part, beside the record; a larger input goes alone. */
 const TOGETHER_BYTES = 600_000;
-/** Most pages in memory; the part that deletes them also has room for a record. */
+/** Most pages in memory; the part that deletes them must also fit a record. */
 const PAGES_MAX = 20;
 
 interface Page {

@@ -200,7 +200,7 @@ export class MapWork implements StepWork {
     if ((!this.#collects && !this.#isFailing) || this.#usesBell) waits.failures = true;
     // The task of a chunk succeeds even if an input fails, so only its end reveals that failure.
     const mayFailSilently = this.#chunk !== undefined && !this.#collects;
-    // Any end makes room for another task. Otherwise only the last end matters.
+    // Any end lets another task start. Otherwise only the last end matters.
     const needsEnd = wakes || this.#isFailing || mayFailSilently;
     const last = needsEnd && !this.#hasMore ? waits.pick(this.#open) : undefined;
     const tasks = this.#hasMore ? this.#open.slice(0, TASKS_MAX) : last ? [last] : [];
@@ -257,7 +257,7 @@ export class MapWork implements StepWork {
     }
   }
 
-  /** Stores the inputs, unless that was done, and starts as many tasks as there is room for. */
+  /** Stores the inputs, unless that was done, and starts as many tasks as `open` allows. */
   async #startTasks(): Promise<void> {
     if (this.#chunk !== undefined && this.#begun === 0) {
       await requireNoPublishedHook(this.step.engine.host, this.#task);

@@ -2,16 +2,16 @@
  * Keeps a transaction from committing on top of a failover that the store's driver has not noticed.
  *
  * A transaction uses the application's connections, and may reach a promoted replica before any
- * call of the store does. So each one reports its *place*: the start of its server, and its
- * database. At a new place, it is rolled back before its function is called, and repeated once the
- * store has been asked (`store/epochs.ts`).
+ * call of the store does. So each one reports its *location*: the start of its server, and its
+ * database. At a new location, it is rolled back before its function is called, and repeated once
+ * the store has been asked (`store/epochs.ts`).
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { StepsHost } from "../engine/host.ts";
 
 const LOCATIONS_MAX = 1_000;
 
-/** By the end of an epoch: the places that were seen in it before a proof. */
+/** By the end of an epoch: the locations that were seen in it before a proof. */
 const proven = new WeakMap<AbortSignal, Map<string, true>>();
 
 /**

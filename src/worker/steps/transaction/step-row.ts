@@ -161,7 +161,7 @@ export class StepRow implements AtomicEffect {
     );
   }
 
-  /** Repeats `write` if it has met a place for which the store must be asked first. */
+  /** Repeats `write` if it has met a location for which the store must be asked first. */
   async #atProvenLocation(write: () => Promise<Row>): Promise<Row> {
     for (;;) {
       try {

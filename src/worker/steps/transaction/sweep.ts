@@ -17,7 +17,7 @@ const ROWS_MAX = 1_000;
 /** How long a sweep may delay the step that runs it. */
 const WAIT_MS_MAX = 5_000;
 
-/** Takes the turn for a minute, and lists the rows that are due by task. */
+/** Locks other sweeps out for a minute, and lists the rows that are due by task. */
 const DUE = `with turn as (
   update etask_transactions.stores set sweep_at = now() + interval '1 minute'
   where store = (select store from etask_transactions.stores
