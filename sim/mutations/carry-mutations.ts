@@ -191,8 +191,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: FORGOTTEN,
-        find: "if (!stepEnded(below) || isUndoing(task.state)) staying",
-        replace: "if (!stepEnded(below)) staying",
+        find: "if (!stepEnded(below) || isUndoing(task.state)) keptChildren",
+        replace: "if (!stepEnded(below)) keptChildren",
       },
     ],
     caughtBy: ["R11"],
@@ -324,8 +324,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/kinds/task.ts",
-        find: "this.#isShown = streams;",
-        replace: "this.#isShown = true;",
+        find: "this.#hasShownStreams = streams;",
+        replace: "this.#hasShownStreams = true;",
       },
     ],
     caughtBy: ["W14"],

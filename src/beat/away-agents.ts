@@ -32,7 +32,7 @@ export function runAwayAgents(beat: BeatDeps, signal: AbortSignal): Promise<void
 class AwayAgents implements ActingSink {
   readonly #beat: BeatDeps;
   /** Host, labels and methods by name of each live agent. */
-  readonly #hosts = new Map<string, Omit<AwayRecord, "since">>();
+  readonly #liveAgents = new Map<string, Omit<AwayRecord, "since">>();
   /** Changes that are not recorded yet: an agent went away, or came back. */
   readonly #changes = new Map<string, AwayRecord | undefined>();
   #isNew = true;
@@ -44,7 +44,7 @@ class AwayAgents implements ActingSink {
 
   reset(entries: readonly Entry[]): void {
     const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
-    for (const name of [...this.#hosts.keys()]) if (!seen.has(name)) this.#left(name);
+    for (const name of [...this.#liveAgents.keys()]) if (!seen.has(name)) this.#left(name);
     for (const entry of entries) this.#came(entry);
     this.#isNew = true;
     this.#wakeup.wake();
@@ -80,14 +80,14 @@ class AwayAgents implements ActingSink {
   #came(entry: Entry): void {
     const name = nameOfKey(entry.key);
     // Nothing has changed for agents that were alive already.
-    if (!this.#hosts.has(name)) this.#changes.set(name, undefined);
+    if (!this.#liveAgents.has(name)) this.#changes.set(name, undefined);
     const { host = "", labels = {}, methods } = readOr(entry, decodeAgent) ?? {};
-    this.#hosts.set(name, { host, labels, ...(methods && { methods }) });
+    this.#liveAgents.set(name, { host, labels, ...(methods && { methods }) });
   }
 
   #left(name: string): void {
-    const host = this.#hosts.get(name);
-    this.#hosts.delete(name);
+    const host = this.#liveAgents.get(name);
+    this.#liveAgents.delete(name);
     if (host !== undefined) this.#changes.set(name, { since: this.#beat.clock.now(), ...host });
   }
 
@@ -96,15 +96,15 @@ class AwayAgents implements ActingSink {
     const { entries } = await listAll(this.#beat.store, AWAY_RANGE);
     const oldest = this.#beat.clock.now() - KEPT_MS;
     // The age of an unreadable record is unknown, so it goes only if there are too many.
-    const known = entries.map((entry) => ({
+    const records = entries.map((entry) => ({
       name: nameOfKey(entry.key),
       since: readOr(entry, decodeAway)?.since ?? oldest,
     }));
-    const names = new Set(known.map(({ name }) => name));
+    const names = new Set(records.map(({ name }) => name));
     for (const [name, away] of this.#changes) {
       if (!away && !names.has(name)) this.#changes.delete(name);
     }
-    const newestFirst = known.toSorted((a, b) => b.since - a.since);
+    const newestFirst = records.toSorted((a, b) => b.since - a.since);
     for (const [index, { name, since }] of newestFirst.entries()) {
       if (since < oldest || index >= KEPT_MAX) await this.#write(del(awayKey(name)));
     }
@@ -113,7 +113,7 @@ class AwayAgents implements ActingSink {
   /** Deletes the oldest records of nodes that are off, if there are too many. */
   async #tidyNodes(range: KeyRange): Promise<void> {
     const { entries } = await listAll(this.#beat.store, range);
-    const off = entries.filter(({ key }) => !this.#hosts.has(nameOfKey(key)));
+    const off = entries.filter(({ key }) => !this.#liveAgents.has(nameOfKey(key)));
     const newestFirst = off.toSorted((a, b) => b.modRevision - a.modRevision);
     for (const { key } of newestFirst.slice(KEPT_MAX)) await this.#write(del(key));
   }

@@ -1,4 +1,3 @@
-/** The Beat as others see it: what it leaves in the store for whoever watches over it. */
 import { fieldsIn } from "../base/values/json.ts";
 import type { Store } from "../store/store.ts";
 import { LEADER_KEY } from "../task/keys/keyspace.ts";

@@ -1,11 +1,11 @@
 /**
  * The scheduler and housekeeper of the whole system.
  *
- * Every Beat takes part in a leader election. The leader runs the loops that `leader.ts` lists.
- * No loop assumes that there is only one leader: all writes are compare-and-swap, so two
- * leaders at once, or one that is cut off and continues for a moment, do no harm. All loops use the
- * leader's clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`). A
- * leadership ends with its epoch (`store/epochs.ts`).
+ * Every Beat takes part in a leader election. The leader runs the loops that `leader.ts` lists. No
+ * loop assumes that there is only one leader: all writes are compare-and-swap, so two leaders at
+ * once, or one that is cut off and continues for a moment, do no harm. All loops use the leader's
+ * clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`). A leadership also
+ * ends when the store has lost writes (`store/epochs.ts`).
  */
 
 import { hostname } from "node:os";
@@ -44,7 +44,7 @@ export class Beat implements AsyncDisposable {
   readonly #layout: LayoutMonitor | undefined;
   readonly #declared: readonly Compare[];
   readonly #ending = new AbortController();
-  /** What its further loops need. */
+  /** The modules that `#moreLoops` need. */
   readonly #modules: readonly OnDemand<unknown>[];
   #replaced: PackageReplacedError | undefined;
   #running: Promise<void> | undefined;
@@ -133,13 +133,13 @@ export class Beat implements AsyncDisposable {
       this.#declared.length > 0 &&
       runDeclaring(deps, this.#declared, this.#options.leaseTtlMs, this.#ending.signal);
     await runLoop("beat", this.#runtime, this.#ending.signal, (signal) =>
-      inEachEpoch(this.#store, signal, (store, ends) => this.#stand(store, ends)),
+      inEachEpoch(this.#store, signal, (store, ends) => this.#runForElection(store, ends)),
     );
     if (declaring) await declaring;
     stopWatching?.();
   }
 
-  async #stand(store: Store, signal: AbortSignal): Promise<void> {
+  async #runForElection(store: Store, signal: AbortSignal): Promise<void> {
     // Before the election, so that a Beat which cannot load its loops never leads.
     const loading = loadAll([LEADER, ...this.#modules]);
     if (loading) await loading.catch((error: unknown) => this.#endIfReplaced(error));

@@ -17,7 +17,7 @@
  * A drained agent gets only the tasks that have `whileDrained`.
  *
  * A task with labels can be guarded by only one of its agents, so the others are checked every
- * {@link PROBE_MS}. Each task also looks again by itself, rarely, in case something was lost.
+ * {@link PROBE_MS}. Each task also wakes by itself, rarely, in case something was lost.
  *
  * Each step is guarded by the entry and the task as they were read, so any number of these loops is
  * harmless. If the process dies, the next leader checks all agents.
@@ -76,12 +76,12 @@ export async function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<v
   }
 }
 
-interface Seen {
+interface LiveAgent {
   readonly name: string;
   readonly record: AgentRecord;
   /** Set if the agent is drained. */
   readonly drained: DrainedWaitlist | undefined;
-  /** How often in a row it has got as many tasks as it has free slots, with this key. */
+  /** How often in a row all its free slots were filled without a change of its key. */
   rounds: number;
 }
 
@@ -91,11 +91,11 @@ interface Report {
 
 class Callers implements ActingSink {
   readonly #beat: BeatDeps;
-  readonly #agents = new Map<string, Seen>();
+  readonly #agents = new Map<string, LiveAgent>();
   /** The agents to check, and when, in monotonic time. */
   readonly #due = new Map<string, number>();
   readonly #wakeup = new Wakeup();
-  /** The unreachable lives of agents by name. */
+  /** By name, the agent processes (`incarnation`) that workers have reported as unreachable. */
   #reports = new Map<string, Report>();
   #probeAt = 0;
   /** The ages of the reports, by their revisions. */
@@ -128,7 +128,7 @@ class Callers implements ActingSink {
       const now = clock.monotonic();
       const due = [...this.#due].filter(([, at]) => at <= now).map(([name]) => name);
       for (const name of due) this.#due.delete(name);
-      if (due.length > 0) await this.#answer(due);
+      if (due.length > 0) await this.#releaseFor(due);
       const probes = this.#agents.size + this.#reports.size > 0 ? [this.#probeAt] : [];
       const next = Math.min(...this.#due.values(), ...probes);
       await this.#wakeup.waitFor(Math.max(0, next - clock.monotonic()), clock, signal);
@@ -183,7 +183,7 @@ class Callers implements ActingSink {
   }
 
   /** Releases tasks that wait for these agents, by name or by labels. */
-  async #answer(names: readonly string[]): Promise<void> {
+  async #releaseFor(names: readonly string[]): Promise<void> {
     const { waitlists } = await readLabelWaitlists(this.#beat.store);
     for (const name of names) {
       const agent = this.#agents.get(name);
@@ -210,7 +210,7 @@ class Callers implements ActingSink {
    * Returns their number; if some had changed meanwhile, `most`, so that others follow.
    */
   async #release(
-    agent: Seen,
+    agent: LiveAgent,
     waitlists: readonly KeyRange[],
     most: number,
     reserved: string | undefined,
@@ -225,7 +225,7 @@ class Callers implements ActingSink {
     const entries = heads.flat().sort(byOrder).slice(0, most);
     let changed = false;
     let skipped = 0;
-    const decide = (entry: Entry, store: Store) => partOf(store, entry, clock.now(), reserved);
+    const decide = (entry: Entry, store: Store) => releasePart(store, entry, clock.now(), reserved);
     for await (const parts of readInBatches(store, entries, decide, READS_AT_ONCE)) {
       const wanted = parts.filter((part) => part !== undefined);
       skipped += parts.length - wanted.length;
@@ -245,7 +245,7 @@ class Callers implements ActingSink {
 
 /** The waitlists by labels from which an agent can get tasks now. */
 function waitlistsOf(
-  { name, record, drained }: Seen,
+  { name, record, drained }: LiveAgent,
   waitlists: readonly LabelWaitlist[],
 ): LabelWaitlist[] {
   return waitlists.filter(
@@ -260,7 +260,7 @@ function byOrder(one: Entry, other: Entry): number {
 }
 
 /** Releases the task of an entry, or drops an outdated entry. Skips an unreadable task. */
-async function partOf(
+async function releasePart(
   store: Store,
   entry: Entry,
   now: number,
@@ -275,10 +275,10 @@ async function partOf(
   if (!task || state?.state !== "scheduled" || state.calls === undefined) {
     return dropDuePart(entry, read);
   }
-  const isIts =
+  const isCurrentEntry =
     calleeOf(state.calls) === callee &&
     formatOf(task.spec, state).callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
-  if (!isIts) return dropDuePart(entry, read);
+  if (!isCurrentEntry) return dropDuePart(entry, read);
   // compat(data): labels that were stored beside a worker of 0.4.0 have no method, and reserve no
   // slot.
   const reserves = typeof state.calls !== "string" && decodeSelector(state.calls.labels).method;

@@ -4,12 +4,12 @@
  * does not lead, and another one does. It takes part in the election again after {@link DOUBT_MS},
  * or once its clock was set back.
  *
- * While it leads, a leap of its wall clock is the sign (`steady-clock.ts`). When it is elected, it
+ * While it leads, a leap of its wall clock shows that (`steady-clock.ts`). When it is elected, it
  * checks the last heartbeat. If that was written a moment ago, all is well. Otherwise either nobody
  * led in between, or this clock is ahead. On the same host the uptime tells the two apart. Else
  * some workers are asked for their time, ignoring those whose time is before the heartbeat. If half
- * of them say that the clock is ahead, or none answers, the Beat does not lead; after its rest it
- * takes more than half. Without any workers it trusts its own clock.
+ * of them say that the clock is ahead, or none answers, the Beat does not lead; once it has waited,
+ * more than half must say so. Without any workers it trusts its own clock.
  *
  * A clock that is behind needs no check: the Beat never moves a stored time, so it is only late.
  */
@@ -64,14 +64,14 @@ export async function aheadOfOthers(
     if (!rested) return leaptMs;
   }
   const workers = (await readWorkers(store)).map((worker) => ({ worker, rank: random.next() }));
-  const some = workers.sort((a, b) => a.rank - b.rank).slice(0, ASKED_MAX);
+  const sample = workers.sort((a, b) => a.rank - b.rank).slice(0, ASKED_MAX);
   const answers = await askAhead(
     store,
     runtime,
-    some.map(({ worker }) => worker),
+    sample.map(({ worker }) => worker),
   );
   // They are cut off or frozen: is it the clock, or was everybody away?
-  if (answers.length === 0 && some.length > 0 && !rested) return gapMs;
+  if (answers.length === 0 && sample.length > 0 && !rested) return gapMs;
   const possible = answers.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);
   const middle = possible[Math.floor((possible.length - (rested ? 1 : 0)) / 2)] ?? 0;
   return middle > LEAP_MS ? middle : 0;

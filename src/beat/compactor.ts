@@ -11,9 +11,9 @@
  * second). Then every sample compacts what is older than {@link HURRY_MS}, until enough is free.
  * That is still three periods of the heartbeat, and many times the interval at which readers poll.
  *
- * In an etcd that other programs may use, only that hurry compacts, unless `compaction` is set; see
- * `shared-history.ts`. Until then the leader only asks whether it may compact, so that a missing
- * right is reported long before the store is full.
+ * In an etcd that other programs may use, it compacts only under that pressure, unless `compaction`
+ * is set; see `shared-history.ts`. Until then the leader only asks whether it may compact, so that
+ * a missing right is reported long before the store is full.
  *
  * Compacting twice, or to an older revision, changes nothing, so two leaders and an operator's own
  * compaction do not disturb each other. A new leader continues with the sample that was taken at
@@ -49,9 +49,7 @@ interface Sample {
   readonly at: number;
 }
 
-/**
- * Compacts until `signal` aborts; returns immediately if compaction is turned off or not needed.
- */
+/** Compacts until `signal` aborts; returns at once if compaction is off or not needed. */
 export async function runCompactor(
   beat: BeatDeps & { readonly options: Omit<ResolvedBeatOptions, "leaseTtlMs"> },
   signal: AbortSignal,
@@ -91,7 +89,7 @@ export async function runCompactor(
       compactedAt = now;
       samples = samples.filter(({ at }) => at > old.at);
     }
-    // Without a quota there is never a hurry, so one sample for each compaction is enough.
+    // Without a quota the store cannot be half full, so one sample for each compaction is enough.
     const restMs = usage ? 0 : compactedAt + compactionMs - clock.monotonic();
     await pause(beat, Math.max(SAMPLE_MS, restMs), signal);
   }

@@ -4,7 +4,7 @@
  * (`broker/moves/forgotten.ts`). It reads keys and states, and the input of no healthy task.
  *
  * Usually the scan keeps to a small budget. But a process that finds the store's history lost or
- * unproven writes `beat/scan`. Then whichever Beat leads makes one prompt pass, and deletes the key
+ * unproven writes `beat/scan`. Then whichever Beat leads makes one fast pass, and deletes the key
  * unless it was written again meanwhile. A new leader continues either pass (`handover.ts`).
  */
 import { pause, runLoop } from "../base/async/loop.ts";
@@ -27,7 +27,7 @@ import { searchRanges } from "./orphaned-tasks.ts";
 
 const STEP_MS = 60_000;
 const STEP_KEYS = 20;
-/** After a step that has read more, the next one comes as much later. */
+/** A step that has read more bytes than this delays the next one in proportion. */
 const STEP_BYTES = 2_000;
 /** The pause if a single step covers the whole store. */
 const SMALL_STORE_MS = 300_000;

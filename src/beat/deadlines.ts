@@ -11,10 +11,10 @@
  * its steps could still be active. It stays until `leftovers.ts` has cancelled them. The oldest
  * releases wrote no `over/{id}` with it, so that key is written here.
  *
- * An entry may also name a claim that has expired. That of a throttle is removed. That of a
- * debounce is removed once its task no longer waits, and parked until then (`parked-checks.ts`).
- * If a claim has another time by now, there is another entry for that. That of a task with
- * `replace` is left to `replaced-claims.ts`.
+ * An entry may also name an expired claim (the key that a task holds for `unique`, `throttle` or
+ * `debounce`). A throttle's claim is removed. A debounce's is removed once its task no longer
+ * waits, and parked until then (`parked-checks.ts`). A claim whose time has changed has another
+ * entry. The claim of a task with `replace` is left to `replaced-claims.ts`.
  *
  * If the process dies, the next leader continues; without any, entries wait.
  */
@@ -65,11 +65,11 @@ export async function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise
     handle: async (entries: readonly Entry[], now: number) => {
       const find = publishedOnce(beat.store);
       const open = entries.filter((entry) => !parked.has(entry));
-      const dealtWith = await readBounded(beat.store, open, (entry, store) => {
+      const handled = await readBounded(beat.store, open, (entry, store) => {
         const park: Park = (keys, after) => parked.park(entry, keys, after);
         return judge({ ...beat, store }, entry, now, find, park);
       });
-      return dealtWith.every(Boolean);
+      return handled.every(Boolean);
     },
   };
   // Each restarts by itself, so that an outage does not make the Beat read all parked tasks again.
@@ -118,7 +118,7 @@ async function judge(
   const mailAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
   const onlyWaits = mailAt !== undefined && task?.state?.state !== "running";
   if (onlyWaits && park([awaitedKeyOf(id)], read.readRevision)) return true;
-  const [result] = await store.commit([passPart(entry, read, now, mailAt)]);
+  const [result] = await store.commit([dropOrPostponePart(entry, read, now, mailAt)]);
   return result?.applied === true;
 }
 
@@ -136,7 +136,7 @@ async function noteEnd(
   return true;
 }
 
-/** The same for an entry that names a claim. */
+/** Like {@link judge}, for an entry that names the claim of a throttle or debounce. */
 async function judgeClaim(
   store: Store,
   entry: Entry,
@@ -163,7 +163,12 @@ async function judgeClaim(
 }
 
 /** Drops an outdated entry, or moves it to a later time. */
-function passPart(entry: Entry, read: TaskRecords, now: number, mailAt: number | undefined): Part {
+function dropOrPostponePart(
+  entry: Entry,
+  read: TaskRecords,
+  now: number,
+  mailAt: number | undefined,
+): Part {
   const { task } = read;
   const forced = task?.state?.state === "running" ? forceAt(task, now) : undefined;
   const next = forced ?? mailAt;

@@ -1,6 +1,6 @@
 /**
- * Publishes what a Beat's code declares, and compares it with the store, whether the Beat leads or
- * not. A worker has its record for that; a Beat needs a session of its own.
+ * Publishes the declarations in a Beat's code, such as schedules, and compares them with the stored
+ * ones, whether the Beat leads or not. They are kept in a session: a key on a lease.
  */
 import { hostname } from "node:os";
 import { runLoop } from "../base/async/loop.ts";
@@ -26,11 +26,13 @@ export function runDeclaring(
   signal: AbortSignal,
 ): Promise<void> {
   let check: DeclarationCheck | undefined;
-  const attend = async (store: Store, ends: AbortSignal) => {
+  const checkWhileAlive = async (store: Store, ends: AbortSignal) => {
     check ??= await within(openDeclarationCheck(beat.store, beat, declared), { signals: [ends] });
     while (check && !ends.aborted) await checkInSession({ ...beat, store }, check, ttlMs, ends);
   };
-  return runLoop("declarations", beat, signal, () => inEachEpoch(beat.store, signal, attend));
+  return runLoop("declarations", beat, signal, () =>
+    inEachEpoch(beat.store, signal, checkWhileAlive),
+  );
 }
 
 async function checkInSession(

@@ -1,7 +1,8 @@
 /**
- * Starts deferred runs for the Beat (`broker/retry/deferral.ts`).
+ * Starts "deferred" runs: those that wait for the tasks and `onFailed` hooks of an earlier run to
+ * end (`broker/retry/deferral.ts`).
  *
- * A run gives up a hook that no worker has had for some time (`broker/retry/missing-hooks.ts`). So
+ * A run stops waiting for a hook that no worker has had for a while (`missing-hooks.ts` there). So
  * this file follows the workers, and tells the next leader how long each hook has been missing.
  */
 

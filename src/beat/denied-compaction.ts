@@ -6,10 +6,10 @@
  * Users cannot ask which is the case, but everybody can see whether a piece of history still
  * exists.
  *
- * So `beat/compaction` names one: the history that the Beat would have compacted. As long as it
- * exists, nobody else has compacted either, and after {@link WAIT_MS}, or soon in a store that
- * is half full, a warning is published. If it is gone, others take care of it, and the record names
- * the next piece with a longer deadline: they may compact once a day, or somebody did it once by
+ * So `beat/compaction` names a revision that the Beat would have compacted. As long as its history
+ * exists, nobody else has compacted either, and after {@link WAIT_MS}, or soon in a store that is
+ * half full, a warning is published. If it is gone, others take care of it, and the record names
+ * the next revision with a longer deadline: they may compact once a day, or somebody did it once by
  * hand. This record is the only state: a new leader continues where the last one stopped, and each
  * message appears once, not once per process. A leader that may compact removes it.
  */
@@ -38,9 +38,7 @@ export interface Milestone {
 
 /** `beat/compaction`: what the Beat could not compact. */
 export interface CompactionRecord extends Milestone {
-  /**
-   * Who compacts: `others`, or `nobody` as far as is known; `told` if that was already reported.
-   */
+  /** Who compacts: `others`, or `nobody` as far as is known; `told` once that was reported. */
   readonly by: "nobody" | "told" | "others";
 }
 

@@ -7,10 +7,10 @@ import { runsWhileDrained } from "../task/nodes/nodes.ts";
 
 /** The waitlist of one drained agent. */
 export class DrainedWaitlist {
-  /** No entry in `range` that was written up to `revision` has such a task. */
+  /** No entry in `range` that was written up to `revision` is for a task with `whileDrained`. */
   #searched: { readonly range: KeyRange; readonly revision: Revision } | undefined;
 
-  /** The entries of the first `most` such tasks. */
+  /** The entries of the first `most` tasks with `whileDrained`. */
   async firstExempt(store: Store, range: KeyRange, most: number): Promise<Entry[]> {
     const searched = this.#searched?.range.end === range.end ? this.#searched.revision : 0;
     const found: Entry[] = [];

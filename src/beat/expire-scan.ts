@@ -5,7 +5,7 @@ import type { Entry, Store } from "../store/store.ts";
 import { expireBetween, expireOf, expireRange, expireTime } from "../task/keys/keyspace.ts";
 
 /**
- * The entries under `expire/` from one minute until before another, page by page.
+ * Reads the index of ended tasks (`expire/`) for the minutes in [`fromMs`, `untilMs`), in pages.
  *
  * On etcd a read costs its whole interval, whatever its limit, and other writes wait meanwhile. So
  * an interval is one minute where there are entries, and doubles where there are none; only without

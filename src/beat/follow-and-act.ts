@@ -8,7 +8,7 @@ export interface ActingSink extends FollowerSink {
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** Runs both sides of a sink until `signal` aborts or one fails; throws what the store throws. */
+/** Feeds `range` to a sink and runs it, until `signal` aborts or either fails with an error. */
 export async function followAndAct(
   { store }: BeatDeps,
   range: KeyRange,

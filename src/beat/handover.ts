@@ -1,15 +1,16 @@
 /**
- * What one leader passes on to the next, so that no duty needs a leader that lasts.
+ * The progress of the Beat's loops ("duties"), which each leader passes on to the next. So slow
+ * work gets done even if the leader changes often.
  *
  * Duties keep their progress here, in memory, and each heartbeat stores it in `beat/~`. No duty
  * waits for that write, so all of them go on while the store refuses it.
  *
- * Times are in *led time*: the sum of all leaderships, each measured on its own monotonic clock
- * until its last heartbeat. It never runs faster than real time, whatever the wall clocks say. Time
- * without a leader does not count, so clients can catch up after an outage.
+ * Times are in *led time*: the summed length of all leaderships, each measured on its own monotonic
+ * clock until its last heartbeat. It never runs faster than real time, whatever the wall clocks
+ * say. Time without a leader does not count, so clients can catch up after an outage.
  *
- * An older record, as after a restore, only makes duties late. A copied record names revisions of
- * another store, so it counts only in the key for which it was written.
+ * An older record, as after a restore, only makes duties late. A record copied from another store
+ * names that store's revisions, so it is ignored: its `created` does not match its key.
  */
 import type { Clock } from "../base/time/clock.ts";
 import { fieldsIn } from "../base/values/json.ts";

@@ -1,5 +1,6 @@
 /**
- * Counts the ended tasks of the limited queues and their bytes, by the minute of their expiry.
+ * Counts the ended tasks and their bytes for queues with a `keep` limit, by the minute of their
+ * expiry.
  *
  * It is updated with each new or removed expire entry, and keeps only sums: its size is the number
  * of minutes in which something of a limited queue expires. A removal does not say which queue it
@@ -105,7 +106,6 @@ export class KeepLedger {
     return above.count > 0 || above.bytes > 0 ? above : undefined;
   }
 
-  /** Everything that a queue holds. */
   total(queue: string): Held {
     let count = 0;
     let bytes = 0;
@@ -122,7 +122,6 @@ export class KeepLedger {
     return minutes.length === 0 ? undefined : minutes.reduce((a, b) => Math.min(a, b));
   }
 
-  /** Marks the sums of a minute as doubtful. */
   doubt(minute: number): void {
     this.#doubtful.add(minute);
   }
@@ -132,17 +131,13 @@ export class KeepLedger {
     return [...this.#doubtful].filter((minute) => this.#held.get(queue)?.has(minute));
   }
 
-  /**
-   * Starts a new count of a minute; a `recounted` call with each of its entries as of `revision`
-   * follows.
-   */
+  /** Starts to count a minute again. Call `recounted` with each of its entries at `revision`. */
   recount(minute: number, revision: Revision): void {
     for (const minutes of this.#held.values()) minutes.delete(minute);
     this.#doubtful.delete(minute);
     this.#countedAt.set(minute, revision);
   }
 
-  /** Adds an entry during a recount. */
   recounted(minute: number, entry: Entry): void {
     this.#add(minute, entry, 1);
   }

@@ -154,10 +154,7 @@ async function count(
   }
 }
 
-/**
- * Runs all of them until `signal` aborts; if one throws, the others are stopped and the error is
- * rethrown.
- */
+/** Runs all bodies until `signal` aborts. If one throws, stops the others and rethrows. */
 async function together(
   signal: AbortSignal,
   bodies: readonly ((ends: AbortSignal) => Promise<void>)[],

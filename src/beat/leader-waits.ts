@@ -11,7 +11,7 @@ interface Wait {
 }
 
 /**
- * Measures for how long leaders have seen something, such as an agent without a key.
+ * Measures how long a condition has lasted, such as an agent's absence, across changes of leader.
  *
  * An outage may be the reason for an election, and whoever is awaited then needs the full time
  * again. So a wait is over after its time under one leader, or after twice that under several. A

@@ -26,7 +26,7 @@ export type Loops = Readonly<
   Record<string, (beat: Leadership, signal: AbortSignal) => Promise<void>>
 >;
 
-// An app gives it another store, and must not load it for a producer.
+// For an app, which runs the ticker on another store and must not load it in a producer.
 export { runTicker };
 
 /** The loops of the leading Beat. */

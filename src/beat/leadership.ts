@@ -22,5 +22,5 @@ export interface Leadership extends BeatDeps {
   readonly sinceOutageMs?: () => number;
 }
 
-/** Names the leaderships of this process that go on, as far as it knows. */
+/** The ids of this process's current leaderships, as far as it knows. */
 export const OWN_LEADERS: Set<string> = new Set();

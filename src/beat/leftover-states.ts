@@ -1,9 +1,10 @@
 /**
- * What the Beat does for a key under `over/`, one visit at a time (`leftovers.ts`).
+ * Cancels the child tasks that an ended workflow has left, one visit at a time (`leftovers.ts`).
  *
- * The key keeps the steps of its task from starting, so it does not matter how soon they are
- * cancelled. Once none is active, the key is deleted; if the task is deferred, that commit starts
- * its next run. If the task is being removed, the Beat finishes the removal instead.
+ * The key `over/{id}` keeps these steps from starting, so it does not matter how soon they are
+ * cancelled. Once none is active, the key is deleted; if the task's next run waits for that (it is
+ * "deferred"), the same commit starts it. If the task is being removed, the Beat finishes the
+ * removal instead.
  *
  *     new → cancelling → waiting → done      any state → removing → done
  *

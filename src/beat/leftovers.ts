@@ -1,6 +1,7 @@
 /**
- * Finishes what the keys under `over/` ask for. This file decides when each key is visited, and
- * `leftover-states.ts` what a visit does.
+ * Cleans up after workflows that ended or started over while child tasks were still active. Each
+ * has a key under `over/`. This file decides when each key is visited, and `leftover-states.ts`
+ * what a visit does.
  *
  * The keys are visited round-robin, so a small workflow does not wait for a large one. If the
  * process dies, the next leader starts with all existing keys. Every write is guarded by the state

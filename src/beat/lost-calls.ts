@@ -1,9 +1,10 @@
 /**
- * Takes care of the calls (`task/nodes/acceptances.ts`) that no worker follows.
+ * Cleans up calls that an agent has accepted (`task/nodes/acceptances.ts`) and that no worker waits
+ * for any more.
  *
- * Such a call is lost when another life of its agent has registered, when none has for
- * {@link ABSENT_MS}, or when a reboot is late. That lets a rescuer put its task back. Once the
- * task has ended, its record is deleted; a result or a program's exit moves to the task first. The
+ * Such a call is marked as lost when its agent has restarted, has been absent for
+ * {@link ABSENT_MS}, or is late from a reboot. Then its task can be requeued. Once the task has
+ * ended, the call's record is deleted; a result or a program's exit moves to the task first. The
  * record of a late reboot stays until its node is back or forgotten. Permits that no call needs any
  * more are freed.
  *
@@ -56,33 +57,34 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
   const check = async () => {
     const all = await listAcceptances(store);
     ms = all.length > 0 ? POLL_MS : QUIET_MS;
-    const lives = all.length > 0 ? await listLiveAgents(store) : undefined;
+    const liveAgents = all.length > 0 ? await listLiveAgents(store) : undefined;
     const gone = all.filter(
-      ({ agent, record }) => lives?.get(agent)?.incarnation !== record.incarnation,
+      ({ agent, record }) => liveAgents?.get(agent)?.incarnation !== record.incarnation,
     );
     const absent = new Set(gone.map(({ record }) => record.incarnation));
     const open = gone.filter(({ record }) => !record.end);
     const awaited = new Set(open.map(({ record }) => record.incarnation));
     waits.keep((incarnation) => awaited.has(incarnation));
-    const restsMs = await readBounded(store, all, async (call, store) => {
+    // For each call: how long until it needs another check.
+    const delaysMs = await readBounded(store, all, async (call, store) => {
       const { end, incarnation, at } = call.record;
       const isAbsent = absent.has(incarnation);
-      const isReplaced = isAbsent && lives?.has(call.agent);
+      const isReplaced = isAbsent && liveAgents?.has(call.agent);
       if (isDown(call)) {
         if (!isReplaced) return UNTIL_CHANGED;
         await judgeCall(store, call, undefined, clock.now());
       } else if (!end) {
         if (!isAbsent) return UNTIL_CHANGED;
-        await judge({ ...beat, store }, call, waits.waitedMs(incarnation) >= ABSENT_MS);
+        await markIfLost({ ...beat, store }, call, waits.waitedMs(incarnation) >= ABSENT_MS);
       } else {
         const mayReturnMs = end.is === "lost" && !isReplaced ? at + LATE_MS - clock.now() : 0;
         if (mayReturnMs > 0) return mayReturnMs;
-        await tidy(store, call, clock.now());
+        await deleteIfTaskEnded(store, call, clock.now());
       }
       return 0;
     });
     if (signal.aborted || (await releaseHolds(store)) === 0) {
-      return restsMs.reduce((least, each) => Math.min(least, each), UNTIL_CHANGED);
+      return delaysMs.reduce((least, each) => Math.min(least, each), UNTIL_CHANGED);
     }
     ms = POLL_MS;
     return 0;
@@ -95,7 +97,11 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
   }
 }
 
-async function judge({ store, clock }: BeatDeps, call: Acceptance, isGone: boolean): Promise<void> {
+async function markIfLost(
+  { store, clock }: BeatDeps,
+  call: Acceptance,
+  isGone: boolean,
+): Promise<void> {
   const { state, unreadable } = await readRecords(store, call.id);
   if (unreadable && !state) return;
   // Its worker can ask the agent, and knows better.
@@ -103,18 +109,18 @@ async function judge({ store, clock }: BeatDeps, call: Acceptance, isGone: boole
   await judgeCall(store, call, isGone ? "AGENT_GONE" : undefined, clock.now());
 }
 
-async function tidy(store: Store, call: Acceptance, now: number): Promise<void> {
+async function deleteIfTaskEnded(store: Store, call: Acceptance, now: number): Promise<void> {
   const read = await readRecords(store, call.id);
   if (mustKeepEntries(read)) return;
   const { task, state } = read;
-  const isIts = task && state && isOfEdition(call.record, editionOf(task.spec, state));
-  if (isIts && !isFinal(state.state)) return;
-  const late = isIts ? (lateResult(task, call, now) ?? lateExit(task, call, now)) : undefined;
+  const isSameRun = task && state && isOfEdition(call.record, editionOf(task.spec, state));
+  if (isSameRun && !isFinal(state.state)) return;
+  const late = isSameRun ? (lateResult(task, call, now) ?? lateExit(task, call, now)) : undefined;
   const guards = [acceptanceAsRead(call), ...taskAsRead(read), ...(late?.guards ?? [])];
   const writes = [
     del(acceptanceKey(call.agent, call.id)),
-    // The restart entry of another edition may be that of a call which an agent does not record.
-    ...(isIts ? [del(restartKey(call.agent, call.id))] : []),
+    // Another run's restart entry may be for a call that its agent does not record.
+    ...(isSameRun ? [del(restartKey(call.agent, call.id))] : []),
     ...(late?.writes ?? []),
   ];
   await store.commit([{ guards, writes }]);

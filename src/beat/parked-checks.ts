@@ -3,8 +3,8 @@
  * debounced task in a paused queue. Such an entry is parked: it stays where it is, overdue, and the
  * task is watched. Nothing is written, so the next leader of any version checks it again.
  *
- * Many tasks share one watch of all tasks. If a busy store makes that dearer than their checks,
- * nothing is parked for a while.
+ * Many tasks share one watch of all tasks. If a busy store makes that more expensive than their
+ * checks, nothing is parked for a while.
  */
 import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
@@ -19,7 +19,7 @@ import type { BeatDeps } from "./leadership.ts";
 /** A new leader checks all parked entries again. Those beyond this number are postponed instead. */
 const PARKED_MAX = 20_000;
 const LOST_EVENT_CHECK_MS = 5_000;
-/** The delay of a check after a change, which others tend to follow. */
+/** The delay of a check after a change, because more changes tend to follow. */
 const SETTLE_MS = 1_000;
 /** An entry that is overdue when it is written is rarely older than this. */
 const RECENT_MS = 120_000;

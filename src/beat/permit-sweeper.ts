@@ -41,14 +41,14 @@ export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Pro
   const waits = (await handoverOf(beat)).waitsOf("permits");
   while (!signal.aborted) {
     const { entries, revision: after } = await listAll(store, PERMITS_RANGE);
-    const known = new Map(entries.map((entry) => [entry.key, entry]));
+    const permits = new Map(entries.map((entry) => [entry.key, entry]));
     const outdated = new AbortController();
     const outdate = () => outdated.abort();
     const wait = { after, signal: outdated.signal };
     const watching = untilKeys(store, [PERMITS_RANGE], wait, firstPut).then(outdate, outdate);
     try {
       do {
-        await sweepPermits(beat, known, waits, signal);
+        await sweepPermits(beat, permits, waits, signal);
         await pause(beat, SWEEP_MS * (1 + random.next()), signal);
       } while (!signal.aborted && !outdated.signal.aborted);
     } finally {
@@ -88,7 +88,7 @@ function sweepBudget(
 /** Removes what has expired, from the store and from `known`. */
 async function sweepPermits(
   { store, clock }: BeatDeps,
-  known: Map<string, Entry>,
+  permits: Map<string, Entry>,
   waits: LeaderWaits,
   signal: AbortSignal,
 ): Promise<void> {
@@ -106,7 +106,7 @@ async function sweepPermits(
     ahead.add(start);
     return waits.waitedMs(start);
   };
-  for (const left = [...known.values()]; left.length > 0; ) {
+  for (const left = [...permits.values()]; left.length > 0; ) {
     const parts: Part[] = [];
     for (const entry of left.splice(0, PERMITS_AT_ONCE)) {
       const budget = budgetSemaphore(entry.key);
@@ -122,7 +122,7 @@ async function sweepPermits(
       parts.push({ guards, writes: [del(entry.key)] });
     }
     await commitEach(store, parts);
-    for (const { key } of parts.flatMap(({ writes }) => writes)) known.delete(key);
+    for (const { key } of parts.flatMap(({ writes }) => writes)) permits.delete(key);
     if (signal.aborted) return;
   }
   waits.keep((start) => ahead.has(start));

@@ -74,7 +74,7 @@ function copyIn(due: Entry, now: number): SpecRecord | undefined {
 async function promoteRead(store: Store, dues: readonly Entry[], now: number): Promise<boolean> {
   const find = publishedOnce(store);
   let done = true;
-  const decide = (due: Entry, store: Store) => partOf(store, due, now, find);
+  const decide = (due: Entry, store: Store) => promotionPart(store, due, now, find);
   for await (const found of readInBatches(store, dues, decide, READS_AT_ONCE)) {
     const parts = found.filter((part) => typeof part !== "boolean");
     // Several commits may be needed, because the errors of earlier attempts may be large.
@@ -85,7 +85,7 @@ async function promoteRead(store: Store, dues: readonly Entry[], now: number): P
 }
 
 /** The part to commit. If there is none: whether the entry was handled. */
-async function partOf(
+async function promotionPart(
   store: Store,
   due: Entry,
   now: number,
@@ -95,8 +95,8 @@ async function partOf(
   const { task, unreadable } = read;
   if (unreadable === "newer" || unreadable === "damaged-state") return true;
   // A task without a state has never moved, so its entry says what it waits for.
-  const unmoved = toScheduled(NEVER_TAKEN, now, { dueAt: dueTime(due.key) ?? 0 });
-  const state = read.state ?? (unreadable && unmoved);
+  const initial = toScheduled(NEVER_TAKEN, now, { dueAt: dueTime(due.key) ?? 0 });
+  const state = read.state ?? (unreadable && initial);
   if (!waitsFor(due, task ? currentState(task.spec, task.state) : state)) {
     return dropDuePart(due, read);
   }

@@ -1,9 +1,10 @@
 /**
- * Checks the claim of a task with `unique.replace`; see `broker/moves/earlier-holders.ts`.
+ * With `unique.replace`, a new task takes over the unique key (the claim) from earlier tasks, its
+ * "earlier holders" (`broker/moves/earlier-holders.ts`). The Beat follows how these end.
  *
- * The claim is checked whenever an earlier holder changes, and records how they have ended. If one
- * may have done the work, a task that still waits fails now, and not days later when it is due,
- * unless it has `replace: "always"`. The claim is removed with its markers once no task needs it.
+ * If one may have done the work (`doubt`), a task that still waits fails now, and not days later
+ * when it is due, unless it has `replace: "always"`. The claim is removed with its markers once no
+ * task needs it.
  */
 import { holderOf, restoredClaim } from "../broker/moves/claim-holder.ts";
 import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.ts";
@@ -42,7 +43,7 @@ export async function judgeReplaced(
   const record = found && readOr(found, decodeClaim);
   if (found && !record && isNewerRecord(found.value)) return true;
   const isDue = found && record?.checkAt === at;
-  const next = isDue ? await advanced(store, found, record, now, find, park) : record;
+  const next = isDue ? await nextClaimRecord(store, found, record, now, find, park) : record;
   if (next === "parked") return true;
   const writes = [
     del(entry.key),
@@ -58,7 +59,7 @@ export async function judgeReplaced(
 }
 
 /** Fails the claim's task if it must not start. Returns the next record, if one is needed. */
-async function advanced(
+async function nextClaimRecord(
   store: Store,
   found: Entry,
   record: ClaimRecord,

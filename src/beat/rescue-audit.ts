@@ -34,21 +34,22 @@ export async function runRescueAudit(
     return Math.min(ms, beat.sinceOutageMs?.() ?? Infinity);
   };
   const audit = async (goneMs = 0) => {
-    let restMs = Number.POSITIVE_INFINITY;
+    let nextAuditMs = Number.POSITIVE_INFINITY;
     const spared = new Set<string>();
     for await (const worker of workersWithTraces(store)) {
       if (await store.get(workerKey(worker))) continue;
       const who = { worker, by: beat.leader, sinceOutageMs: () => sparedMs(worker) };
-      const isLeft = goneMs > 0 && waits.waitedMs(worker) < goneMs;
-      if (isLeft || Number.isFinite(await rescueWorker(store, beat, who, signal))) {
+      const isTooRecent = goneMs > 0 && waits.waitedMs(worker) < goneMs;
+      if (isTooRecent || Number.isFinite(await rescueWorker(store, beat, who, signal))) {
         spared.add(worker);
       }
-      restMs = 0;
+      nextAuditMs = 0;
     }
     waits.keep((worker) => spared.has(worker));
-    return restMs;
+    return nextAuditMs;
   };
-  // Short leaderships share the pause below. Only workers can tell an outage from a crash.
+  // A short leadership may end within the pause below, so it audits at once. It skips workers that
+  // vanished less than a pause ago: only workers can tell an outage from a crash.
   if (handover.mayBeShort && !signal.aborted) await audit(AUDIT_MS);
   const ranges = [WORKERS_RANGE, inFlightRange(), signalRange()];
   const audits = new AuditWhenChanged(store, beat.clock, ranges);

@@ -2,13 +2,14 @@
  * Whether the Beat may compact an etcd early. A compaction removes the history of all keys, also
  * of other programs, and cannot be undone.
  *
- * `beat/history` says `guest` if the namespace was created with that promise. A guest's Beat
- * compacts early only if `compaction` is set, or if it has just read the rest of etcd and found
- * nothing. It reads before each compaction, because another program may arrive at any time.
- * compat(data): a namespace without the marker compacts as it always has.
+ * `beat/history` says `guest` if the namespace was created with the promise to spare other
+ * programs' history. A guest's Beat compacts early only if `compaction` is set, or if it has just
+ * read the rest of etcd and found nothing. It reads before each compaction, because another program
+ * may arrive at any time. compat(data): a namespace without the marker compacts as it always has.
  *
  * The record also has a `note`: `chosen` while the leader has `compaction` set, so that `doctor`
- * does not question that choice, and `warned` once a guest has asked for one.
+ * does not question that choice, and `warned` once a guest has warned that `compaction` should be
+ * set.
  */
 import { publish } from "../base/events/events.ts";
 import { decodeJson } from "../base/values/json.ts";

@@ -17,10 +17,10 @@ export function steadyClock(clock: Clock, leapt: (ms: number) => void): Clock {
   let sleptMs = uptimeMs(clock) - monotonic;
   const now = () => {
     const at = clock.now();
-    const since = clock.monotonic();
-    let aheadMs = at - wall - (since - monotonic);
+    const monotonicNow = clock.monotonic();
+    let aheadMs = at - wall - (monotonicNow - monotonic);
     if (aheadMs > LEAP_MS) {
-      const slept = uptimeMs(clock) - since;
+      const slept = uptimeMs(clock) - monotonicNow;
       aheadMs -= slept - sleptMs;
       if (aheadMs > LEAP_MS) {
         leapt(Math.round(aheadMs));
@@ -29,7 +29,7 @@ export function steadyClock(clock: Clock, leapt: (ms: number) => void): Clock {
       sleptMs = slept;
     }
     wall = at;
-    monotonic = since;
+    monotonic = monotonicNow;
     return at;
   };
   return realAs(clock, {

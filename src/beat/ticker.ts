@@ -185,9 +185,7 @@ class Ticker implements ActingSink, AsyncDisposable {
     return isDue(record, wall) || (this.#mayStartBuffered(stored) && now >= pollAt);
   }
 
-  /**
-   * Time until something may be due, at most {@link SLEEP_MS_MAX}, because the wall clock may jump.
-   */
+  /** Time until something may be due. It is capped, because the wall clock may jump. */
   #sleepMs(): number {
     const { clock } = this.#deps;
     const [wall, now] = [clock.now(), clock.monotonic()];
@@ -258,7 +256,7 @@ class Ticker implements ActingSink, AsyncDisposable {
       step.kind === "run"
         ? await this.#enqueue(stored, step, signal)
         : await this.#commit(advancePart(stored, step.next));
-    if (!result) return this.#putOff(stored);
+    if (!result) return this.#postpone(stored);
     if (!result.applied) return this.#refused(stored, step, result);
     this.#publishStep(name, step);
     return this.#remember({ name, record: step.next, revision: result.revision });
@@ -272,13 +270,13 @@ class Ticker implements ActingSink, AsyncDisposable {
   ): Promise<PartResult | undefined> {
     const { middleware = [], clock } = this.#deps;
     const call = callOf(stored);
-    const asked = createDeferred<true>();
-    let isAsked = false;
+    const nextCalled = createDeferred<true>();
+    let hasCalledNext = false;
     const enqueue = (added: Additions) => {
       const facts = { sequence: this.#nextSequence(), now: clock.now(), salt: saltOf(this.#store) };
       const part = runPart(stored, next, run, facts, added);
-      isAsked = true;
-      asked.resolve(true);
+      hasCalledNext = true;
+      nextCalled.resolve(true);
       return this.#commit(part);
     };
     try {
@@ -286,18 +284,18 @@ class Ticker implements ActingSink, AsyncDisposable {
       const enqueued = aroundEnqueue(middleware, call, enqueue, summarize);
       // Other schedules must not wait for a middleware that hangs.
       const bounds = { ms: MIDDLEWARE_MS_MAX, clock, signals: [signal] };
-      const begun = await within(Promise.race([asked.promise, enqueued]), bounds);
+      const begun = await within(Promise.race([nextCalled.promise, enqueued]), bounds);
       if (begun || signal.aborted) return await (begun && enqueued);
       throw new Error(`A middleware did not call next() within ${MIDDLEWARE_MS_MAX} ms.`);
     } catch (error) {
       // Errors of the store are handled by the surrounding loop.
-      if (isAsked) throw error;
+      if (hasCalledNext) throw error;
       publish("etask:loop:failed", { loop: `schedule ${stored.name}`, error });
       return undefined;
     }
   }
 
-  #putOff(stored: StoredSchedule): Followed | undefined {
+  #postpone(stored: StoredSchedule): Followed | undefined {
     return this.#remember(stored, { notBefore: this.#deps.clock.monotonic() + REFUSED_MS });
   }
 
@@ -324,7 +322,7 @@ class Ticker implements ActingSink, AsyncDisposable {
       const { applied, revision } = await this.#commit(advancePart(stored, step.next, step.run.id));
       if (applied) return this.#remember({ name, record: step.next, revision });
     }
-    return this.#putOff(stored);
+    return this.#postpone(stored);
   }
 
   async #claimed(

@@ -50,14 +50,14 @@ export async function runTimedIndex(
   index: TimedIndex,
   signal: AbortSignal,
 ): Promise<void> {
-  const outlook = new IndexProgress();
+  const progress = new IndexProgress();
   const ended = new AbortController();
   const ends = AbortSignal.any([signal, ended.signal]);
   const watching = runLoop(`${index.name} watch`, runtime, ends, (until) =>
-    watchNear(store, runtime, index, outlook, until),
+    watchNear(store, runtime, index, progress, until),
   );
   try {
-    while (!signal.aborted) await pollOnce(store, runtime, index, outlook, signal);
+    while (!signal.aborted) await pollOnce(store, runtime, index, progress, signal);
   } finally {
     ended.abort();
     await watching;
@@ -90,39 +90,39 @@ async function pollOnce(
   store: Store,
   { clock, random }: Runtime,
   index: TimedIndex,
-  outlook: IndexProgress,
+  progress: IndexProgress,
   signal: AbortSignal,
 ): Promise<void> {
   const now = clock.now();
-  const { from } = outlook;
-  outlook.from = Math.max(from, now + 1);
-  outlook.wakeAt = NEVER;
-  const { watch } = outlook;
+  const { from } = progress;
+  progress.from = Math.max(from, now + 1);
+  progress.wakeAt = NEVER;
+  const { watch } = progress;
   // The wall clock has leapt.
   if (watch && now >= watch.until) watch.end();
   const until = Math.max(now + 2 * SCAN_MS, watch?.until ?? 0);
-  let { next } = outlook;
+  let { next } = progress;
   if (next === undefined || next > now) next = await nextTime(store, index, from, now, until);
   if (next !== undefined && (next <= now || next === NEVER)) {
     const { done, left } = await scan(store, clock, index, from, signal);
-    if (!done) outlook.from = Math.min(outlook.from, from);
+    if (!done) progress.from = Math.min(progress.from, from);
     if (left !== undefined) {
-      outlook.from = Math.min(outlook.from, left);
-      outlook.next = left;
+      progress.from = Math.min(progress.from, left);
+      progress.next = left;
       return;
     }
     next = await nextTime(store, index, now + 1, now, until);
   }
-  outlook.next = next;
-  const isDone = outlook.from > now;
+  progress.next = next;
+  const isDone = progress.from > now;
   const pollAt = now + (isDone ? SCAN_MS : AGAIN_MS) * (0.75 + random.next() / 2);
   const readAt = isDone && watch ? Math.max(pollAt, watch.until) : pollAt;
-  outlook.wakeAt = Math.min(outlook.wakeAt, next ?? NEVER, readAt);
+  progress.wakeAt = Math.min(progress.wakeAt, next ?? NEVER, readAt);
   do {
     // In short sleeps, because the wall clock may be set meanwhile.
-    const ms = Math.min(Math.max(1, outlook.wakeAt - clock.now()), pollAt - now);
-    await outlook.wakeup.waitFor(ms, clock, signal);
-  } while (watch && isDone && clock.now() < outlook.wakeAt && !signal.aborted);
+    const ms = Math.min(Math.max(1, progress.wakeAt - clock.now()), pollAt - now);
+    await progress.wakeup.waitFor(ms, clock, signal);
+  } while (watch && isDone && clock.now() < progress.wakeAt && !signal.aborted);
 }
 
 /**
@@ -170,17 +170,17 @@ async function watchNear(
   store: Store,
   { clock }: Runtime,
   index: TimedIndex,
-  outlook: IndexProgress,
+  progress: IndexProgress,
   signal: AbortSignal,
 ): Promise<void> {
   const noteEntries = ({ events }: WatchBatch) => {
     for (const event of events) {
       const time = event.type === "put" ? index.timeOf(event.key) : undefined;
-      if (time !== undefined) outlook.note(time);
+      if (time !== undefined) progress.note(time);
     }
   };
   // The range also has all overdue entries, and the deleted ones.
-  const spotCheck = () => outlook.note(clock.now() - 2 * SCAN_MS);
+  const spotCheck = () => progress.note(clock.now() - 2 * SCAN_MS);
   const check = { everyMs: () => SCAN_MS, spotCheck };
   while (!signal.aborted) {
     const after = await currentRevision(store);
@@ -190,8 +190,8 @@ async function watchNear(
     const end = () => ending.abort();
     if (signal.aborted) return;
     const forget = onAbort(signal, end);
-    outlook.watch = { until, end };
-    outlook.note(from);
+    progress.watch = { until, end };
+    progress.note(from);
     const limit = { clock, ms: WATCH_MS };
     const wait = { after, signal: ending.signal, limit, check };
     await untilKeys(store, [index.range(until)], wait, noteEntries)

@@ -1,6 +1,6 @@
 /**
- * Checks a task for as long as it has unread signals from `signalOrStart`. One that has succeeded
- * over them without seeing them is started again. Any other end is recorded for diagnosis.
+ * Checks a task for as long as it has unread signals from `signalOrStart`. If it has succeeded
+ * without reading them, it is started again. Any other end is recorded for diagnosis.
  */
 
 import { publish } from "../base/events/events.ts";

@@ -59,15 +59,15 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
    * an app lists like any other, with this canvas as its handler.
    */
   override derive(extension: TaskOptions & { readonly name?: string }): never {
-    const like = super.derive(extension) as BaseTask<In, Out>;
+    const derived = super.derive(extension) as BaseTask<In, Out>;
     const own = new CanvasTask<In, Out>(this.#canvas);
     for (const member of ["input", ...TASK_OPTIONS] as (keyof TaskOptions)[]) {
-      if (like[member] !== undefined) Object.assign(own, { [member]: like[member] });
+      if (derived[member] !== undefined) Object.assign(own, { [member]: derived[member] });
     }
-    if ((like.isolate ?? "inline") !== "inline") throw refused("cannot run isolated");
+    if ((derived.isolate ?? "inline") !== "inline") throw refused("cannot run isolated");
     // Its parts get it with their plan.
-    if (like.retry) resolveStoredRetry(like.retry as StoredRetryOptions);
-    if (like.name !== CANVAS)
+    if (derived.retry) resolveStoredRetry(derived.retry as StoredRetryOptions);
+    if (derived.name !== CANVAS)
       return BaseTask.prototype.derive.call(own, extension as object) as never;
     for (const member of ["run", "mapError", "onFailed"]) {
       if (member in extension)
@@ -76,7 +76,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
         );
     }
     return Object.assign(own, {
-      methods: (handle: TaskHandle<Out>) => like.methods?.(handle),
+      methods: (handle: TaskHandle<Out>) => derived.methods?.(handle),
     }) as never;
   }
 }

@@ -1,4 +1,7 @@
-/** One task of a canvas: what the plan says of it, and how it becomes a step. */
+/**
+ * Converts between a task of a canvas (a "part") and its entry in the stored plan (`plan.ts`). The
+ * entry has the task's name and options, so a worker without its definition can start it.
+ */
 import {
   type DelayOptions,
   type OptionWith,
@@ -83,10 +86,7 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
   return plan;
 }
 
-/**
- * The fields of a plan that older versions know; the keys of claims depend on them alone;
- * compat(data).
- */
+/** compat(data): the fields that older versions know. Only these decide the keys of claims. */
 const CLAIMED = ["task", "queue", "priority", "totalTimeout", "expiresIn"];
 
 /** The text by which canvases with the same claim are told apart. */
@@ -109,8 +109,8 @@ export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseT
     input: known?.input,
     agentOf: known?.agentOf,
     callsAgent: known ? known.callsAgent : plan.whileDrained,
-    run: nowhere,
-    bind: nowhere,
+    run: notRunnable,
+    bind: notRunnable,
   };
   // Every part of a canvas passes here whenever it is played.
   for (const option of TASK_OPTIONS as (keyof TaskOptions)[]) {
@@ -120,8 +120,8 @@ export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseT
   return step as unknown as BaseTask;
 }
 
-/** Its own worker calls the handler. */
-function nowhere(): never {
+/** Stands in for the handler, which only the part's own worker calls. */
+function notRunnable(): never {
   throw new Error("A part of a canvas can only run as a step.");
 }
 

@@ -1,3 +1,4 @@
+/** A canvas (`chain`, `group`, `each`) is stored as a plan, and run as a workflow by `play`. */
 import { CANVAS, kindOf, standInOf } from "../base/values/canvas-names.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
@@ -6,7 +7,7 @@ import type { Registry } from "../task/define/registry.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import { type SharedOptions, sharedIn, stepOf, type TaskPlan, taskPlan } from "./part.ts";
 
-/** Combined tasks as data: the plan travels with the input, and any worker can execute it. */
+/** Combined tasks as data. The plan is stored with the input, so any worker can run it. */
 export type Plan =
   | TaskPlan
   | { readonly chain: readonly Plan[] }
@@ -100,8 +101,8 @@ function nameAt(at: readonly string[]): string {
 }
 
 /**
- * A part as a step. If its limit follows from its input, and this worker does not have its
- * definition, it starts from a canvas of its own, which waits where the workers of the part are.
+ * A part as a step. If its limit depends on its input, and this worker lacks its definition, it is
+ * wrapped in a canvas of its own, which is queued for the workers that have the definition.
  */
 function partOf(plan: TaskPlan, find: Find): BaseTask {
   const known = find(plan);

@@ -80,8 +80,8 @@ export async function changeSchedule(
 }
 
 /**
- * Changes what is known of a declared schedule's definition, if `amend` returns something. The
- * schedule itself does not change, so the nonce stays.
+ * Changes a schedule's `declared` field, if `amend` returns something. The schedule itself does not
+ * change, so the nonce stays.
  *
  * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when it changed during each of 200 tries.
  */

@@ -18,11 +18,8 @@ import { InvalidScheduleError } from "./schedule-errors.ts";
 export interface CronPattern {
   /** The expression to store: the given one, unless it uses the syntax of `cron-dialects.ts`. */
   readonly standard: string;
-  /**
-   * The first wall-clock time at or after `wall` that matches; `undefined` beyond the year 9999.
-   */
+  /** The first matching wall-clock time at or after `wall`; `undefined` beyond the year 9999. */
   atOrAfter(wall: number): number | undefined;
-  /** Whether a wall-clock time matches. */
   matches(wall: number): boolean;
   /**
    * Whether the hour is a wildcard, with or without a step. Such a pattern follows elapsed time,

@@ -8,7 +8,7 @@
  * them. A program without schedules may be another part of the same app, such as a web server. So
  * it marks nothing when it opens. Only its starting worker does, and only a schedule of one of its
  * own tasks that a worker or Beat has declared before. Declaring a schedule again removes the
- * marker. It does not count while a live worker or Beat declares the schedule.
+ * marker. The marker does not count while a live worker or Beat declares the schedule.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { publish } from "../base/events/events.ts";
@@ -27,7 +27,7 @@ export interface AppCode {
   readonly tasks: readonly string[];
 }
 
-/** For an app that opens with schedules: marks and reports its others. */
+/** For an app that opens with schedules: marks and reports those it no longer declares. */
 export async function noteDropped(store: Store, now: number, code: AppCode): Promise<void> {
   const { app, schedules, tasks } = code;
   const dropped = (await readRunning(store)).filter(({ name, record }) => {

@@ -61,17 +61,17 @@ export function nextStep(
   now: number,
 ): ScheduleStep | undefined {
   if (record.paused) return undefined;
-  const known = { ...record, runs: runs.map(runRecord) };
+  const refreshed = { ...record, runs: runs.map(runRecord) };
   const [first, ...others] = record.buffered;
   const free = runsInTheWay(record, runs).length === 0;
   if (first !== undefined && free) {
-    return runOf(name, { ...known, buffered: others }, first);
+    return runOf(name, { ...refreshed, buffered: others }, first);
   }
   const tick = record.nextTick;
   if (tick === undefined || tick > now) return undefined;
   const from = caughtUpFrom(record, tick, now);
-  if (tick < from) return skipMissed(known, tick, from);
-  const after = advanced(known, tick);
+  if (tick < from) return skipMissed(refreshed, tick, from);
+  const after = advanced(refreshed, tick);
   return free ? runOf(name, after, tick) : overlapped(after, tick);
 }
 
@@ -130,7 +130,7 @@ function skip(
   return { kind: "advance", next, skipped, why };
 }
 
-/** The step in place of a run whose claim another task has. It creates no task. */
+/** Skips a run because another task holds its `unique`, `throttle` or `debounce` key. */
 export function leftOut(
   { runs, fired, skipped }: ScheduleRecord,
   { next, run }: ScheduleStep & { kind: "run" },

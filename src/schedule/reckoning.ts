@@ -19,20 +19,20 @@ import type { ScheduleRecord } from "./schedule-record.ts";
 const EARLY_MAX = 10;
 
 type Change = Omit<ScheduleRecord, "nonce">;
-type Rhythmic = Pick<ScheduleRecord, "definition"> & {
+type WithRhythm = Pick<ScheduleRecord, "definition"> & {
   readonly early?: ScheduleRecord["early"] | undefined;
 };
 
 /** The first instant after `after` that was not handled early. */
 export function nextInstant(
-  { definition, early = [] }: Rhythmic,
+  { definition, early = [] }: WithRhythm,
   after: number,
 ): number | undefined {
   for (let last = after; ; ) {
     const tick = nextTick(definition.rhythm, last);
-    const dealtWith = early.find(([from, to]) => tick !== undefined && from <= tick && tick <= to);
-    if (!dealtWith) return tick;
-    last = dealtWith[1];
+    const handled = early.find(([from, to]) => tick !== undefined && from <= tick && tick <= to);
+    if (!handled) return tick;
+    last = handled[1];
   }
 }
 
@@ -42,11 +42,11 @@ export function withNextTick<Some extends Change>(record: Some, now: number): So
   const { lastTick = 0 } = rest;
   const from = reckonedAtOf(record);
   // If the clock goes back behind `now`, only this tells that these instants were handled.
-  const dealtWith = lastTick > from ? [...early, [from + 1, lastTick] as const] : early;
+  const handled = lastTick > from ? [...early, [from + 1, lastTick] as const] : early;
   const next = {
     ...rest,
     reckonedAt: now,
-    ...(dealtWith.length === 0 ? {} : { early: dealtWith.slice(-EARLY_MAX) }),
+    ...(handled.length === 0 ? {} : { early: handled.slice(-EARLY_MAX) }),
   };
   const tick = nextInstant(next, Math.max(now, lastTick));
   return { ...next, ...(tick === undefined ? {} : { nextTick: tick }) } as unknown as Some;
@@ -84,9 +84,7 @@ export function setBack<Some extends Change>(record: Some, now: number): Some | 
   return { ...next, nextTick: tick } as unknown as Some;
 }
 
-/**
- * `reckonedAt`; in records of older versions, estimated from the runs that they list; compat(data).
- */
+/** `reckonedAt`. compat(data): for older records it is estimated from the runs that they list. */
 export function reckonedAtOf({ reckonedAt, lastTick, updatedAt, runs }: Change): number {
   if (reckonedAt !== undefined) return reckonedAt;
   const first = runs.find(({ triggered }) => !triggered);

@@ -1,4 +1,4 @@
-/** A run of a schedule as one part: the schedule advances and the task is created, or neither. */
+/** Builds the atomic write for a run: the schedule advances and its task is created, or neither. */
 
 import { hash } from "../base/values/hash.ts";
 import { enqueuePart } from "../broker/enqueue/enqueue.ts";

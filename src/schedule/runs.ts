@@ -13,7 +13,7 @@ export interface RunNow extends RunRecord {
   readonly state: TaskState | "removed";
   /** The type of its task, unless that has ended. */
   readonly task?: string;
-  /** It waits, the schedule has another task by now, and no live worker has that of the run. */
+  /** The run waits, its task type is no longer the schedule's, and no live worker has that type. */
   readonly isOrphan?: boolean;
 }
 

@@ -184,7 +184,7 @@ export class Schedules {
   }
 
   /**
-   * Lists schedules by name. Damaged ones are reported as `etask:record:malformed` and left out.
+   * Lists schedules by name. Damaged ones are left out, and reported as `etask:record:malformed`.
    */
   async list(options: AtOption & { limit?: number; cursor?: string } = {}): Promise<SchedulePage> {
     requireKnownKeys("list", options, ["limit", "cursor", "at"]);

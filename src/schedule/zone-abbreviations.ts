@@ -54,9 +54,7 @@ export function refuseAbbreviation(rhythm: RhythmRecord): void {
   );
 }
 
-/**
- * Reports which zone is used for the abbreviation of a schedule that exists or is declared in code.
- */
+/** Reports which zone is used for the abbreviation in a stored or declared schedule. */
 export function reportAbbreviation(schedule: string, rhythm: RhythmRecord): void {
   const zones = zonesMeantBy(rhythm);
   if (!zones?.[0] || !("timeZone" in rhythm)) return;

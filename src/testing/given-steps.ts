@@ -121,7 +121,7 @@ export class GivenSteps {
   };
 }
 
-/** A result as it comes back from the store. What `snooze` and `retryAt` return is no value. */
+/** A result after a round trip through the store. `snooze` and `retryAt` pass unchanged. */
 export function arrived(value: unknown, task: string, of: string = task): unknown {
   if (isDirective(value)) return value;
   return outputOf(

@@ -41,7 +41,7 @@ function deepestOpen(tree: TaskTree): TaskTree {
   return first ? deepestOpen(first) : tree;
 }
 
-/** Tells on the console why nothing happens, if a test waits in vain. */
+/** Prints why nothing happens when a test seems to hang. */
 export class StuckTest {
   readonly #apps: readonly App[];
   readonly #time: TimeSkipper;
@@ -49,7 +49,7 @@ export class StuckTest {
   /** The real time of the last change. */
   #changedAt = 0;
   #watches = false;
-  #said = "";
+  #lastHint = "";
 
   /** `apps` grows with each restart. */
   constructor(apps: readonly App[], time: TimeSkipper) {
@@ -57,13 +57,12 @@ export class StuckTest {
     this.#time = time;
   }
 
-  /** Notes a change of a task. */
   changed(): void {
     this.#changedAt = systemClock.monotonic();
     if (!this.#watches) this.#watch().catch(() => {});
   }
 
-  /** Also tells it if `moving`, which lets time pass, takes long because things go on happening. */
+  /** Also prints the hint if `moving`, which advances the clock, takes long. */
   async during<T>(moving: Promise<T>): Promise<T> {
     const ended = new AbortController();
     const late = systemClock.sleep(HINT_MS, ended.signal);
@@ -79,7 +78,7 @@ export class StuckTest {
     this.#closed.abort();
   }
 
-  /** Looks once after each pause. Until then it keeps the process alive, which may have no more. */
+  /** Checks once no task has changed for a while. Until then its timer keeps the process alive. */
   async #watch(): Promise<void> {
     const { signal } = this.#closed;
     const leftMs = () => this.#changedAt + HINT_MS - systemClock.monotonic();
@@ -91,8 +90,8 @@ export class StuckTest {
 
   async #check(): Promise<void> {
     const text = this.#time.active > 0 ? await this.#whoRuns() : await this.#whoWaits();
-    if (text === this.#said) return;
-    this.#said = text;
+    if (text === this.#lastHint) return;
+    this.#lastHint = text;
     consoleLogger.warn?.(text, {});
   }
 

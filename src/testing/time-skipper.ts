@@ -7,24 +7,24 @@ import { requireRealTimers } from "./real-timers.ts";
 import type { VirtualClock } from "./virtual-clock.ts";
 
 /**
- * For so long after the last change, time passes from timer to timer, because one thing may follow
- * another at short intervals. After that nothing happens until something is due.
+ * For this long after a task has changed, time advances from timer to timer, because more may
+ * follow soon. After that it leaps to the next thing that is due.
  */
 const QUIET_MS = 1_500;
 /** The same while tasks are ready that do not start, which may have many reasons. */
 const LONG_QUIET_MS = 30_000;
 /** The first leap where nothing is due; each further one is twice as long. */
 const BLIND_MS = 60_000;
-/** So long a handler may continue when its worker stops, in real time. */
+/** How long a handler may continue when its worker stops, in real time. */
 const CLOSING_MS = 1_000;
-/** So long time stands still for a codec that gives no answer, in real time. */
+/** How long the clock waits for a codec that gives no answer, in real time. */
 const CODEC_MS = 3_000;
 
-/** Moves the time of an app. It leaps where nothing is due, and stands while a handler runs. */
+/** Advances a test's clock. It leaps while nothing is due, and stands while a handler runs. */
 export class TimeSkipper {
   /** The app whose worker runs; another one after a restart. */
   app: App;
-  /** Time stops at the first of them. */
+  /** The clock stops at the first failure. */
   readonly failures: ReplayFailures = new ReplayFailures();
   readonly #clock: VirtualClock;
   #changedAt = 0;
@@ -38,7 +38,7 @@ export class TimeSkipper {
     this.#clock = clock;
   }
 
-  /** Whether somebody moves the time now. */
+  /** Whether the clock is being advanced. */
   get moving(): boolean {
     return this.#moves > 0;
   }
@@ -48,17 +48,15 @@ export class TimeSkipper {
     return this.app.ownWorkers.reduce((sum, { active }) => sum + active, 0);
   }
 
-  /** Notes a change of a task. */
   changed(): void {
     this.#changedAt = this.#clock.monotonic();
   }
 
-  /** Moves on by `ms`. */
   async skip(ms: number): Promise<void> {
     await this.#exclusively(async () => {
       const end = this.#clock.now() + ms;
-      while (await this.#comesTo(end)) {
-        if (await this.#isBusy()) await this.#step(end);
+      while (await this.#settleBefore(end)) {
+        if (await this.#isBusy()) await this.#advanceToNextTimer(end);
         else await this.#leap(await this.#nextDue(end), end);
       }
     });
@@ -73,9 +71,9 @@ export class TimeSkipper {
     promise.then(settle, settle);
     return this.#exclusively(async () => {
       const end = this.#clock.now() + ms;
-      for (let blindMs = BLIND_MS; (await this.#comesTo(end)) && !settled; ) {
+      for (let blindMs = BLIND_MS; (await this.#settleBefore(end)) && !settled; ) {
         if (await this.#isBusy()) {
-          await this.#step(end);
+          await this.#advanceToNextTimer(end);
           continue;
         }
         const due = await this.#nextDue(end);
@@ -129,12 +127,12 @@ export class TimeSkipper {
   }
 
   /** Lets everything happen that is due by now. Returns whether there is time left until `end`. */
-  async #comesTo(end: number): Promise<boolean> {
+  async #settleBefore(end: number): Promise<boolean> {
     do {
       await this.#clock.advance(0);
-      for (let looks = 0; this.#standsStill() && !this.#closing; looks += 1) {
+      for (let checks = 0; this.#standsStill() && !this.#closing; checks += 1) {
         // Most handlers end within a few turns of the event loop; others wait for real I/O.
-        if (looks > 50) await systemClock.sleep(1);
+        if (checks > 50) await systemClock.sleep(1);
         await this.#clock.settle();
       }
     } while (this.#clock.untilNextTimer() === 0);
@@ -162,13 +160,11 @@ export class TimeSkipper {
     return nextDue(this.app, this.#clock.now(), end);
   }
 
-  /** To the next timer. */
-  #step(end: number): Promise<void> {
+  #advanceToNextTimer(end: number): Promise<void> {
     const leftMs = end - this.#clock.now();
     return this.#clock.advance(Math.min(this.#clock.untilNextTimer() ?? leftMs, leftMs));
   }
 
-  /** To what is due; if that is nothing, to `otherwise`. */
   async #leap(due: number | undefined, otherwise: number): Promise<void> {
     await this.#clock.leap((due ?? otherwise) - this.#clock.now());
     if (due !== undefined) this.changed();

@@ -91,7 +91,7 @@ export class VirtualClock implements Clock {
    */
   async advance(time: Duration): Promise<void> {
     const ms = typeof time === "number" ? time : durationMs("time", time, 0, PASSING_MS_MAX);
-    await this.#alone(() => this.#advanceTo(this.#elapsedMs + ms));
+    await this.#exclusively(() => this.#advanceTo(this.#elapsedMs + ms));
   }
 
   /**
@@ -100,7 +100,7 @@ export class VirtualClock implements Clock {
    * what was to happen in between is late. `testApp` leaps only where nothing was.
    */
   async leap(ms: number): Promise<void> {
-    await this.#alone(async () => {
+    await this.#exclusively(async () => {
       await this.settle();
       this.#leaptMs += ms;
       const due = [...this.#timers].filter(({ at }) => at <= this.#elapsedMs + ms);
@@ -154,7 +154,7 @@ export class VirtualClock implements Clock {
     return new WaitTimeoutError(`The wait timed out at ${now}. ${remedy}`);
   }
 
-  async #alone(move: () => Promise<void>): Promise<void> {
+  async #exclusively(move: () => Promise<void>): Promise<void> {
     if (this.#advancing) throw new Error("The virtual clock is already being advanced.");
     this.#advancing = true;
     try {
@@ -175,10 +175,7 @@ export class VirtualClock implements Clock {
     this.#elapsedMs = end;
   }
 
-  /**
-   * A set keeps the order of insertion, so of several earliest timers the first one created is
-   * found.
-   */
+  /** Of several earliest timers, returns the first one created: a set keeps that order. */
   #nextTimer(): Timer | undefined {
     let next: Timer | undefined;
     for (const timer of this.#timers) if (next === undefined || timer.at < next.at) next = timer;

@@ -33,7 +33,7 @@ export class AttemptPolicy implements HostPolicy {
     return isExhausted(outcome) ? this.unlessInterrupted(outcome) : outcome;
   }
 
-  /** Gives the task back in place of a failure that a stop signal may have caused. */
+  /** Replaces a failure that a stop signal may have caused by a requeue. */
   async unlessInterrupted(outcome: Outcome): Promise<Outcome> {
     if (this.#run.aborted === "timeout") return outcome;
     return unlessInterrupted(this.#deps.interruption, outcome);

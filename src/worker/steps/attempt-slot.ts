@@ -23,7 +23,7 @@ const TOGETHER_MS = 20;
 const TIMER_MS_MAX = 86_400_000;
 /** Margin added to `awakeTimeoutMs` when a branch continues after its task went to sleep. */
 const SLACK_MS = 1_000;
-/** A wait is written for readers once it has lasted this long, unless it ends as soon again. */
+/** A wait is stored for clients to see after this long, unless it has as little time left. */
 const SHOWN_AFTER_MS = 1_000;
 
 /** The fields of `AttemptSteps` that its slot reads. */
@@ -42,8 +42,8 @@ export class AttemptSlot implements HostSlot {
   readonly #progress: StepProgress;
   #endRest: (() => void) | undefined;
   #isEvicted = false;
-  #isLeftBehind = false;
-  /** What the resting handler waits for, and when readers learn it; `Infinity`: they have. */
+  #hasRequestedWake = false;
+  /** What the resting handler waits for, and when to store that; `Infinity` once it is stored. */
   #wait: { readonly wait: AwakeWait; showAt: number } | undefined;
 
   constructor(worker: StepsWorker, run: StepsRun, owner: SlotOwner) {
@@ -64,27 +64,27 @@ export class AttemptSlot implements HostSlot {
     const { clock } = this.#deps.runtime;
     const until = clock.monotonic() + ms;
     const notifyMs = await this.#owner.journal.withRetry(() => this.#progress.awake(this.#steps));
-    const showMs = this.#note(rests ? waits.awake : undefined);
+    const showMs = this.#noteWait(rests ? waits.awake : undefined);
     const keys = [...waits.tasks.keys()].map((id) => taskKey(id, "state"));
     if (waits.needsBell) keys.push(bellKey(this.#run.attempt.id));
     const watches = waits.tasks.size <= TASKS_MAX;
     let isDirty = false;
     const timers: CancelTimer[] = [];
-    const hear = () => {
+    const markDirty = () => {
       isDirty = true;
       wakeup.wake();
     };
     // Each read fetches all open steps, so wait briefly to collect several completions.
-    const listenSoon = () => {
-      if (!isDirty) timers.push(clock.after(TOGETHER_MS, hear));
+    const markDirtySoon = () => {
+      if (!isDirty) timers.push(clock.after(TOGETHER_MS, markDirty));
       isDirty = true;
     };
     const unsubscribe = this.#deps.notifier.listen(
       keys,
       watches ? waits.seenAt : undefined,
-      watches ? hear : listenSoon,
+      watches ? markDirty : markDirtySoon,
     );
-    if (keys.length > 0 && !(rests && watches)) timers.push(clock.after(READ_MS, hear));
+    if (keys.length > 0 && !(rests && watches)) timers.push(clock.after(READ_MS, markDirty));
     if (Number.isFinite(showMs)) timers.push(clock.after(showMs, () => this.#show()));
     const leftMs = Math.min(Math.max(0, until - clock.monotonic()), notifyMs, TIMER_MS_MAX);
     await wakeup.waitFor(leftMs, clock, this.#deps.giveUp);
@@ -93,8 +93,8 @@ export class AttemptSlot implements HostSlot {
     return isDirty;
   }
 
-  /** Notes the current wait, and takes back an earlier one. Returns when to show it. */
-  #note(wait: AwakeWait | undefined): number {
+  /** Replaces the noted wait, and clears a stored one. Returns the delay until `#show`. */
+  #noteWait(wait: AwakeWait | undefined): number {
     const { clock } = this.#deps.runtime;
     if (!isDeepStrictEqual(wait, this.#wait?.wait)) {
       if (this.#wait?.showAt === Infinity) this.#run.waits(undefined);
@@ -111,7 +111,7 @@ export class AttemptSlot implements HostSlot {
   }
 
   resume(): Promise<boolean> | undefined {
-    this.#note(undefined);
+    this.#noteWait(undefined);
     if (!this.#endRest) return undefined;
     const regain = async () => {
       // Rule 1: pausing a queue also stops handlers that are still in memory from resuming.
@@ -128,12 +128,11 @@ export class AttemptSlot implements HostSlot {
   }
 
   onLateActivity(idleMs: number): void {
-    if (!this.#isLeftBehind)
+    if (!this.#hasRequestedWake)
       this.#owner.options.wake(2 * Math.max(idleMs, this.#owner.options.awakeTimeoutMs) + SLACK_MS);
-    this.#isLeftBehind = true;
+    this.#hasRequestedWake = true;
   }
 
-  /** Called when the attempt ends. */
   close(): void {
     this.#endRest?.();
   }

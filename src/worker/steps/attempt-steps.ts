@@ -37,7 +37,6 @@ export class AttemptSteps implements StepsHost {
   workflow: Workflow | undefined;
   /** A chunk's further writes at the end of the attempt, and its outcome if that is cut short. */
   chunk: { writes(): readonly Write[]; cut(outcome: Outcome): Outcome } | undefined;
-  /** The attempt is over. */
   isClosed = false;
   /** In tests: the current call of the handler, and how to call it again. */
   rehearsed: { readonly call: ObservedCall; again(): void } | undefined;

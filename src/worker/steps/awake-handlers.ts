@@ -1,9 +1,8 @@
 /**
- * The handlers of one worker that wait for steps and stay awake.
+ * Limits the handlers that stay in a worker's memory ("awake") while they wait for steps.
  *
- * Each keeps its memory, so there is a limit to their number and to the memory of the process.
- * Above it, the one that has waited longest falls asleep. If memory is short, so does the newest:
- * it may hold much more than the oldest has freed.
+ * If there are too many, the task of the one that has waited longest goes to sleep. If memory is
+ * short, so does the newest, which may hold much more than the oldest has freed.
  */
 import { getHeapStatistics } from "node:v8";
 
@@ -22,7 +21,7 @@ export interface AwakeHandler {
 
 /** Keeps count of the handlers that are awake. */
 export class AwakeHandlers {
-  /** Called with their numbers by queue whenever these change; `undefined` if there are none. */
+  /** Called when the number of handlers per queue changes; `undefined` if there are none. */
   report: (awake: Readonly<Record<string, number>> | undefined) => void = () => {};
   readonly #slots: { readonly capacity: number };
   /** In the order in which they began to wait. */
@@ -55,7 +54,7 @@ export class AwakeHandlers {
     };
   }
 
-  /** The worker stops. */
+  /** Evicts all handlers, because the worker stops. */
   end(): void {
     this.#isEnding = true;
     for (const each of this.#waiting) each.evict();

@@ -27,7 +27,7 @@ const FIELD_LENGTH_MAX = 200;
 type Fields = ReadonlyMap<string, string>;
 
 interface Sample {
-  /** The digest of the stored input, which a new round, an edit or a retry may replace. */
+  /** The digest of the stored input, which `again()`, an edit or a retry may replace. */
   readonly stored: string;
   readonly fields: Promise<Fields | undefined>;
   comparisons: number;

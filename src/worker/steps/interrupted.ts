@@ -1,4 +1,4 @@
-/** The rule for errors during a stop for a signal. Tasks, steps and chunks share it. */
+/** A stop signal such as SIGTERM may cause a handler's error. That must not fail its task. */
 
 import type { Interruption } from "../../base/process/interruption.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";

@@ -15,13 +15,13 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 
-/** The ids at which a marker may apply to this task. A hook stands where its failed task does. */
+/** The ids of the ancestors that may have a marker. For a hook, those of its failed task. */
 export function possibleMarkers({ id, parent, hookOf }: SpecRecord): string[] {
   const names = (hookOf?.id ?? (parent ? id : "")).split("/");
   return names.slice(1).map((_, index) => names.slice(0, index + 1).join("/"));
 }
 
-/** Carries out the markers above a task. Resolves to whether this attempt has lost the task. */
+/** Applies the markers of a task's ancestors. Resolves to whether the attempt has lost it. */
 export function isTerminated(
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
   attempt: Attempt,

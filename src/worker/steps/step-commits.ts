@@ -3,8 +3,9 @@
  *
  * The first write also notes in the task's state that there are steps. This may change the format
  * of the task (`task/records/task-format.ts`): it moves into an in-flight list of its own, which
- * only workers that know steps rescue. It also moves the attempt's fence, so other writes wait for
- * it, or are repeated. The same happens for the first step that has an undo.
+ * only workers that know steps rescue. It also moves the fence (the revision that guards its
+ * writes), so other writes wait for it, or are repeated. The same happens for the first step that
+ * has an undo.
  *
  * The worker learns of a cancel by a watch, which may be late. So each record is also guarded by
  * the absence of a cancel. If that guard fails, the record is written without it, and the cancel is
@@ -51,7 +52,7 @@ export class StepCommits implements HostCommits {
   /** The keys whose presence means a cancel. */
   readonly #cancelKeys: readonly string[];
   #hasUndo = false;
-  #marking: Promise<unknown> | undefined;
+  #stateWrite: Promise<unknown> | undefined;
   #progressFlushed: Promise<void> | undefined;
   /** Aborts when a row that the attempt has seen is in doubt. */
   #doubt: AbortController | undefined;
@@ -82,7 +83,7 @@ export class StepCommits implements HostCommits {
   flushProgress(): void {
     this.#progressFlushed = this.#run.output.progress.flush(async (write) => {
       const part = { guards: [], writes: [write], witness: write.key };
-      return (await this.#held(part, this.#send)) ?? this.#lose();
+      return (await this.#commitFenced(part, this.#send)) ?? this.#lose();
     });
   }
 
@@ -93,7 +94,7 @@ export class StepCommits implements HostCommits {
   /** @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task. */
   async commit(part: Part): Promise<Revision> {
     if (this.#progressFlushed) await this.#progressFlushed;
-    return (await this.#held(part, (held) => this.#unlessCancelled(held))) ?? this.#lose();
+    return (await this.#commitFenced(part, (held) => this.#unlessCancelled(held))) ?? this.#lose();
   }
 
   /**
@@ -106,7 +107,7 @@ export class StepCommits implements HostCommits {
     if (only && tasks.length === 1) {
       const { guards, writes, witness } = only.part;
       const part = { guards, writes, ...(witness !== undefined && { witness }) };
-      const started = this.#held(part, (held) => next().commit(held, this.#send, noneRuns));
+      const started = this.#commitFenced(part, (held) => next().commit(held, this.#send, noneRuns));
       if (noneRuns) this.#shareState(started);
       const revision = await started;
       if (revision !== undefined) return [{ is: "created", revision }];
@@ -131,7 +132,7 @@ export class StepCommits implements HostCommits {
     });
   }
 
-  /** Saves a child that ends in this worker the read of this task's state. */
+  /** Lets a child that ends in this worker use this task's state without reading it. */
   #shareState(started: Promise<unknown>): void {
     const seen = () => {
       const { id, state, fence, heldAt = fence } = this.#run.attempt;
@@ -141,28 +142,29 @@ export class StepCommits implements HostCommits {
   }
 
   /** Commits a part under the fence. Returns its revision; `undefined` if it was refused. */
-  async #held(
+  async #commitFenced(
     part: Part,
     send: (part: Part) => Promise<PartResult>,
   ): Promise<Revision | undefined> {
-    while (this.#marking) await this.#marking;
+    while (this.#stateWrite) await this.#stateWrite;
     const { attempt } = this.#run;
     const held = { ...part, guards: [attemptHolds(attempt), ...part.guards] };
     if (hasSteps(attempt.state) && (attempt.state.undo || !this.#hasUndo)) {
       if (part.writes.length === 0) return attempt.heldAt ?? attempt.fence;
       const { applied, revision } = await send(held);
       if (applied) return revision;
-      return (await this.#run.lostBy(attempt)) ? undefined : this.#held(part, send);
+      return (await this.#run.lostBy(attempt)) ? undefined : this.#commitFenced(part, send);
     }
-    const marked = this.#mark(attempt, held, send);
-    this.#marking = this.#run.tracksWrite(marked).then(() => {
-      this.#marking = undefined;
+    const marked = this.#commitWithState(attempt, held, send);
+    this.#stateWrite = this.#run.tracksWrite(marked).then(() => {
+      this.#stateWrite = undefined;
     });
-    await this.#marking;
+    await this.#stateWrite;
     return (await marked)?.heldAt;
   }
 
-  async #mark(
+  /** Commits a part together with the state that says that the task has steps, or an undo. */
+  async #commitWithState(
     attempt: Attempt,
     part: Part,
     send: (part: Part) => Promise<PartResult>,

@@ -1,10 +1,10 @@
 /**
  * Tells handlers that are awake when one of their steps may have ended.
  *
- * The end of a step that runs in this worker is heard at once. For steps elsewhere, and for signals
- * and failures, the handler watches their keys once it has waited for {@link WATCH_AFTER_MS}. This
- * is only a hint to read again: nothing is lost if it never comes, because a task falls asleep only
- * if its steps are as it read them.
+ * The end of a step that runs in this worker is noticed at once. For steps elsewhere, and for
+ * signals and failures, the handler watches their keys once it has waited for
+ * {@link WATCH_AFTER_MS}. This is only a hint to read again: nothing is lost if it never comes,
+ * because a task falls asleep only if its steps are as it read them.
  *
  * The success of a step here needs no read at all: the state that was stored is kept for a while.
  */
@@ -75,20 +75,20 @@ export class StepNotifier {
    */
   listen(keys: readonly string[], after: Revision | undefined, onChange: () => void): () => void {
     if (keys.length === 0) return () => {};
-    let over: AbortController | undefined;
+    let stopWatching: AbortController | undefined;
     for (const key of keys) {
       this.#listening.set(key, onChange);
       if (this.#missed.delete(key)) onChange();
     }
     const afterMs = WATCH_AFTER_MS * Math.max(1, this.#listening.size / KEYS_FEW);
     const cancel = this.#runtime.clock.after(afterMs, () => {
-      over = new AbortController();
+      stopWatching = new AbortController();
       if (after !== undefined)
-        for (const key of keys) this.#watch(key, after, onChange, over.signal);
+        for (const key of keys) this.#watch(key, after, onChange, stopWatching.signal);
     });
     return () => {
       cancel();
-      over?.abort();
+      stopWatching?.abort();
       for (const key of keys)
         if (this.#listening.get(key) === onChange) this.#listening.delete(key);
     };

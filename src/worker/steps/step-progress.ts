@@ -27,54 +27,54 @@ const PERIOD_MS = 1_000;
 /** Measures and reports the progress of one attempt. */
 export class StepProgress {
   readonly #deps: StepsWorker;
-  readonly #host: StepsRun;
+  readonly #run: StepsRun;
   #readAt: number;
   /** An earlier attempt may have stored a figure that has not been read yet. */
-  #hasPast: boolean;
+  #mayHaveStored: boolean;
   /** The handler reports its progress itself, or its steps do not show it. */
   #isSilent: boolean;
   #percent = 0;
   /** The stored figure. */
   #reported = 0;
 
-  constructor(deps: StepsWorker, host: StepsRun) {
+  constructor(deps: StepsWorker, run: StepsRun) {
     this.#deps = deps;
-    this.#host = host;
+    this.#run = run;
     this.#readAt = deps.runtime.clock.monotonic();
-    this.#hasPast = host.attempt.ready.attempt !== undefined;
+    this.#mayHaveStored = run.attempt.ready.attempt !== undefined;
     // The handler asks for the same steps again for each input.
-    this.#isSilent = host.spec?.chunk === true;
+    this.#isSilent = run.spec?.chunk === true;
   }
 
   /** Called while the handler continues. Returns when to call this again if nothing happens. */
-  async awake(asked: Iterable<Step>): Promise<number> {
+  async awake(steps: Iterable<Step>): Promise<number> {
     if (this.#isSilent) return Number.POSITIVE_INFINITY;
     const leftMs = this.#readAt + PERIOD_MS - this.#deps.runtime.clock.monotonic();
     if (leftMs > 0) return leftMs;
     this.#readAt += PERIOD_MS - leftMs;
-    await this.#reckon(asked);
+    await this.#update(steps);
     if (!this.#isSilent && this.#percent > this.#reported) this.#report(true);
     return Number.POSITIVE_INFINITY;
   }
 
   /** Called when the task falls asleep. Returns the percentage that each child task is worth. */
-  async asleep(asked: Iterable<Step>): Promise<{ readonly share?: number }> {
+  async asleep(steps: Iterable<Step>): Promise<{ readonly share?: number }> {
     if (this.#isSilent) return {};
-    const left = await this.#reckon(asked);
+    const left = await this.#update(steps);
     if (this.#isSilent || !this.#report(false)) return {};
     return left > 0 && Number.isFinite(left) ? { share: (100 - this.#percent) / left } : {};
   }
 
   #report(goesOn: boolean): boolean {
     this.#reported = this.#percent;
-    this.#isSilent = !this.#host.stepsAt(this.#percent, goesOn);
+    this.#isSilent = !this.#run.stepsAt(this.#percent, goesOn);
     return !this.#isSilent;
   }
 
   /** Updates the figure. Returns the number of steps left; `Infinity` while unknown. */
-  async #reckon(asked: Iterable<Step>): Promise<number> {
-    if (this.#hasPast) await this.#recall();
-    const { known, ended } = tallyOf(asked, this.#host.spec);
+  async #update(steps: Iterable<Step>): Promise<number> {
+    if (this.#mayHaveStored) await this.#readStored();
+    const { known, ended } = tallyOf(steps, this.#run.spec);
     // The size of a step with many tasks may be unknown until the first ones have started.
     const percent = known > 0 ? Math.min((100 * ended) / known, STEPS_PERCENT_MAX) : 0;
     this.#percent = Math.max(this.#percent, percent);
@@ -82,11 +82,11 @@ export class StepProgress {
   }
 
   /** Reads the progress from before this attempt, and whether the handler reported it. */
-  async #recall(): Promise<void> {
-    const { id } = this.#host.attempt;
+  async #readStored(): Promise<void> {
+    const { id } = this.#run.attempt;
     const entry = await this.#deps.store.get(taskKey(id, "progress"));
     const before = entry && readOr(entry, decodeProgress);
-    this.#hasPast = false;
+    this.#mayHaveStored = false;
     if (!before) return;
     this.#isSilent = before.bySteps === undefined;
     this.#percent = before.percent;
@@ -95,9 +95,9 @@ export class StepProgress {
 }
 
 /** The sum over all steps, with those that a canvas will still ask for. */
-function tallyOf(asked: Iterable<Step>, spec: SpecRecord | undefined) {
+function tallyOf(steps: Iterable<Step>, spec: SpecRecord | undefined) {
   const sum = { known: 0, ended: 0, tasks: 0, lists: 0, longest: 1 };
-  for (const { work, kind, hasEnded } of asked) {
+  for (const { work, kind, hasEnded } of steps) {
     const tally = work.tally?.() ?? { known: 1, ended: hasEnded ? 1 : 0 };
     sum.known += tally.known;
     sum.ended += tally.ended;

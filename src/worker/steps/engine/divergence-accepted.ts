@@ -1,6 +1,7 @@
 /**
- * Rule 17: what an accepted divergence covers. `broker/retry/accept-code.ts` marks the steps that
- * the code had left out, and notes at the first of them what was accepted in its place.
+ * Decides what a replay may skip after an operator has accepted changed code (rule 17).
+ * `broker/retry/accept-code.ts` marks the recorded steps that this code had left out as `skipped`,
+ * and notes at the first of them which new steps were `accepted` instead.
  */
 
 import { HANDLER_END, isWait } from "../../../task/steps/step-record.ts";

@@ -1,11 +1,10 @@
 /**
- * Whether a handler that has got to some point has left recorded work out; see `divergence.ts`.
+ * Decides whether a replay has skipped recorded work on its way to a point of the history
+ * (`divergence.ts`). Usually it has if the work was recorded after that point.
  *
- * A wait that a deploy has added may run without a pause, and its end is a point that no earlier
- * call has passed. But that end takes the handler past no work. So the point before it counts too.
- *
- * Nor does the end of an accepted step (rule 17) take the handler past the steps that it skipped.
- * Only the events of those steps do.
+ * But two kinds of events move the handler to a later point without taking it past any work. One is
+ * the end of a wait that a deploy has added, so the point before that wait is checked too. The
+ * other is the end of an accepted step (rule 17): the steps that it skipped still lie ahead.
  */
 import { compare, eventPosition, latest, START } from "../../../task/steps/history-position.ts";
 import type { PassedSteps, Position, StoredStep } from "../../../task/steps/step-record.ts";
@@ -24,7 +23,7 @@ import type { Engine } from "./step.ts";
 /** A point of the history, and the waits through which the handler may have got there. */
 export class Approach {
   readonly #point: Position;
-  /** The last one first. */
+  /** The waits that ended on the way to the point, the last one first. */
   readonly #waits: { readonly wait: StoredStep; readonly end: Position }[] = [];
   readonly #passed: PassedSteps["steps"];
   /** The last delivered event among the steps that an accepted divergence had skipped. */
@@ -57,13 +56,13 @@ export class Approach {
     const points = follows(work, this.#point) ? [this.#point] : [];
     if (this.#passed[work.key]?.left && follows(work, this.#rejoinedAt))
       points.push(work.askedAfter);
-    const known = this.#withoutFalseReceipt(work);
+    const checked = this.#withoutFalseReceipt(work);
     let reached = this.#point;
     // Two versions may give their events the same position, so the order of the store counts too.
     let reachedAt = Number.POSITIVE_INFINITY;
     for (const { wait, end } of this.#waits) {
       if (wait.revision > reachedAt || compare(end, reached) !== 0) continue;
-      const before = withoutWait(wait, end, known);
+      const before = withoutWait(wait, end, checked);
       if (!before) break;
       reached = before;
       reachedAt = wait.created > work.created ? wait.created : wait.revision;
@@ -72,7 +71,7 @@ export class Approach {
     return points;
   }
 
-  /** If an earlier wait has the position of the work's event, later steps may follow that wait. */
+  /** Drops `receivedAt` if an earlier wait has that position: later steps may follow the wait. */
   #withoutFalseReceipt(work: RecordedStep): RecordedStep {
     const { receivedAt, created } = work;
     const isShared =
@@ -89,7 +88,7 @@ export class Approach {
   }
 }
 
-/** The recorded steps before which the handler stands, although its last event is later. */
+/** The recorded steps that still lie ahead of the handler, although its last event is later. */
 export function hiddenSteps(flow: Engine & { readonly missing: MissingRecords }): RecordedStep[] {
   const { last } = flow.history;
   const behind = flow.missing.required().filter((work) => !follows(work, last));

@@ -1,4 +1,8 @@
-/** The recorded steps that a call of the handler has not requested; see `divergence.ts`. */
+/**
+ * Lists the recorded steps that a replay has not requested so far. `divergence.ts` pauses the
+ * workflow if the code skips one, so this file also decides which may be missing in unchanged code:
+ * race losers, expired waits, steps that follow the handler's own I/O, and those a retry affects.
+ */
 
 import type { Revision } from "../../../store/store.ts";
 import { isRaceKey, mailRange } from "../../../task/keys/step-keys.ts";

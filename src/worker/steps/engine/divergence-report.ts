@@ -1,7 +1,7 @@
 /**
- * Warns of a divergence that did not pause its workflow (rule 16). Only the handler's end shows
- * that recorded work is never requested, and the divergence may lie many attempts back. So it is
- * found again in the records.
+ * Warns when changed code has skipped recorded work without pausing its workflow (rule 16). Only
+ * the handler's end shows that the work is never requested. The code may have left the history many
+ * attempts earlier, so the step that it took instead is found from the records.
  */
 
 import { publish } from "../../../base/events/events.ts";
@@ -50,7 +50,7 @@ export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed
   if (hasFindings) journal.passed = { ...journal.passed, steps: Object.fromEntries(passed) };
 }
 
-/** If new work was requested at a point before this work: the new step nearest to its place. */
+/** The new step that the handler has requested instead of the skipped `work`, if any. */
 function inPlaceOf(
   { history }: ReplayedWorkflow,
   work: RecordedStep,

@@ -41,7 +41,7 @@ const KEEP_KIND = `Keep the old step for older workflows with ctx.since; ${rollb
 const SAME_CODE =
   "If the code is unchanged, a condition depends on Date.now(), a flag or ctx.attempt: use " +
   "ctx.now() or the result of a step.";
-/** Tries are frequent for this long after a pause has begun, so they do not wait for I/O again. */
+/** For this long after a pause has begun, replays are frequent and do not wait for I/O again. */
 const QUICK_TRIES_MS = 60_000;
 
 /** A difference between the code and the history that pauses the workflow. */
@@ -50,7 +50,7 @@ export interface Divergence {
   /** How long the handler may be idle, and still request the recorded work. */
   readonly timeoutMs: number;
   readonly facts: DivergenceFacts;
-  /** Set if it holds only if this wait has an unread signal. */
+  /** An open wait. The divergence is real only if this wait has an unread signal. */
   readonly inDoubt?: RecordedStep;
 }
 
@@ -98,7 +98,7 @@ export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   return undefined;
 }
 
-/** The `ctx.since` whose path the handler has left on its way to this point. */
+/** The name of a `ctx.since` that was true before this point, and that this code does not call. */
 function markerBefore(
   flow: ReplayedWorkflow,
   point: Position,
@@ -176,7 +176,7 @@ function blockedUndo(
   return divergence(flow, work, { point: facts.askedAfter ?? START, key, step: name });
 }
 
-/** A strict replay for the undos must not return before it has given them. */
+/** A strict replay for the undos must not return before it has registered them all. */
 function skippedUndo(
   flow: ReplayedWorkflow,
   missing: readonly RecordedStep[],
@@ -192,7 +192,7 @@ function skippedUndo(
   return divergence(flow, work, { point: returnedAt, key: HANDLER_END });
 }
 
-/** A step of another kind gives no undo, and the handler may have caught its error. */
+/** A step of another kind registers no undo, and the handler may have caught its error. */
 function undoOfChangedKind({
   host,
   undos,

@@ -82,7 +82,7 @@ export class FormerNames {
     for (const { key } of names) this.#owners.set(key, names[0].name);
   }
 
-  /** Whether a requested step stands for the record under this key. */
+  /** Whether this key has a record, and is a name of a requested step. */
   covers(key: string): boolean {
     return this.#owners.has(key) && this.#recordOf(key) !== undefined;
   }
@@ -101,8 +101,8 @@ export class FormerNames {
       const recordedIn = generationOf(this.#recordOf(key)?.record);
       return Math.max(recordedIn, this.#forgottenIn(key)) >= repeatedIn;
     });
-    const standing = current.find(({ key }) => this.#stands(key));
-    return mismatch ?? standing ?? current.find(({ key }) => this.#recordOf(key)) ?? current[0];
+    const lasting = current.find(({ key }) => this.#hasLastingResult(key));
+    return mismatch ?? lasting ?? current.find(({ key }) => this.#recordOf(key)) ?? current[0];
   }
 
   #wasUsed(key: string): boolean {
@@ -122,7 +122,7 @@ export class FormerNames {
   }
 
   /** Whether a step has succeeded, has tasks that go on, or has a failure that was handled. */
-  #stands(key: string): boolean {
+  #hasLastingResult(key: string): boolean {
     const { history, journal } = this.#flow;
     const record = history.records.get(key)?.record;
     if (!record) return false;

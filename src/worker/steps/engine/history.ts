@@ -28,10 +28,7 @@ export class History {
   failures: readonly string[] = [];
   readonly #clock: Clock;
   readonly #startedIn: MicrotaskRun | undefined;
-  /**
-   * The initial value of `end`, ignoring positions estimated from older versions' records;
-   * compat(data).
-   */
+  /** The initial `end`, without positions estimated from older versions' records; compat(data). */
   #reached: Position = START;
   #time: number;
   #movedAt: number;

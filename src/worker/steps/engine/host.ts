@@ -48,7 +48,7 @@ export interface Pause {
   readonly ms: number;
   /** The handler waits for nothing but steps. */
   readonly rests: boolean;
-  /** Ends the wait when it rings. */
+  /** Ends the wait early. */
   readonly wakeup: Wakeup;
 }
 
@@ -60,7 +60,7 @@ export interface HostCommits {
   commit(part: Part): Promise<Revision>;
   /** The next commit notes in the task's state that there is something to undo. */
   declaresUndo(): void;
-  /** The next records depend on a step's row. Returns what to call if that row may be lost. */
+  /** Ties later records to a transactional step's row. Call the result if the row may be lost. */
   dependOnRow?(): () => void;
   /** Stores the progress that the handler has reported, before any later commit. */
   flushProgress?(): void;
@@ -85,7 +85,7 @@ export interface HostSlot {
   resume(): Promise<boolean> | undefined;
   /** Called before the task sleeps. Resolves to further fields of the outcome. */
   beforeSleep(): Promise<{ readonly share?: number }>;
-  /** A branch has moved after the task went to sleep, `idleMs` after the last change. */
+  /** A branch has continued after the task went to sleep, `idleMs` after the last change. */
   onLateActivity(idleMs: number): void;
 }
 

@@ -120,7 +120,7 @@ export class Journal {
   readonly #unsaved = new Set<string>();
   #writing: Promise<void> | undefined;
   #passed: PassedSteps = { steps: {} };
-  /** The findings of earlier attempts. */
+  /** `#passed` as earlier attempts have stored it. */
   #loaded: PassedSteps = this.#passed;
   #hasNewFindings = false;
   #hasForgottenTasks = false;
@@ -259,7 +259,7 @@ export class Journal {
     this.#signalsReadAt = 0;
   }
 
-  /** What was read may be due to a later attempt, and then this one must not act on it. */
+  /** Throws if the attempt has lost its task: what it read may come from a later attempt. */
   async #requireHeld(): Promise<void> {
     const { store, attempt } = this.#host;
     const entry = await store.get(taskKey(attempt.id, "state"));
@@ -293,12 +293,12 @@ export class Journal {
     return this.isLoaded && this.#records.size + this.tasks.size === 0;
   }
 
-  /** The asks that this run has received and not answered (rule 14). */
+  /** The signals from `task.ask` that this run has received and not answered (rule 14). */
   get openAsks(): readonly string[] {
     return openAsksIn(this.#records);
   }
 
-  /** Whether a task below may have got a hook, or may outlast the child that has started it. */
+  /** Whether a descendant task may have a hook, or may outlast the child that has started it. */
   get mayLeaveWork(): boolean {
     return (
       this.#hasForgottenTasks ||
@@ -307,7 +307,6 @@ export class Journal {
     );
   }
 
-  /** Whether any recorded race satisfies `matches`. */
   hasRace(matches: (race: RaceRecord) => boolean): boolean {
     return racesIn(this.#records).some(matches);
   }
@@ -355,7 +354,6 @@ export class Journal {
     return this.#writing ?? Promise.resolve();
   }
 
-  /** Number of queued records. */
   get queued(): number {
     return this.#queue.length;
   }
@@ -375,7 +373,7 @@ export class Journal {
     if (divergence) this.passed = { ...this.#loaded, diverged: { ...divergence, takenAt } };
   }
 
-  /** Findings about the steps, which are stored with the outcome of the attempt. */
+  /** What replays have found out about the steps. It is stored with the attempt's outcome. */
   get passed(): PassedSteps {
     return this.#passed;
   }

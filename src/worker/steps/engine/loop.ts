@@ -167,7 +167,7 @@ export class Loop implements StepLoop {
     return this.#converged !== undefined || this.#isHolding || waitsForSteps(this.#flow.open);
   }
 
-  /** Lets the return of the handler count, or a cancel end it. Returns true if either did. */
+  /** Accepts the handler's return if the divergence is gone, or leaves on a cancel. True if so. */
   #endsReturn(): boolean {
     if (this.#flow.host.cancel) {
       this.#leave(CANCELLED);
@@ -294,7 +294,7 @@ export class Loop implements StepLoop {
     history.end = latest(history.end, position);
   }
 
-  /** Later than the last event, if a deploy has removed the steps before this one. */
+  /** Where a step was requested. That is after the last event if a deploy removed earlier steps. */
   #askedAfter({ facts }: Step): Position {
     return ((facts.late === 0 || facts.ownRead) && facts.askedAfter) || START;
   }

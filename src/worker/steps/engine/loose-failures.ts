@@ -22,10 +22,10 @@ export class LooseFailures {
   /** The attempt that runs the handler; unknown in an isolated runner. */
   readonly attempt: Attempt | undefined;
   readonly #loose = new Map<Promise<unknown>, unknown>();
-  #given = false;
+  #hasGivenError = false;
   #closed = false;
   /** Another attempt calls the handler again and gets the same failures. */
-  #goesOn = false;
+  #willReplay = false;
 
   constructor(attempt: Attempt | undefined) {
     this.attempt = attempt;
@@ -33,7 +33,7 @@ export class LooseFailures {
 
   /** Notes an error that the handler receives. */
   gives(error: unknown): void {
-    this.#given = true;
+    this.#hasGivenError = true;
     if (typeof error === "object" && error !== null) owners.set(error, this);
   }
 
@@ -55,7 +55,7 @@ export class LooseFailures {
 
   /** Whether the handler has received any error. */
   get mayExist(): boolean {
-    return this.#given;
+    return this.#hasGivenError;
   }
 
   /** The failures of the branches that the handler has not awaited so far. */
@@ -71,7 +71,7 @@ export class LooseFailures {
   /** Called at the end of the attempt; `goesOn`: another one will call the handler again. */
   close(goesOn: boolean): void {
     this.#closed = true;
-    this.#goesOn = goesOn;
+    this.#willReplay = goesOn;
     // Node reports the last rejections only after this.
     systemClock.nextTurn(() => {
       for (const promise of this.#loose.keys()) this.markHandled(promise);
@@ -82,7 +82,7 @@ export class LooseFailures {
   forgotten(promise: Promise<unknown>, reason: unknown): boolean {
     // Rule 7: the error of a branch that has lost its race counts as handled.
     if ([...causesOf(reason)].some((cause) => cause instanceof ScopeClosedError)) return true;
-    if (this.#closed) return this.#goesOn;
+    if (this.#closed) return this.#willReplay;
     if (loose.size === 0) process.on("rejectionHandled", onHandled);
     loose.set(promise, this);
     this.#loose.set(promise, reason);

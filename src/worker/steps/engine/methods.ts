@@ -73,7 +73,7 @@ interface RequestOptions {
 /** Creates the work of a step in place of the usual one, or leaves that to `create`. */
 export type Substitute = (step: Step, input: unknown, create: () => StepWork) => StepWork;
 
-/** Requests steps, and knows them by their promises. */
+/** Requests steps, and finds a step by its promise. */
 class Requester {
   readonly races: Races;
   readonly #flow: Workflow;

@@ -41,10 +41,7 @@ export function changed(
   );
 }
 
-/**
- * The error if the handler may not ask for this step. `around` is the step whose function asks for
- * it, if any; `asked` are the steps of this attempt.
- */
+/** The error for a step that is nested in the step `around`, or already among the `asked`. */
 export function misuseBy(
   { name, key }: StepName,
   around: string | undefined,

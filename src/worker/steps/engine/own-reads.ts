@@ -1,9 +1,8 @@
 /**
- * The reads that etask makes for a handler between two steps: those of a map's results.
+ * Keeps replays deterministic while a handler reads the results of a map from the store.
  *
- * Such a read prolongs the handler's reaction to the last event. The loop does nothing until it has
- * ended, so the next step is requested at the same point in every replay, however long the store
- * takes (rule 3).
+ * Such a read counts as part of the handler's reaction to the last event, not as its own I/O. The
+ * loop waits for it, so the next step is requested at the same point in every replay (rule 3).
  */
 import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { History } from "./history.ts";
@@ -35,7 +34,7 @@ export class OwnReads {
     return this.#resumedIn?.isOver === false;
   }
 
-  /** Yields the items of `source`. The time in which the caller handles one is its own. */
+  /** Yields the items of `source`. Only the time spent fetching them counts as such a read. */
   async *follow<Item>(source: AsyncIterator<Item, void>): AsyncGenerator<Item, void> {
     try {
       for (let next = await this.#next(source); !next.done; next = await this.#next(source)) {

@@ -1,7 +1,8 @@
 /**
- * Removes what forgotten steps have left (`task/steps/forgotten-steps.ts`), so that an endless loop
- * needs no more space than one round. A record goes last: until then, the next attempt finds the
- * rest.
+ * Deletes the records, child tasks and inputs of steps that `again()` or a manual retry has
+ * discarded ("forgotten", rule 12). It runs when an attempt loads its history, and keeps a workflow
+ * that loops forever from growing. A step's record is deleted last, so after a crash the next
+ * attempt still finds the rest.
  */
 
 import { cancelTask } from "../../../broker/moves/cancel.ts";
@@ -35,15 +36,15 @@ import { openAsksIn, refuseAsks } from "../../../task/steps/open-asks.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "./host.ts";
 
-/** A loop keeps the ids and answers of this many signals, and as many receipts. */
+/** A looping workflow keeps the ids and answers of this many signals, and as many receipts. */
 const SENT_KEPT = 1_000;
-/** It checks that in every n-th round, and after each round with many signals. */
+/** Older ones are deleted in every n-th round (run after `again()`), or after many signals. */
 const SENT_ROUNDS = 64;
 const MANY_SIGNALS = 100;
 
 /**
- * Returns whether all is gone. A task stays as long as an undo of it, or below it, has failed.
- * compat(data): if a release before 0.5.0 has begun this run, tasks may not have ended: they are
+ * Returns whether everything was removed. A child task stays while an undo in its tree has failed.
+ * compat(data): if a release before 0.5.0 has begun this run, children may not have ended: they are
  * cancelled, and stay.
  */
 export async function removeForgotten(
@@ -55,14 +56,14 @@ export async function removeForgotten(
   const kinds = [...forgotten.values()].map(({ record }) => record.kind);
   const hasTasks = kinds.includes("task") || kinds.includes("tasks");
   if (kinds.includes("task")) await host.forgets?.(forgotten);
-  const left = hasTasks ? await removeTasks(host, forgotten) : new Set<string>();
+  const keptSteps = hasTasks ? await removeTasks(host, forgotten) : new Set<string>();
   await refuseAsks(host, attempt, openAsksIn(forgotten));
   const keys = [];
   for (const [key, { record }] of forgotten) {
     if (record.kind === "tasks") await deleteRange(store, inputsRange(attempt.id, key), guards);
     if (isCallbackWait(key, record))
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
-    if (!left.has(key)) keys.push(recordKey(attempt.id, key));
+    if (!keptSteps.has(key)) keys.push(recordKey(attempt.id, key));
   }
   const signals = kinds.filter((kind) => kind === "signal").length;
   if (roundOf(spec) % SENT_ROUNDS === 0 || signals >= MANY_SIGNALS) {
@@ -70,11 +71,11 @@ export async function removeForgotten(
       for (const key of await oldKeysIn(store, range)) keys.push(key);
     }
   }
-  await commitAll(
+  await commitFenced(
     host,
     keys.map((key) => ({ guards: [], writes: [del(key)] })),
   );
-  return left.size === 0;
+  return keptSteps.size === 0;
 }
 
 /** The keys of a range without its newest {@link SENT_KEPT}. */
@@ -84,35 +85,35 @@ async function oldKeysIn(store: Store, range: KeyRange): Promise<string[]> {
   return newestFirst.slice(SENT_KEPT).map(({ key }) => key);
 }
 
-/** Returns the keys of the steps that still have tasks. */
+/** Removes the children of forgotten steps. Returns the keys of the steps whose children stay. */
 async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, StoredStep>) {
   const { store, runtime, attempt } = host;
-  const left = new Set<string>();
+  const keptSteps = new Set<string>();
   const children: { readonly key: string; readonly task: StoredTask }[] = [];
-  const staying = new Set<string>();
-  let hooked: string | undefined;
-  let isUnderWay = isUndoing(attempt.state);
+  const keptChildren = new Set<string>();
+  let idWithOpenHook: string | undefined;
+  let hasRunBegun = isUndoing(attempt.state);
   for await (const below of tasksBelow(store, attempt.id)) {
     const { task } = below;
-    const [child = task.id] = tasksBetween(attempt.id, task.id);
-    const key = stepOfTask(child.slice(attempt.id.length + 1), forgotten);
+    const [childId = task.id] = tasksBetween(attempt.id, task.id);
+    const key = stepOfTask(childId.slice(attempt.id.length + 1), forgotten);
     if (!forgotten.has(key)) {
-      isUnderWay ||= !stepEnded(below);
+      hasRunBegun ||= !stepEnded(below);
       continue;
     }
-    if (!stepEnded(below) || isUndoing(task.state)) staying.add(child);
+    if (!stepEnded(below) || isUndoing(task.state)) keptChildren.add(childId);
     if (task.state?.hooks && !(await hooksEnded(host, task, key))) {
-      hooked = task.id;
-      staying.add(child);
+      idWithOpenHook = task.id;
+      keptChildren.add(childId);
     }
-    if (child !== task.id) continue;
+    if (childId !== task.id) continue;
     children.push({ key, task: outlineOf(task) });
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
   }
-  // A deferral would cancel the tasks of a run that is under way.
-  if (hooked !== undefined && !isUnderWay) {
-    host.leave(deferredOutcome(untilHookEnded(hooked)));
+  // Postpone the run until the hook has ended, unless it has begun: that would cancel its tasks.
+  if (idWithOpenHook !== undefined && !hasRunBegun) {
+    host.leave(deferredOutcome(untilHookEnded(idWithOpenHook)));
     // The attempt is over, and its handler must not be called.
     await new Promise<never>(() => {});
   }
@@ -121,33 +122,37 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
     const guards = [attemptHolds(attempt), ...taskAsRead(task)];
     const ended = { id: task.id, guards };
     const isEmpty = async () => !hasSteps(task.state) || (await removeTree(store, ended)).isEmpty;
-    if (!staying.has(task.id) && (await isEmpty())) removals.push({ key, part: removePart(task) });
-    else left.add(key);
+    if (!keptChildren.has(task.id) && (await isEmpty()))
+      removals.push({ key, part: removePart(task) });
+    else keptSteps.add(key);
   }
-  const applied = await commitAll(
+  const applied = await commitFenced(
     host,
     removals.map(({ part }) => part),
   );
-  for (const [index, { key }] of removals.entries()) if (!applied[index]) left.add(key);
-  return left;
+  for (const [index, { key }] of removals.entries()) if (!applied[index]) keptSteps.add(key);
+  return keptSteps;
 }
 
 /**
- * Whether no hook of a forgotten step can still run beside the step that takes its place. Usually
- * the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a person may have
- * retried a failed hook since.
+ * Whether the `onFailed` hooks of a forgotten task have ended, so that none runs beside the
+ * repeated step. Usually the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a
+ * person may have retried a failed hook since.
  */
 async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promise<boolean> {
   const { store, runtime, spec } = host;
   if (isForgottenByRetry(spec, key)) {
     const { guards, writes } = await stopHooks(store, task, runtime.clock.now(), undefined);
-    if (writes.length > 0) await commitAll(host, [{ guards, writes }]);
+    if (writes.length > 0) await commitFenced(host, [{ guards, writes }]);
   }
   return (await awaitedHooks(store, task, undefined)).length === 0;
 }
 
 /** Commits the parts under the attempt's fence, and returns which of them were applied. */
-function commitAll({ store, attempt }: StepsHost, parts: readonly Part[]) {
-  const held = parts.map((part) => ({ ...part, guards: [attemptHolds(attempt), ...part.guards] }));
-  return commitEach(store, held);
+function commitFenced({ store, attempt }: StepsHost, parts: readonly Part[]) {
+  const fenced = parts.map((part) => ({
+    ...part,
+    guards: [attemptHolds(attempt), ...part.guards],
+  }));
+  return commitEach(store, fenced);
 }

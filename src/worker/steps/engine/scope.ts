@@ -44,7 +44,7 @@ export class Scope<Step = unknown> {
     this.name = name;
   }
 
-  /** The names of the branches that lead to it. */
+  /** The names of the branches from the root to this scope. */
   get path(): string {
     return this.#parent ? `${this.#parent.path}/${this.name}` : "";
   }

@@ -17,6 +17,7 @@ const RECORDS_MAX = 5;
 export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   const { host, journal, open } = engine;
   const { attempt, runtime, store } = host;
+  // A few child tasks start in the commit of the sleep. Many or large ones start before it.
   const tasks = [...open].flatMap(({ work }) => (work instanceof TaskWork ? [work] : []));
   const waiting = tasks.filter(({ step, hasStarted }) => !step.isLost && !hasStarted);
   const ready = waiting.filter(({ step }) => step.state.is === "ready");
@@ -31,6 +32,7 @@ export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   if (journal.queued > RECORDS_MAX) await journal.flush();
   const sleep = waits.sleep(runtime.clock.now(), attempt.ready.since);
   const guards = [...sleep.guards];
+  // Signals and failures write the bell key, so a guard on it keeps the task from missing one.
   if (waits.needsBell) {
     const key = bellKey(attempt.id);
     const notifiedAt = (await journal.withRetry(() => store.get(key)))?.modRevision ?? 0;

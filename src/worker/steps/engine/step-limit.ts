@@ -20,14 +20,14 @@ export function checkStepLimit(
   const mayBeNear = steps.size + history.records.size + 1 >= WARNING_STEP;
   if (!mayBeNear || history.records.has(key)) return undefined;
   // Steps that the handler no longer asks for count as well, or it could go on forever.
-  const passed = passedNames(flow);
-  if (steps.size + passed.length + 1 < WARNING_STEP) return undefined;
-  const asked = Array.from(steps.values(), (step) => step.name);
-  const counts = countsAmong(new Set([...asked, ...passed]));
+  const unrequested = unrequestedNames(flow);
+  if (steps.size + unrequested.length + 1 < WARNING_STEP) return undefined;
+  const requested = Array.from(steps.values(), (step) => step.name);
+  const counts = countsAmong(new Set([...requested, ...unrequested]));
   if (!counts(name)) return undefined;
-  const passedCount = passed.filter(counts).length;
-  const count = asked.filter(counts).length + passedCount + 1;
-  if (count > STEPS_MAX) return tooMany(name, passedCount);
+  const unrequestedCount = unrequested.filter(counts).length;
+  const count = requested.filter(counts).length + unrequestedCount + 1;
+  if (count > STEPS_MAX) return tooMany(name, unrequestedCount);
   // A canvas has a fixed number of steps, and no handler that could return again().
   if (count === WARNING_STEP && !flow.isClosed && host.spec.name !== CANVAS) {
     const task = { id: host.attempt.id, name: host.spec.name };
@@ -37,13 +37,13 @@ export function checkStepLimit(
 }
 
 /** The names of the recorded steps that this call of the handler has not requested. */
-function passedNames({ steps, history }: Engine): string[] {
+function unrequestedNames({ steps, history }: Engine): string[] {
   return [...history.records.keys()]
     .filter((key) => !steps.has(key) && !isRaceKey(key))
     .map((key) => history.records.get(key)?.record.name ?? key);
 }
 
-/** The step that stores a turn's stream counts as one with its start, which bounds them. */
+/** Which steps count. The step that stores a chat turn's stream counts as one with its start. */
 function countsAmong(names: ReadonlySet<string>): (name: string) => boolean {
   return (name) => {
     const start = turnStartOf(name);

@@ -179,7 +179,7 @@ export class Step implements StepSeed {
     if (this.#state.is !== "closed") this.#state = state;
   }
 
-  /** The keys of all records that it stands for. */
+  /** The keys of its records, under its present and former names. */
   get keys(): readonly string[] {
     return [...(this.renaming?.others ?? []), this.key];
   }
@@ -208,7 +208,6 @@ export class Step implements StepSeed {
     scope.add(this);
   }
 
-  /** Settles its promise. */
   settle(result: Result): void {
     this.state = { is: "closed" };
     this.hasResult = "value" in result;
@@ -242,7 +241,7 @@ export class Step implements StepSeed {
     };
   }
 
-  /** Waits and child tasks tell their own story. */
+  /** Publishes the end of a function or map. Waits and child tasks publish their own. */
   #tellEnd(record: StepRecord): void {
     if (this.kind !== "function" && this.kind !== "tasks") return;
     const step = record.failedInput ?? this.name;

@@ -85,8 +85,8 @@ export class Waits {
   }
 
   /**
-   * Of several things that are all needed, the handler waits for one: first the last one, after
-   * that a random one. When that has ended, so has half of the others on average. So the handler
+   * Picks the one to wait for among several things that are all needed: at first the last one,
+   * later a random one. When that has ended, so have half of the others on average. So the handler
    * wakes only a few times, however many there are.
    */
   pick<T>(all: readonly T[]): T | undefined {
@@ -116,7 +116,7 @@ export class Waits {
     return true;
   }
 
-  /** Whether it depends on the bell, which signals and failures ring while a task runs. */
+  /** Whether to watch the bell key, which signals and failures write while a task runs. */
   get needsBell(): boolean {
     return (this.failures || this.signals.size > 0) && Number.isFinite(this.seenAt);
   }
@@ -177,9 +177,9 @@ export class Waits {
     if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
     if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
     if (state.is === "paused" && state.failing) {
-      // A routine error must not hide that of another step.
-      const isGraver = state.failing.blocked || this.#failing?.error.noAlert;
-      if (!this.#failing || isGraver) this.#failing = state.failing;
+      // An error with `noAlert` must not hide that of another step.
+      const isMoreSerious = state.failing.blocked || this.#failing?.error.noAlert;
+      if (!this.#failing || isMoreSerious) this.#failing = state.failing;
     }
     if (state.is === "paused" && state.failing && !state.isResumed)
       this.#retryAt = Math.max(this.#retryAt ?? 0, state.until);

@@ -253,7 +253,7 @@ export class Workflow implements Engine {
     step.work.stop?.();
   }
 
-  /** `before`: the step's record. A replay may be quicker, so the first measurement stays. */
+  /** `before`: the step's record. Its `late` is kept, because a replay may be quicker. */
   whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
     const { history, host } = this;
     const isLate = !history.isReacting && !host.isCalling;
@@ -279,7 +279,6 @@ export class Workflow implements Engine {
     return [...causesOf(error)].flatMap((cause) => this.#failed.get(cause) ?? []);
   }
 
-  /** Tells the running functions to stop. */
   abort(reason: AbortReason): void {
     for (const step of this.open) step.work.abort?.(reason);
   }

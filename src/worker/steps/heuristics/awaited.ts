@@ -17,10 +17,10 @@ interface Listener {
   readonly isGone: boolean;
 }
 
-/** Functions passed by races and the like that have been called. */
+/** The resolve functions of `Promise.race` and the like that have been called. */
 const called = new WeakSet<object>();
 const listenersOf = new WeakMap<object, Listeners>();
-/** Calls do not count as waiting now. */
+/** Set while the engine itself uses a promise, which does not count as waiting for it. */
 let isQuiet = false;
 
 /** The code that waits for a promise. */
@@ -61,7 +61,7 @@ export class Listeners implements Listener {
 /** Returns the same promise, now observed. Its rejection is never reported as unhandled. */
 export function observed<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
   promise.catch(() => {});
-  return notifying(promise, listeners);
+  return withObserver(promise, listeners);
 }
 
 /** A promise of the same result. Waiting for it does not count as waiting for `promise`. */
@@ -104,7 +104,7 @@ const OBSERVED: object = Object.create(Promise.prototype, {
   then: { value: noteThen },
 });
 
-function notifying<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
+function withObserver<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
   listenersOf.set(promise, listeners);
   return Object.setPrototypeOf(promise, OBSERVED);
 }
@@ -123,13 +123,15 @@ function noteAwait(this: object): PromiseConstructor {
 }
 
 function noteThen<T>(this: Promise<T>, take: Handler<T>, refuse: Handler<unknown>) {
-  const derived = quietly(() => Promise.prototype.then.call(this, noting(take), noting(refuse)));
+  const derived = quietly(() =>
+    Promise.prototype.then.call(this, trackingCalls(take), trackingCalls(refuse)),
+  );
   const own = new Listeners(() => {});
   const isOver = () => [take, refuse].some((handler) => handler && called.has(handler));
   const listeners = listenersOf.get(this);
   const listener = new CodeListener(() => isOver() || own.isGone);
   listeners?.add(listener, isBuiltIn(take) ? listeners.asking : undefined);
-  return notifying(derived, own);
+  return withObserver(derived, own);
 }
 
 function quietly<Out>(work: () => Out): Out {
@@ -143,7 +145,7 @@ function quietly<Out>(work: () => Out): Out {
 }
 
 /** The handler; if several promises may share it, its call is noted. */
-function noting<T>(handler: Handler<T>): Handler<T> {
+function trackingCalls<T>(handler: Handler<T>): Handler<T> {
   if (!handler || !isBuiltIn(handler)) return handler;
   return (value) => {
     called.add(handler);

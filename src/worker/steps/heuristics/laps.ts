@@ -1,7 +1,7 @@
 /**
- * Heuristic: finds a handler whose step names depend on the time or on chance. A deploy renames
- * many steps, but only once. Such a handler misses steps of the call before in call after call, and
- * starts others.
+ * Heuristic: detects step names that depend on the time or on chance. Each replay of such a handler
+ * skips the steps of the previous call and starts new ones (a "lap"). A deploy that renames steps
+ * does that only once, so several laps in a row fail the workflow.
  */
 import type { StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
@@ -24,15 +24,15 @@ export function countLap(flow: CountedWorkflow): StepMisusedError | undefined {
   if (begun.length === 0 || flow.hasCountedLap) return undefined;
   flow.hasCountedLap = true;
   const lost = losersIn(history);
-  const last = Math.max(0, ...[...history.records.values()].map(({ record }) => record.fence));
-  const wasted = [...history.records]
+  const lastFence = Math.max(0, ...[...history.records.values()].map(({ record }) => record.fence));
+  const skipped = [...history.records]
     .filter(([key]) => !steps.has(key) && !lost.has(key) && !isRaceKey(key))
-    .filter(([, { record }]) => record.fence === last)
+    .filter(([, { record }]) => record.fence === lastFence)
     .sort(([, one], [, other]) => one.created - other.created)
     .map(([key]) => key);
   const { laps: before = 0 } = journal.passed;
   // After the error, the count starts again for a retry.
-  const laps = wasted.length === 0 ? 0 : (before + 1) % LAPS_MAX;
+  const laps = skipped.length === 0 ? 0 : (before + 1) % LAPS_MAX;
   if (laps !== before) journal.passed = { ...journal.passed, laps };
-  return wasted.length > 0 && laps === 0 ? otherEachTime(wasted, begun) : undefined;
+  return skipped.length > 0 && laps === 0 ? otherEachTime(skipped, begun) : undefined;
 }

@@ -1,11 +1,11 @@
 /**
  * Heuristic: a replay waits for a branch that does I/O between two steps.
  *
- * In a replay all events are known at once, but such a branch requests its next step as late as
- * ever, and later events must not overtake it. So a step records how late it was requested, and
+ * In a replay all events are known at once, but such a branch requests its next step only after its
+ * I/O, and later events must not overtake it. So a step records how late it was requested, and
  * after which event. Later events are held back until the handler requests it again, at most for
- * about twice as long as that took the first time. If the time runs out, the code has changed, or
- * a failure now succeeds; that is recorded, so that no later replay waits again.
+ * about twice as long as that took the first time. If the time runs out, the code has changed, or a
+ * failure now succeeds; that is recorded, so that no later replay waits again.
  */
 
 import { compare, endOf } from "../../../task/steps/history-position.ts";

@@ -26,7 +26,6 @@ export class SignalAnswers {
     this.#engine = engine;
   }
 
-  /** Called when the handler receives a signal. */
   received(step: Step, signal: string): void {
     this.#received.push({ step, signal });
   }

@@ -1,3 +1,4 @@
+/** Builds the child tasks of `ctx.run` and `ctx.map`, and the errors that report their ends. */
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { enqueuePart } from "../../../broker/enqueue/enqueue.ts";
 import { idOf, specOf, withAdditions } from "../../../broker/enqueue/spec.ts";
@@ -51,9 +52,9 @@ export function childDraft(
   isChunk = false,
 ): EnqueueRequest {
   const { priority } = host.attempt.position;
-  const follows = limitsFollowInput(task.limit);
-  if (isChunk && (follows || hasBudget(task.limit))) {
-    const limit = follows ? "a limit that depends on its input" : "a budget";
+  const hasInputLimit = limitsFollowInput(task.limit);
+  if (isChunk && (hasInputLimit || hasBudget(task.limit))) {
+    const limit = hasInputLimit ? "a limit that depends on its input" : "a budget";
     throw new InvalidOptionsError(
       `Task ${task.name} has ${limit}, so it cannot be chunked. Remove the chunk option.`,
     );
@@ -65,25 +66,25 @@ export function childDraft(
         "chunk option, or its tags: a step has those of its workflow anyway.",
     );
   }
-  const single =
+  const needsOwnTask =
     (options.atMostOnce ?? task.atMostOnce) ? "atMostOnce" : task.onFailed && "onFailed";
-  if (isChunk && single) {
+  if (isChunk && needsOwnTask) {
     throw new InvalidOptionsError(
-      `Task ${task.name} has ${single}, so each input needs its own task. Remove the chunk ` +
+      `Task ${task.name} has ${needsOwnTask}, so each input needs its own task. Remove the chunk ` +
         "option.",
     );
   }
-  const none = {
+  const withoutInput = {
     input: undefined,
     wrap: undefined,
     agentOf: undefined,
-    ...(follows && { limit: undefined }),
+    ...(hasInputLimit && { limit: undefined }),
     ...(computesTags && { tags: undefined }),
   };
   warnOfStep(task, isChunk ? "chunk" : "run");
   const unclaimed = { unique: undefined, throttle: undefined, debounce: undefined };
-  const urgent = task.priority === undefined && { priority };
-  const own = withMembers(task, { ...unclaimed, ...none, ...urgent });
+  const inheritedPriority = task.priority === undefined && { priority };
+  const own = withMembers(task, { ...unclaimed, ...withoutInput, ...inheritedPriority });
   const made = requestOf(own, undefined, 0, withChanges(task, options));
   // Not a promise, because there is no schema.
   const draft = made as EnqueueRequest;

@@ -28,7 +28,7 @@ const SETTLE_MS_MAX = 60_000;
 const LASTING_MS = 1_000;
 /** Added to the pause after a lasting refusal, during which the task sleeps. */
 const REFUSED_PAUSE_MS = 3_000;
-/** This many lost connections of a step use no try. The step itself may be their cause. */
+/** This many lost connections do not count as tries. More do: the step may be their cause. */
 const CUT_OFFS_MAX = 5;
 
 type Work = (step: StepContext, tx?: unknown) => unknown;
@@ -62,9 +62,7 @@ export interface AtomicEffect {
 
 type End = { readonly value: unknown } | { readonly error: TaskFailure };
 
-/**
- * How long to wait before checking again whether a step has stopped, `waitedMs` after it was told.
- */
+/** The pause before checking again whether a step has stopped, `waitedMs` after its abort. */
 export function checkAgainMs(waitedMs: number): number {
   return Math.min(Math.max(50, Math.ceil(waitedMs / 2)), 10_000);
 }
@@ -83,13 +81,13 @@ export class FunctionWork implements StepWork {
   /** What its current try has been charged. */
   #costs: TryCosts | undefined;
   /** It was told to stop, maybe before its try had begun. */
-  #isCalledOff = false;
+  #isAborted = false;
   readonly #cost: number | undefined;
   readonly #isLarge: boolean;
   readonly #work: Work;
   readonly #tries: Tries;
   /** The async context in which the handler requested it, so that traces work. */
-  readonly #around: AsyncResource | undefined;
+  readonly #asyncContext: AsyncResource | undefined;
 
   constructor(
     step: Step,
@@ -112,7 +110,7 @@ export class FunctionWork implements StepWork {
     this.#tries.retry = retry && resolveStoredRetry(retry);
     this.#tries.timeout = timeout === undefined ? undefined : resolveTimeout(timeout);
     this.#cost = cost === undefined ? undefined : requireCost("cost", cost);
-    this.#around = new AsyncResource("etask.step");
+    this.#asyncContext = new AsyncResource("etask.step");
     this.step.state = this.#tries.resumed(stored?.record);
     if (this.#tries.failed && stored?.record.unsettled) this.#unsettled = stored.record.failure;
   }
@@ -126,16 +124,16 @@ export class FunctionWork implements StepWork {
       });
       return this.running;
     };
-    if (mayTry) this.#around?.runInAsyncScope(() => this.step.engine.loop.during(run));
+    if (mayTry) this.#asyncContext?.runInAsyncScope(() => this.step.engine.loop.during(run));
   }
 
   abort(reason: AbortReason): void {
-    this.#isCalledOff = true;
+    this.#isAborted = true;
     this.#tries.abort(reason);
   }
 
   stop(): void {
-    this.#isCalledOff = true;
+    this.#isAborted = true;
     this.#tries.stop();
   }
 
@@ -143,7 +141,7 @@ export class FunctionWork implements StepWork {
     const { host, journal, undos } = this.step.engine;
     const since = host.runtime.clock.now();
     this.#blocked = undefined;
-    this.#isCalledOff = false;
+    this.#isAborted = false;
     const cost = host.budgets && this.#cost;
     const mayBegin = cost === undefined ? this.#declareUndo() : this.#pay(cost);
     if (mayBegin && !(await mayBegin)) {
@@ -191,7 +189,7 @@ export class FunctionWork implements StepWork {
    */
   async #pay(cost: number): Promise<boolean> {
     const { host } = this.step.engine;
-    const isStopped = () => this.#isCalledOff || host.cancel || host.isStopping;
+    const isStopped = () => this.#isAborted || host.cancel || host.isStopping;
     const costs = await host.budgets?.charge(cost);
     if (!costs) return false;
     const declared = isStopped() ? undefined : this.#declareUndo();
@@ -199,7 +197,7 @@ export class FunctionWork implements StepWork {
       await costs.close();
       throw error;
     });
-    // A try that begins after the date of its charge would not count for a whole period.
+    // A charge is dated at `startBy`. A try that began later would not count for a whole period.
     const isLate = declared && host.runtime.clock.now() > (costs.startBy ?? Infinity);
     if (isStopped() || isLate) {
       await costs.close();

@@ -1,11 +1,11 @@
 /**
  * Refuses steps that would wait forever for a permit.
  *
- * If a task keeps a permit until it has ended, no step below it can get that permit, at any depth:
- * both would wait forever. So each step is told which permits the tasks above it hold, and it is
- * refused if it needs a limit of which they hold all permits. It is also refused if the remaining
- * permits are held by tasks that wait for these in turn, as branches with one permit each do. Two
- * steps that start at the same moment do not see each other; `why` reports that case.
+ * If a task keeps a permit until it has ended, none of its descendant steps can get that permit, so
+ * both would wait forever. So each step is told which permits its ancestors hold, and it is refused
+ * if it needs a limit of which they hold all permits. It is also refused if the remaining permits
+ * are held by tasks that wait for these in turn, as branches with one permit each do. Two steps
+ * that start at the same moment do not see each other; `why` reports that case.
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
@@ -52,7 +52,7 @@ export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRe
 export class PermitsAbove {
   readonly #deps: StepsDeps;
   readonly #budgets = new BudgetCheck();
-  readonly #known = new Map<string, Promise<string | undefined>>();
+  readonly #deadlocks = new Map<string, Promise<string | undefined>>();
 
   constructor(deps: StepsDeps) {
     this.#deps = deps;
@@ -70,9 +70,10 @@ export class PermitsAbove {
     for (const limit of limits) {
       if (limit.kind !== "unfinished") continue;
       const semaphore = semaphoreOf(limit);
-      const look = this.#known.get(semaphore) ?? this.#whyNever(limit, parent, parent.held);
-      this.#known.set(semaphore, look);
-      const why = await look;
+      const finding =
+        this.#deadlocks.get(semaphore) ?? this.#findDeadlock(limit, parent, parent.held);
+      this.#deadlocks.set(semaphore, finding);
+      const why = await finding;
       if (why === undefined) continue;
       throw new StepMisusedError(
         `Deadlock: the step ${name} needs the limit ${why}. Give steps a different limit from ` +
@@ -91,7 +92,7 @@ export class PermitsAbove {
     }
   }
 
-  async #whyNever(
+  async #findDeadlock(
     limit: LimitRecord,
     parent: ParentRecord,
     held: Readonly<Record<string, string>>,
@@ -104,12 +105,12 @@ export class PermitsAbove {
     cache.set(limit.name, await store.get(limitKey(limit.name)));
     const { count } = cache.numberOf(limit);
     const whose = limit.key === undefined ? "" : ` for the key ${keyText(limit.key)}`;
-    const lets = `${limit.name}, which allows ${count} unfinished at a time${whose}`;
+    const limitText = `${limit.name}, which allows ${count} unfinished at a time${whose}`;
     if (holders.length >= count) {
       const ids = new Set(holders.map((key) => held[key]));
-      return `${lets}. It is held by ${[...ids].join(", ")} until that workflow ends`;
+      return `${limitText}. It is held by ${[...ids].join(", ")} until that workflow ends`;
     }
-    const isShut = await new CircleSearch(store, runtime.clock.now()).shuts(limit, parent.id);
-    return isShut ? `${lets}. The tasks holding it are waiting for each other` : undefined;
+    const isCycle = await new CircleSearch(store, runtime.clock.now()).shuts(limit, parent.id);
+    return isCycle ? `${limitText}. The tasks holding it are waiting for each other` : undefined;
   }
 }

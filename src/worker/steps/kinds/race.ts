@@ -48,7 +48,6 @@ export class Races {
     this.#stepOf = stepOf;
   }
 
-  /** Called for each step that the handler requests. */
   saw(step: Step): void {
     const forget = () => {
       this.#recent = undefined;
@@ -141,9 +140,7 @@ class RaceWork implements StepWork {
     if (isFirstWarning) publish("etask:task:loser-continues", { id: attempt.id, name: spec.name });
   }
 
-  /**
-   * Closes the losers' scopes, and undoes their steps, before the code after the race continues.
-   */
+  /** Closes the losers' scopes and undoes their steps, before the code after the race runs. */
   delivering(): Promise<void> | undefined {
     this.#closeLosers();
     const steps = this.#losers.flatMap(({ scope }) => scope?.steps ?? []);

@@ -16,9 +16,8 @@ import type { StepsHost } from "../engine/host.ts";
 import { parentRecord } from "./held-above.ts";
 
 /**
- * Runs a failed task once more, after the workflow of which it is a step was retried. It gets the
- * input that the handler gives now, because the old one may be why it failed, and keeps to the
- * handler's `expiresAt`.
+ * Runs a failed child task again after a manual retry of its workflow. The child gets the input and
+ * `expiresAt` that the handler passes now, because the old input may be why it failed.
  *
  * @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task.
  */
@@ -33,19 +32,20 @@ export function redriveChild(
   const { store, runtime, giveUp } = host;
   // A canvas leaves the limits to the task that it starts.
   const own = kindOf(task.spec.name) === task.spec.name ? { limits, tagged, agent } : undefined;
-  // A loop continues in its round if the handler's input is the same. A failed undo comes first.
-  const continues = task.spec.origin === digestOf([input]) || isUndoing(task.state);
+  // A child keeps its input if that came from `again()` on the same input, or if it must undo.
+  const keepsInput = task.spec.origin === digestOf([input]) || isUndoing(task.state);
   const { retried } = host.spec;
-  const isPlanned = retried?.generation === host.attempt.state.generation && !isUndoing(task.state);
+  const followsRetryPlan =
+    retried?.generation === host.attempt.state.generation && !isUndoing(task.state);
   const edit = {
-    ...(isPlanned && choiceBelow(retried, stepKey)),
-    ...(!continues && { input: { value: input, absent, ...own } }),
+    ...(followsRetryPlan && choiceBelow(retried, stepKey)),
+    ...(!keepsInput && { input: { value: input, absent, ...own } }),
   };
-  const before = task.spec.parent;
-  const repeats = continues || digestOf([task.spec.input]) === digestOf([input]);
+  const oldParent = task.spec.parent;
+  const isSameWork = keepsInput || digestOf([task.spec.input]) === digestOf([input]);
   const parent = {
-    ...parentRecord(host, repeats ? before : undefined),
-    ...(before?.stops && { stops: 1 }),
+    ...parentRecord(host, isSameWork ? oldParent : undefined),
+    ...(oldParent?.stops && { stops: 1 }),
     ...(drafted?.large && { large: 1 }),
   };
   const asStep = { parent, ...(expiresAt && { expiresAt }), ...(askedAfter && { askedAfter }) };

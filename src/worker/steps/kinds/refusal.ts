@@ -1,4 +1,4 @@
-/** How a transactional step waits for a database that refuses it or is away. */
+/** Reports that the database of a `ctx.transaction` is unreachable or refuses it. */
 import { publish } from "../../../base/events/events.ts";
 import { causesOf } from "../../../base/values/causes.ts";
 import { FinalError, failureOf, failureSummary } from "../../../task/failure.ts";
@@ -7,7 +7,7 @@ import type { Step } from "../engine/step.ts";
 
 const LOG_EVERY_MS = 60_000;
 
-/** The last line in the log, by the lease of a worker and the type of task. */
+/** The last logged error, by worker (its lease) and type of task. */
 const logged = new WeakMap<object, Map<string, { message: string; at: number }>>();
 
 /** The step has committed, but its result is gone. Neither waiting nor a retry brings it back. */
@@ -28,8 +28,8 @@ export function reportRefusal(step: Step, refusal: unknown, tries: number): Fail
   return { tries, at, error, blocked: 1 };
 }
 
-/** The first error that gives a reason. That of Drizzle has only the statement and its values. */
+/** The first error among the causes that says why. Drizzle's has only the statement and values. */
 export function reasonIn(error: unknown): unknown {
-  const tells = (cause: object) => /^(?!Failed query)./s.test(Object(cause).message ?? "");
-  return [...causesOf(error)].find(tells) ?? error;
+  const hasReason = (cause: object) => /^(?!Failed query)./s.test(Object(cause).message ?? "");
+  return [...causesOf(error)].find(hasReason) ?? error;
 }

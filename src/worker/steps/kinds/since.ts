@@ -1,4 +1,8 @@
-/** `ctx.since` (rule 13). Its answer is recorded as a marker, so every replay gets the same. */
+/**
+ * `ctx.since` (rule 13): true unless older code has already run past this point. The answer is
+ * stored in a record, the marker, so every replay gets the same. A true marker that a replay does
+ * not ask for ("unasked") shows that the running code lacks this `ctx.since`.
+ */
 
 import { RACE_MARKER } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
@@ -42,8 +46,8 @@ export class SinceMarkers {
   readonly #answers = new Map<string, boolean>();
   /** The keys of the true markers that this call has recorded as false. */
   readonly #withdrawn = new Set<string>();
-  #true: Marker[] | undefined;
-  /** Those of them that have not been found to be in use. */
+  #trueMarkers: Marker[] | undefined;
+  /** The true markers on which no recorded work is known to depend. */
   #maybeUnused: Marker[] | undefined;
 
   constructor(flow: MarkedWorkflow) {
@@ -55,10 +59,10 @@ export class SinceMarkers {
     const flow = this.#flow;
     const own = MARKER + keyOfStep(name, "function");
     const key = flow.prefix + currentKey(flow.host.spec, own);
-    const known = this.#answers.get(key) ?? flow.history.records.get(key)?.record.result;
-    const result = known === undefined ? this.#isNewHere(own) : known === true;
+    const recorded = this.#answers.get(key) ?? flow.history.records.get(key)?.record.result;
+    const result = recorded === undefined ? this.#isNewHere(own) : recorded === true;
     this.#answers.set(key, result);
-    const needsRecord = known === undefined || this.#withdrawn.delete(key);
+    const needsRecord = recorded === undefined || this.#withdrawn.delete(key);
     if (needsRecord && !flow.isClosed) {
       const named = own !== MARKER + name && { name };
       flow.journal.note(key, { ...attachedFacts(flow.whereNow()), ...named, result });
@@ -128,16 +132,16 @@ export class SinceMarkers {
   }
 
   get #unasked(): Marker[] {
-    this.#true ??= [...this.#flow.history.records].filter(([key, stored]) => {
+    this.#trueMarkers ??= [...this.#flow.history.records].filter(([key, stored]) => {
       const { result, source } = stored.record;
       if (result !== true || source || !ownKey(key).startsWith(MARKER)) return false;
-      return !this.#isOurs(key, stored);
+      return !this.#isInternal(key, stored);
     });
-    return this.#true.filter((marker) => this.#isUnasked(marker));
+    return this.#trueMarkers.filter((marker) => this.#isUnasked(marker));
   }
 
-  /** Whether `runAgent` has asked for this marker. */
-  #isOurs(key: string, stored: StoredStep): boolean {
+  /** Whether this marker is etask's own, from `runAgent`. */
+  #isInternal(key: string, stored: StoredStep): boolean {
     const { host, history } = this.#flow;
     const start = turnStartOf(nameOf(key, stored));
     if (start === undefined) return false;

@@ -64,13 +64,13 @@ export class TaskWork implements StepWork {
   readonly #id: string;
   readonly #task: RegisteredTask;
   /** The readers of the workflow get its streams. */
-  readonly #isShown: boolean;
+  readonly #hasShownStreams: boolean;
   readonly #inputBytesMax: BytesMax;
   readonly #source: StepSource | undefined;
   /** The request without its input, as of the call. */
   readonly #draft: (() => EnqueueRequest) | undefined;
   /** The async context in which the handler requested it, so that traces work. */
-  readonly #around: AsyncResource | undefined;
+  readonly #asyncContext: AsyncResource | undefined;
   #given: (() => ReturnType<typeof takeInput>) | undefined;
   #input: TakenInput | undefined;
   /** The request with the headers from middleware. */
@@ -93,21 +93,21 @@ export class TaskWork implements StepWork {
     const { journal, host } = engine;
     this.#id = childId(host.attempt.id, key);
     this.#task = task;
-    this.#isShown = streams;
+    this.#hasShownStreams = streams;
     this.#inputBytesMax = largeResult ? enlarged(host.resultBytesMax) : host.resultBytesMax;
     if (!streams) host.streams?.hides(key);
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
     if (!stored || journal.retry) {
       this.#draft = madeNow(() => childDraft(task, host, { ...options, largeResult }));
-      this.#around = new AsyncResource("etask.step");
+      this.#asyncContext = new AsyncResource("etask.step");
       if (!source) this.#given = madeNow(() => takeInput(task, input, this.#inputBytesMax));
     }
     const { error } = stored?.record ?? {};
     const generation = generationOf(stored?.record);
     if (!stored || (error && journal.retry?.forgets(key, generation))) this.#awaitInput();
     else if (error) step.end(stored);
-    else this.#saw(journal.tasks.get(key) as TaskRead);
+    else this.#applyRead(journal.tasks.get(key) as TaskRead);
   }
 
   /** Whether its start runs a failed task again. */
@@ -132,7 +132,7 @@ export class TaskWork implements StepWork {
   }
 
   async read(): Promise<void> {
-    this.#saw(await this.step.engine.journal.readTask(this.step.key));
+    this.#applyRead(await this.step.engine.journal.readTask(this.step.key));
   }
 
   stop(): void {
@@ -146,7 +146,8 @@ export class TaskWork implements StepWork {
    */
   async prepare(): Promise<StepStart | undefined> {
     const { journal } = this.step.engine;
-    const prepare = () => this.#around?.runInAsyncScope(() => this.#prepare()) as Promise<void>;
+    const prepare = () =>
+      this.#asyncContext?.runInAsyncScope(() => this.#prepare()) as Promise<void>;
     try {
       if (!this.#start) await journal.withRetry(prepare);
     } catch (error) {
@@ -161,7 +162,7 @@ export class TaskWork implements StepWork {
     return this.step.state.is === "ready" ? this.#start : undefined;
   }
 
-  /** Takes the answer to its start. */
+  /** Handles the result of the commit that creates its task. */
   async started({ is, revision }: Started): Promise<void> {
     const { journal, host } = this.step.engine;
     if (is === "taken" || is === "no room") journal.tasks.delete(this.step.key);
@@ -169,7 +170,7 @@ export class TaskWork implements StepWork {
     if (is === "no room") this.step.state = noSpace(host);
     else {
       journal.stored(this.#start?.marker as Draft, revision);
-      this.#saw({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
+      this.#applyRead({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
     }
   }
 
@@ -190,7 +191,7 @@ export class TaskWork implements StepWork {
     return this.step.engine.journal.tasks.get(this.step.key)?.revision ?? 0;
   }
 
-  #saw(read: TaskRead): void {
+  #applyRead(read: TaskRead): void {
     const { journal } = this.step.engine;
     const { seenAt, seenTime, failed, first } = read;
     journal.tasks.set(this.step.key, read);
@@ -201,7 +202,7 @@ export class TaskWork implements StepWork {
       first && !isForgotten(first) ? { state: first.state, revision: first.stateRevision } : read;
     this.#failed = reruns ? failed : undefined;
     this.hasStarted = !reruns;
-    if (!reruns) this.#show();
+    if (!reruns) this.#showStreams();
     if (reruns) this.#awaitInput();
     else if (!state || !isFinal(state.state)) this.step.state = { is: "open", seenAt, seenTime };
     else {
@@ -216,9 +217,9 @@ export class TaskWork implements StepWork {
     }
   }
 
-  #show(): void {
+  #showStreams(): void {
     const { engine, key, name } = this.step;
-    if (this.#isShown && !engine.isClosed) engine.host.shows?.(key, name, engine.prefix);
+    if (this.#hasShownStreams && !engine.isClosed) engine.host.shows?.(key, name, engine.prefix);
   }
 
   /** Waits for the steps whose results are its input, unless these have been delivered. */
@@ -248,12 +249,12 @@ export class TaskWork implements StepWork {
     if (declared) await declared;
     if (this.#failed) {
       // An earlier run may have shown it, and that must be taken back before it writes again.
-      if (!this.#isShown) await host.streams?.flush();
+      if (!this.#hasShownStreams) await host.streams?.flush();
       const draft = this.#draft?.() as EnqueueRequest;
       const { askedAfter } = this.step.facts;
       if (!input) return;
       await redriveChild(host, this.step.key, this.#failed, input, draft, askedAfter);
-      return this.#saw(NOT_READ);
+      return this.#applyRead(NOT_READ);
     }
     const { input: schema, wrap, limit } = this.#task;
     if (!input && tagsFollowInput(this.#task.tags)) return;
@@ -270,7 +271,7 @@ export class TaskWork implements StepWork {
     const taken = { ...this.step.facts, done: 1, error: idTaken(this.#id), generation };
     const task = newTask(host, childRequest(this.#request, this.#id, input), [marker.write]);
     this.#start = { ...task, marker, taken: journal.draft(this.step.key, taken).write };
-    this.#show();
+    this.#showStreams();
   }
 
   async #fail(error: TaskFailure): Promise<void> {
@@ -288,8 +289,8 @@ export class TaskWork implements StepWork {
     const { host } = this.step.engine;
     const { steps, ...joined } = this.#source as StepSource;
     if (!waits.isSleep || !this.#request || steps.length > JOIN_MAX) return false;
-    // Only the handler can show it.
-    if (this.#isShown) return false;
+    // Only the handler can show its streams.
+    if (this.#hasShownStreams) return false;
     const isUnderWay = (task: TaskWork) =>
       task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
     if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;

@@ -54,12 +54,10 @@ class Try implements RunningTry {
     return this.#abort.signal;
   }
 
-  /** Why it was told to stop. */
   get aborted(): AbortReason | undefined {
     return this.#abort.reason;
   }
 
-  /** Calls `work` in the context of this try. */
   run<Out>(scope: Scope, work: (call: RunningTry) => Out): Out {
     return runIn({ scope, call: this }, () => {
       this.#context = new AsyncResource("etask.try");
@@ -82,7 +80,7 @@ class Try implements RunningTry {
 export class Tries {
   /** How often it has failed. */
   count = 0;
-  /** Replace those of the task. */
+  /** The step's own options, which replace those of the task. */
   retry: RetryRecord | undefined;
   timeout: TimeoutRecord | undefined;
   /** Whether its last try has failed, and in which call of the handler. */
@@ -103,7 +101,7 @@ export class Tries {
     this.#try?.abort(reason);
   }
 
-  /** The same, and stops waiting for it after a grace. */
+  /** Aborts the running try, and stops waiting for it after a grace period. */
   stop(): void {
     const call = this.#try;
     const cutOff = () => {

@@ -1,6 +1,7 @@
 /**
- * Which workflows end even if the replay for their undos fails. All others pause until their code
- * is fixed. An edit or a deletion takes away what a turn's handler loads, so no fix would come.
+ * Lets the workflow of a chat turn end even if the replay for its undos fails. Other workflows
+ * pause until their code is fixed. But a turn's replay may fail because a message that its handler
+ * loads was edited or deleted, and no deploy would fix that.
  */
 
 import { currentKey } from "../../../task/steps/forgotten-steps.ts";

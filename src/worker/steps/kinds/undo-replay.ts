@@ -1,6 +1,7 @@
 /**
- * The replay before the undos of a workflow (rule 11). Undos are closures, so the handler must get
- * all events that it had received, and the results that have arrived since.
+ * The replay before the undos of a workflow (rule 11). Undos are closures that the handler
+ * registers, so it must get all events that it had received, and the results that have arrived
+ * since.
  */
 
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
@@ -12,7 +13,7 @@ import type { StepEvent } from "../engine/step-state.ts";
 
 /** Decides how far that replay goes. */
 export class UndoReplay {
-  /** The keys of the steps that need an undo which the handler has yet to give. */
+  /** The keys of the steps that need an undo which the handler has yet to register. */
   readonly #missing: ReadonlySet<string>;
   /** The handler has returned or thrown. Its other branches may still receive results. */
   hasSettled = false;
@@ -29,7 +30,7 @@ export class UndoReplay {
       .reduce(latest, START);
   }
 
-  /** Whether to wait for the handler's own code. It may be what has hung the workflow. */
+  /** Whether to wait for the handler's code. Only if needed, because that code may hang. */
   get needsHandler(): boolean {
     return this.#missing.size > 0 && !this.hasSettled;
   }

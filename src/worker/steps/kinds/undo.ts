@@ -52,8 +52,8 @@ interface UndoWorkflow extends Engine {
 /** The undos of one call of a handler. */
 export class Undos implements StepUndos {
   /**
-   * `"replay"`: the workflow is being undone, and the handler is replayed so that it gives the
-   * undos. `"undo"`: it has done so, and is abandoned.
+   * `"replay"`: the workflow is being undone, and the handler is replayed to register the undos.
+   * `"undo"`: it has done so, and is abandoned.
    */
   phase: "replay" | "undo" | undefined;
   /** Set in the phase `"replay"`, unless no step needs its undo. */
@@ -62,10 +62,10 @@ export class Undos implements StepUndos {
   isEnding = false;
   readonly #flow: UndoWorkflow;
   /** By the keys of their steps, in the order in which these were requested. */
-  readonly #given = new Map<string, { readonly step: Step; readonly undo: Undo }>();
+  readonly #registered = new Map<string, { readonly step: Step; readonly undo: Undo }>();
   readonly #requested = new Map<string, Step>();
   readonly #ofLosers: Promise<unknown>[] = [];
-  /** The keys of steps whose undos the replay has yet to give. */
+  /** The keys of steps whose undos the replay has yet to register. */
   readonly #missing = new Set<string>();
   readonly #replayed = createDeferred<void>();
   /** A step without a record at which the replay has stopped. */
@@ -85,12 +85,12 @@ export class Undos implements StepUndos {
     if (!this.areGiven) this.replay = new UndoReplay(flow, this.#missing);
   }
 
-  /** Whether the handler has given all undos that are needed. */
+  /** Whether the handler has registered all undos that are needed. */
   get areGiven(): boolean {
     return this.#missing.size === 0;
   }
 
-  /** Whether this step needs an undo that the handler has yet to give. */
+  /** Whether this step needs an undo that the handler has yet to register. */
   awaits(key: string): boolean {
     return this.#missing.has(key);
   }
@@ -107,7 +107,7 @@ export class Undos implements StepUndos {
   add(step: Step, undo: Undo): void {
     step.hasUndo = true;
     for (const key of step.keys) {
-      this.#given.set(key, { step, undo });
+      this.#registered.set(key, { step, undo });
       this.#missing.delete(key);
     }
   }
@@ -116,7 +116,7 @@ export class Undos implements StepUndos {
   begins({ key, name, facts, hasUndo }: Step): Promise<unknown> | undefined {
     const { host, journal } = this.#flow;
     const stored = hasUndo ? this.#recordOf(key) : undefined;
-    const unsure = this.#given.get(key)?.undo.ifUnsure ? 1 : undefined;
+    const unsure = this.#registered.get(key)?.undo.ifUnsure ? 1 : undefined;
     // A finished undo had nothing to do, and its step runs again after a manual retry.
     if (!hasUndo || (stored && !stored.record.done && stored.record.unsure === unsure))
       return undefined;
@@ -132,8 +132,12 @@ export class Undos implements StepUndos {
    */
   ofLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined {
     const lost = new Set(steps.flatMap(({ keys }) => keys));
-    const given = [...this.#given.keys()].filter((key) => lost.has(key) && this.#recordOf(key));
-    const failed = recorded.filter((key) => this.#recordOf(key)?.record.error && this.#stays(key));
+    const given = [...this.#registered.keys()].filter(
+      (key) => lost.has(key) && this.#recordOf(key),
+    );
+    const failed = recorded.filter(
+      (key) => this.#recordOf(key)?.record.error && this.#keepsFailure(key),
+    );
     const keys = [...new Set([...given, ...failed])];
     if (keys.length === 0) return undefined;
     const undone = this.#inReverse(keys);
@@ -149,7 +153,7 @@ export class Undos implements StepUndos {
   /** Stops the functions that have an undo. Awaits their records, and those of running undos. */
   stop(): Promise<unknown> {
     this.isEnding = true;
-    const steps = [...this.#given.values()].map(({ step }) => step);
+    const steps = [...this.#registered.values()].map(({ step }) => step);
     const stopping = [...steps, ...this.#requested.values()].map(({ work }) => {
       if (!(work instanceof FunctionWork)) return undefined;
       work.stop();
@@ -181,7 +185,7 @@ export class Undos implements StepUndos {
     if (this.replay) await this.finishReplay();
     this.endReplay();
     const open = this.#unfinished();
-    const known = [...this.#given.keys()].filter((key) => open.includes(key));
+    const known = [...this.#registered.keys()].filter((key) => open.includes(key));
     return this.#inReverse([...new Set([...known, ...open])]);
   }
 
@@ -190,7 +194,7 @@ export class Undos implements StepUndos {
   }
 
   /** Whether the last retry has kept the failure of a step's undo. */
-  #stays(key: string): boolean {
+  #keepsFailure(key: string): boolean {
     const { host, journal } = this.#flow;
     return keptIn(host.spec, journal.generation)?.includes(attachedKey(key, "undo")) === true;
   }
@@ -226,7 +230,7 @@ export class Undos implements StepUndos {
     const seed = {
       name: `undo of ${name}`,
       key: attachedKey(key, "undo"),
-      stored: runsAgain && !this.#stays(key) ? undefined : last,
+      stored: runsAgain && !this.#keepsFailure(key) ? undefined : last,
       facts: { ...attachedFacts(last.record), name, ...(unsure && { unsure }) },
     };
     const since = host.runtime.clock.now();
@@ -235,7 +239,7 @@ export class Undos implements StepUndos {
       if (!end) return snooze(checkAgainMs(host.runtime.clock.now() - since), "its step to stop");
       return typeof end === "string" ? end : this.#call(key, end, context);
     };
-    const policy = this.#given.get(key)?.undo ?? {};
+    const policy = this.#registered.get(key)?.undo ?? {};
     const step = this.#flow.requestInternal(seed, (own) => new FunctionWork(own, run, policy));
     // It is awaited even if the running code has inherited the scope of a loser.
     step.listeners.add({ isGone: false });
@@ -254,7 +258,7 @@ export class Undos implements StepUndos {
 
   async #call(key: string, end: Undoable, context: StepContext): Promise<unknown> {
     const { spec } = this.#flow.host;
-    const given = this.#given.get(key);
+    const given = this.#registered.get(key);
     const hasResult = "value" in end;
     if (!given || !(hasResult || given.undo.ifUnsure)) {
       const name = this.#recordOf(key)?.record.name ?? key;
@@ -299,7 +303,7 @@ export class Undos implements StepUndos {
   /** How a step has ended; `undefined` if it is still running. */
   async #endOf(key: string): Promise<Undoable | UndoResult | undefined> {
     const { host, journal } = this.#flow;
-    const { work } = this.#given.get(key)?.step ?? {};
+    const { work } = this.#registered.get(key)?.step ?? {};
     const record = journal.get(key)?.record;
     const isUnsure = this.#recordOf(key)?.record.unsure === 1;
     if (record?.done && !record.error) return { value: record.result };

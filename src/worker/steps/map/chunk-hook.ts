@@ -1,6 +1,6 @@
 /**
- * A chunk runs no `onFailed`, so a task that has one cannot be chunked. `childDraft` refuses a
- * definition with the hook. A declaration does not show it, so it is refused here.
+ * A chunk runs no `onFailed` hook, so a task that has one cannot be chunked. `childDraft` checks
+ * the task's definition. This file covers tasks whose definition the workflow does not have.
  */
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";

@@ -10,7 +10,7 @@
  * Results that exceed the payload limit together are stored one by one (`chunk-items.ts`), and the
  * record only says which inputs have one.
  *
- * If an input's error pauses the limit of the task, the others wait for its end, too.
+ * If an input's error pauses the limit of the task, the others wait for the end of that pause, too.
  *
  * Once the attempt is to stop, no further input starts. If it has reached its time limit, the
  * remaining inputs run in another attempt, and the one that was cut off does not count against the
@@ -44,10 +44,10 @@ const RECORD_BYTES_MAX = 1_100_000;
 const INPUT_BYTES = 64;
 
 /** What is known of one input; `null` if it has no result. */
-type Known = ChunkItem | (typeof STORED)[keyof typeof STORED] | null;
+type InputResult = ChunkItem | (typeof STORED)[keyof typeof STORED] | null;
 
 /** An input that has started and has no result yet. */
-interface Later {
+interface PendingInput {
   /** How often it has failed. */
   readonly tries: number;
   /** When it runs next. */
@@ -56,15 +56,13 @@ interface Later {
   readonly calls?: number;
 }
 
-interface Done {
+interface ChunkRecord {
   /** By index of the input. */
-  readonly items: readonly Known[];
-  /**
-   * Failures of the first input without a result, for versions that know only these; compat(data).
-   */
+  readonly items: readonly InputResult[];
+  /** Failures of the first input without a result; compat(data): older versions read only this. */
   readonly tries: number;
   /** By index of the input. */
-  readonly later?: Readonly<Record<string, Later>>;
+  readonly later?: Readonly<Record<string, PendingInput>>;
 }
 
 /** Outcome of an attempt that leaves some inputs to the next one. */
@@ -78,11 +76,11 @@ export async function runChunk(
   steps: Steps,
   inputs: readonly unknown[],
   run: (input: unknown, prefix: string) => unknown,
-): Promise<readonly Known[]> {
+): Promise<readonly InputResult[]> {
   const { journal, runtime } = steps;
   const { signal } = steps.run;
   await journal.load();
-  const memory = new ChunkMemory(steps, inputs.length, journal.get(chunkKey(steps.spec)));
+  const progress = new ChunkProgress(steps, inputs.length, journal.get(chunkKey(steps.spec)));
   let savedAt = runtime.clock.monotonic();
   let pause: Pause | undefined;
   let begun = 0;
@@ -90,61 +88,65 @@ export async function runChunk(
   const cut = (outcome: Outcome) => {
     if (!isTimeLimit(outcome)) return outcome;
     // The handler ignores its signal, and its result will be lost.
-    if (begun === 1 && memory.isDue(current)) {
-      const verdict = steps.options.verdict(signal.reason, memory.triesOf(current) + 1, undefined);
-      memory.note(current, endFor(verdict, signal.reason));
+    if (begun === 1 && progress.isDue(current)) {
+      const verdict = steps.options.verdict(
+        signal.reason,
+        progress.triesOf(current) + 1,
+        undefined,
+      );
+      progress.note(current, endFor(verdict, signal.reason));
     }
-    return begun === 0 ? outcome : memory.pause(cutOff(steps));
+    return begun === 0 ? outcome : progress.pause(cutOff(steps));
   };
   const leave = (outcome: Outcome) => {
-    steps.chunk = { writes: () => memory.writes(), cut: (own) => own };
+    steps.chunk = { writes: () => progress.writes(), cut: (own) => own };
     steps.leave(outcome);
     return new Promise<never>(() => {});
   };
-  steps.chunk = { writes: () => memory.writes(), cut };
+  steps.chunk = { writes: () => progress.writes(), cut };
   for (const [index, input] of inputs.entries()) {
     if (signal.aborted) break;
-    if (!memory.isDue(index)) continue;
+    if (!progress.isDue(index)) continue;
     if (steps.cancel) return leave(CANCELLED);
     begun += 1;
     current = index;
     // The handler may have steps itself, with the same names for each input.
-    const got = await endOf(steps, () => run(input, `${index}.`));
+    const got = await runInput(steps, () => run(input, `${index}.`));
     if (steps.streams) await steps.streams.end("instead" in got ? "failed" : "succeeded");
     const scope = steps.endCall();
     const isPaused = "instead" in got && (await steps.policy.pausesLimit(got.instead));
-    const end = "instead" in got ? await judged(steps, got.instead, memory.triesOf(index)) : got;
+    const end = "instead" in got ? await judged(steps, got.instead, progress.triesOf(index)) : got;
     if (!end) return leave({ kind: "released" });
     // Interrupted without having had the whole time: it runs again as if it had not started.
     if (signal.aborted && begun > 1 && !Array.isArray(end)) break;
-    if ("kind" in end) pause = firstOf(pause, end);
+    if ("kind" in end) pause = moreInformative(pause, end);
     else if ("instead" in got) scope?.failedBy(got.instead);
-    memory.note(index, end);
+    progress.note(index, end);
     const left = "kind" in end ? [] : runningIn(scope);
-    const isFull = memory.isFull;
-    if (isFull) await memory.storeItems();
+    const isFull = progress.isFull;
+    if (isFull) await progress.storeItems();
     if (isFull || left.length > 0 || runtime.clock.monotonic() >= savedAt + PERIOD_MS) {
-      await memory.save();
+      await progress.save();
       savedAt = runtime.clock.monotonic();
     }
     // Rule 6: the input's result has closed its scope.
     if (scope && left.length > 0) await cancelTasks(scope, left);
     if (isPaused) break;
   }
-  if (!memory.isWhole) {
+  if (!progress.isWhole) {
     // An attempt that starts no input counts against the task, or this could go on forever.
     if (signal.aborted && begun === 0) throw signal.reason;
-    return leave(memory.pause(signal.aborted ? cutOff(steps) : pause));
+    return leave(progress.pause(signal.aborted ? cutOff(steps) : pause));
   }
-  const isStored = memory.isFull || memory.items.some((item) => typeof item === "number");
-  if (isStored) await memory.storeItems();
+  const isStored = progress.isFull || progress.items.some((item) => typeof item === "number");
+  if (isStored) await progress.storeItems();
   steps.chunk = undefined;
-  if (memory.items.some(hasFailed)) await memory.save();
-  return isStored ? STORED_SEPARATELY : memory.items;
+  if (progress.items.some(hasFailed)) await progress.save();
+  return isStored ? STORED_SEPARATELY : progress.items;
 }
 
 /** The result of one input, or what the handler threw or returned in its place. */
-async function endOf(
+async function runInput(
   steps: Steps,
   run: () => unknown,
 ): Promise<ChunkItem | { readonly instead: unknown }> {
@@ -203,25 +205,25 @@ function cutOff({ run: { signal }, options }: Steps): Pause {
 }
 
 /** The more informative pause: a wait for an agent, then a failure, then any other. */
-function firstOf(one: Pause | undefined, other: Pause): Pause {
+function moreInformative(one: Pause | undefined, other: Pause): Pause {
   const rank = (pause: Pause) => (pause.kind === "retry" ? 1 : pause.calls ? 2 : 0);
   return one && rank(one) >= rank(other) ? one : other;
 }
 
 /** Results and failures of the inputs of a chunk. */
-class ChunkMemory {
-  readonly items: Known[];
+class ChunkProgress {
+  readonly items: InputResult[];
   /** Size as JSON of the items that are not stored separately, each with its comma. */
   #bytes = 0;
-  readonly #later = new Map<number, Later>();
+  readonly #later = new Map<number, PendingInput>();
   readonly #steps: Steps;
   /** The outcome of the attempt has the record. */
   #isWritten = false;
 
-  constructor(steps: Steps, count: number, storedSteps: StoredStep | undefined) {
+  constructor(steps: Steps, count: number, stored: StoredStep | undefined) {
     this.#steps = steps;
-    const { record } = storedSteps ?? {};
-    const before = record?.result as Done | undefined;
+    const { record } = stored ?? {};
+    const before = record?.result as ChunkRecord | undefined;
     const isOld = record?.generation !== steps.journal.generation;
     this.items = Array.from({ length: count }, (_, index) => {
       const item = before?.items[index] ?? null;
@@ -237,7 +239,6 @@ class ChunkMemory {
     }
   }
 
-  /** Whether each input has a result. */
   get isWhole(): boolean {
     return this.#next < 0;
   }
@@ -259,13 +260,11 @@ class ChunkMemory {
     });
   }
 
-  /** Records the progress. */
   async save(): Promise<void> {
     if (this.#steps.isClosed) throw new AttemptStaleError("The attempt at this chunk is over.");
     await this.#steps.journal.write(chunkKey(this.#steps.spec), this.#facts());
   }
 
-  /** Whether an input should run now. */
   isDue(index: number): boolean {
     const { until = 0, calls } = this.#later.get(index) ?? {};
     return !this.items[index] && (calls === 1 || until <= this.#now);
@@ -299,11 +298,10 @@ class ChunkMemory {
     return { ...pause, delayMs, step };
   }
 
-  /** The record of the progress. */
   #facts(): StepFacts {
     const tries = this.triesOf(this.#next);
     const later = this.#later.size > 0 && { later: Object.fromEntries(this.#later) };
-    const result: Done = { items: [...this.items], tries, ...later };
+    const result: ChunkRecord = { items: [...this.items], tries, ...later };
     return { kind: "function", generation: this.#steps.journal.generation, result };
   }
 
@@ -326,11 +324,11 @@ class ChunkMemory {
   }
 }
 
-function hasFailed(item: Known): boolean {
+function hasFailed(item: InputResult): boolean {
   if (item === null) return false;
   return typeof item === "number" ? item === STORED.failed : failureIn(item) !== undefined;
 }
 
-function bytesOf(item: Known): number {
+function bytesOf(item: InputResult): number {
   return item === null || typeof item === "number" ? 0 : encodeJson(item).byteLength + 1;
 }

@@ -30,10 +30,7 @@ export function indexInStep({ id }: Pick<StoredTask, "id">): number {
   return Number(id.slice(id.lastIndexOf(".") + 1));
 }
 
-/**
- * Reads a map's tasks with indexes in [`from`, `to`), in order.
- * Retries while the store is unavailable.
- */
+/** Reads a map's tasks with indexes in [`from`, `to`), in order, with retries. */
 export async function* readMany(
   { store, runtime, giveUp, attempt }: StepsHost,
   name: string,

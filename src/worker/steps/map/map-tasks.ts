@@ -52,7 +52,7 @@ export class MapTasks {
   failed: number;
   /** The end of the last task. */
   last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
-  /** What need not run again, also within a chunk, has the inputs that the handler gives now. */
+  /** Whether the handler still passes the same inputs for all that need not run again. */
   isSame = true;
   /** Tasks that failed before a manual retry and have not been started again, in order. */
   readonly again: StoredTask[] = [];
@@ -74,7 +74,7 @@ export class MapTasks {
     this.failed = tally?.failed ?? 0;
   }
 
-  /** The first failure, except that a routine one does not hide another. */
+  /** The first failure, except that one with `noAlert` does not hide another. */
   get failure(): MapFailure | undefined {
     return (this.#first?.error.noAlert && this.#firstAlerting) || this.#first;
   }
@@ -83,7 +83,7 @@ export class MapTasks {
     return this.#known - this.#open.size - this.again.length;
   }
 
-  /** What spares a replay from reading the ended tasks again. */
+  /** The counts to record, so that a replay need not read the ended tasks again. */
   get tally(): MapTally | undefined {
     if (this.ended === 0 || this.again.length > 0) return undefined;
     if (this.#open.size > LISTED_MAX) return undefined;
@@ -95,7 +95,7 @@ export class MapTasks {
     for (; this.#known < begun; this.#known += 1) this.#open.add(this.#known);
     const open: OpenTask[] = [];
     let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
-    for (const [from, to] of runsOf([...this.#open].sort((one, other) => one - other))) {
+    for (const [from, to] of rangesOf([...this.#open].sort((one, other) => one - other))) {
       for await (const current of readMany(this.#engine.host, this.#key, from, to)) {
         const task = (!this.#runsAgain(current) && atFirstEnd(current)) || current;
         if (!this.#open.has(indexInStep(task))) continue;
@@ -174,12 +174,12 @@ export class MapTasks {
 }
 
 /** Groups ascending indexes into ranges; the end of each is exclusive. */
-function runsOf(indexes: Iterable<number>): [from: number, to: number][] {
-  const runs: [number, number][] = [];
+function rangesOf(indexes: Iterable<number>): [from: number, to: number][] {
+  const ranges: [number, number][] = [];
   for (const index of indexes) {
-    const last = runs.at(-1);
+    const last = ranges.at(-1);
     if (last && index - last[1] <= GAP_MAX) last[1] = index + 1;
-    else runs.push([index, index + 1]);
+    else ranges.push([index, index + 1]);
   }
-  return runs;
+  return ranges;
 }

@@ -81,7 +81,7 @@ export class MapWork implements StepWork {
   /** Its record, if it has ended with an error. */
   #failedRecord: StepRecord | undefined;
   /** The async context in which the handler requested it, so that traces work. */
-  readonly #around = new AsyncResource("etask.step");
+  readonly #asyncContext = new AsyncResource("etask.step");
 
   constructor(
     step: Step,
@@ -157,7 +157,7 @@ export class MapWork implements StepWork {
     const mayStart = this.#tries.failed !== "in this call" && this.#tries.claim();
     this.step.state = { is: mayStart ? "working" : "deferred" };
     if (mayStart)
-      this.#around.runInAsyncScope(() => this.step.engine.loop.during(() => this.#work()));
+      this.#asyncContext.runInAsyncScope(() => this.step.engine.loop.during(() => this.#work()));
   }
 
   abort(reason: AbortReason): void {
@@ -188,7 +188,7 @@ export class MapWork implements StepWork {
 
   async record(_cause: unknown, position: Position): Promise<void> {
     const { inputs, failed, failure, last } = this.#tasks;
-    const unfinished = this.#areLeft ? lostItsRace(this.step.name) : undefined;
+    const unfinished = this.#hasTasksLeft ? lostItsRace(this.step.name) : undefined;
     const error = this.#isFailing ? failure?.error : unfinished;
     const end = { inputs, failed, time: last.time, position };
     const failedAt = this.#isFailing && failure?.input && { failedInput: failure.input };
@@ -217,16 +217,16 @@ export class MapWork implements StepWork {
     return !this.#collects && this.#tasks.failure !== undefined;
   }
 
-  get #areLeft(): boolean {
+  get #hasTasksLeft(): boolean {
     return this.#begun < (this.#total ?? 0) || this.#tasks.again.length > 0;
   }
 
   /** Whether further tasks will start. */
   get #hasMore(): boolean {
-    return this.#areLeft && !this.#isFailing && !this.#isStopped;
+    return this.#hasTasksLeft && !this.#isFailing && !this.#isStopped;
   }
 
-  /** More tasks are open than a sleep can name, so their ends wake it as failures do. */
+  /** More tasks are open than a sleep can list, so their ends write the bell key to wake it. */
   get #usesBell(): boolean {
     return this.#hasMore && this.#openMax > TASKS_MAX && this.#openMax < (this.#total ?? 0);
   }
@@ -333,7 +333,7 @@ export class MapWork implements StepWork {
     return !isFull;
   }
 
-  /** Marks a task whose permits are held after a failure, until the map has stopped. */
+  /** Makes a failed task keep its permits until the map has stopped. */
   #stopping(request: EnqueueRequest): EnqueueRequest {
     const { limits = [] } = request.options.settings;
     const held = limits.filter(hasHolders);

@@ -4,14 +4,14 @@
  * A transaction uses the application's connections, and may reach a promoted replica before any
  * call of the store does. So each one reports its *location*: the start of its server, and its
  * database. At a new location, it is rolled back before its function is called, and repeated once
- * the store has been asked (`store/epochs.ts`).
+ * the store has checked for lost writes (`store/epochs.ts`).
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { StepsHost } from "../engine/host.ts";
 
 const LOCATIONS_MAX = 1_000;
 
-/** By the end of an epoch: the locations that were seen in it before a proof. */
+/** The checked locations of each epoch (a time without lost writes), by its end signal. */
 const proven = new WeakMap<AbortSignal, Map<string, true>>();
 
 /**
@@ -26,8 +26,8 @@ export function isProven({ store, epochEnded }: StepsHost, location: string): bo
 }
 
 /**
- * Asks the store, after a transaction has seen `location`. That transaction must have ended: behind
- * a pooler, it may hold the connection that the store needs.
+ * Has the store check for lost writes, after a transaction has seen `location`. That transaction
+ * must have ended: behind a pooler, it may hold the connection that the store needs.
  *
  * @throws StoreError when the store does not answer, or the epoch of the attempt has ended.
  */

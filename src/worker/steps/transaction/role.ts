@@ -1,7 +1,7 @@
 /**
- * Under row-level security a transaction has a tenant's role, which must not reach the rows of
- * steps. So etask's statements run as the role that the session began with, or else as the one that
- * has logged in. Any session can return to both.
+ * Switches the PostgreSQL role around etask's own statements in a user's transaction. Under
+ * row-level security that transaction has a tenant's role, which must not reach the rows of steps.
+ * So these statements run as the session's initial role, or else as the one that has logged in.
  */
 import type { CallerTransaction } from "../../../store/postgres/transaction.ts";
 import { endReadOnlySession, IS_READ_ONLY_SESSION } from "./sessions.ts";
@@ -15,7 +15,7 @@ const IS_ENTITLED = `coalesce(
   (select has_database_privilege(oid, 'create') and pg_get_userbyid(datdba) <> session_user
     from pg_database where datname = current_database()))`;
 
-/** Returns the role that it has left, if any. */
+/** Switches to a role that may use the rows. Returns the previous role, if it has switched. */
 const LEAVE = `case when current_user = session_user or ${IS_ENTITLED} then ''
   else concat(current_setting('role'), case when set_config('role', null, true) = 'none' then ''
     when ${IS_ENTITLED} then '' else left(set_config('role', 'none', true), 0) end) end`;

@@ -1,4 +1,4 @@
-/** Runs transactions by the user's runner, and classifies their errors. */
+/** Opens transactions with the user's database library or function (the "runner"). */
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
 import { requirePostgres, transactionOf } from "../../../store/postgres/transaction.ts";

@@ -1,8 +1,9 @@
 /**
- * The rows of transactional steps, in the application's database.
+ * The tables of `ctx.transaction` in the user's database. A step's row commits with its writes.
  *
- * A row is `open` only within its transaction: a trigger refuses to commit it so. `done` has the
- * result. `closed` is a tombstone for all attempts up to its fence.
+ * A row is `open` only within its transaction: a trigger refuses to commit an open row. `done` has
+ * the result. `closed` is a tombstone for all attempts up to its fence (the revision at which an
+ * attempt took the task).
  *
  * A missing row may have been removed. A store's `horizon` is a revision at which all removed rows
  * were obsolete, so an attempt that has held its task since then has lost none. It is read after

@@ -23,7 +23,7 @@ import { createStepRowsSql } from "./schema.ts";
 import { hasLostSession, isSessionLost } from "./sessions.ts";
 import { sweepStepRows } from "./sweep.ts";
 
-/** By the lease of a worker, which ends if its store is emptied. */
+/** The store's name, cached per lease of a worker, which ends if the store is emptied. */
 const identities = new WeakMap<object, Promise<string>>();
 /** Most transactions in a row without a pause. */
 const REPEATS_MAX = 5;
@@ -64,11 +64,11 @@ export class StepRow implements AtomicEffect {
   #store = "";
   /** Where the last transaction ran; see `locations.ts`. */
   #location = "";
-  /** No removal up to this horizon has included the row. */
+  /** No sweep up to this revision has removed the row; see `horizon` in `schema.ts`. */
   #horizon: number;
   #sweeps = false;
   /** How far the function has come in the last transaction. */
-  #function: "not called" | "called" | "failed" | "cut off" = "not called";
+  #functionState: "not called" | "called" | "failed" | "cut off" = "not called";
   /** The schema was created just now, so nothing of it should be missing. */
   #hasCreated = false;
   /** The last error of one of etask's own statements. */
@@ -83,7 +83,7 @@ export class StepRow implements AtomicEffect {
   async run(call: EffectTry): Promise<unknown> {
     this.#store = await storeIdentity(this.#step.engine.host);
     for (let count = 0; count < REPEATS_MAX; count += 1) {
-      this.#function = "not called";
+      this.#functionState = "not called";
       call.signal.throwIfAborted();
       try {
         const row = await this.#ownRow((id) => this.#commit(id, call));
@@ -92,7 +92,7 @@ export class StepRow implements AtomicEffect {
         if (row.is === "closed") throw new Error("Another attempt has ended this step.");
       } catch (error) {
         if (isSqlConflict(error)) continue;
-        if (this.#function === "not called" && this.#mustWait(error)) {
+        if (this.#functionState === "not called" && this.#mustWait(error)) {
           return call.awaitDatabase(error);
         }
         if (this.#wasCutOff(error)) return call.repeatCutOff(error);
@@ -204,19 +204,19 @@ export class StepRow implements AtomicEffect {
 
   /** Whether the connection was lost after the function had been called. */
   #wasCutOff(error: unknown): boolean {
-    if (this.#function !== "called") return this.#function === "cut off";
+    if (this.#functionState !== "called") return this.#functionState === "cut off";
     return isSessionLost(error) || hasSqlState(error, READ_ONLY);
   }
 
   /** Returns the function's encoded result, or its snooze. */
   async #callFunction(call: EffectTry, sql: OwnSql, tx: unknown): Promise<string | Snooze> {
-    this.#function = "called";
+    this.#functionState = "called";
     try {
       const returned = await call.work(tx);
       return isSnooze(returned) ? returned : await this.#encode(returned);
     } catch (error) {
       const isJudged = call.signal.aborted || isSqlConflict(error);
-      this.#function = !isJudged && (await hasLostSession(sql, error)) ? "cut off" : "failed";
+      this.#functionState = !isJudged && (await hasLostSession(sql, error)) ? "cut off" : "failed";
       throw error;
     }
   }
@@ -272,7 +272,7 @@ export class StepRow implements AtomicEffect {
       const isMissing = hasSqlState(error, "3F000", "42883");
       if (isMissing && !hasCreated) throw new Rollback("no schema");
       if (hasSqlState(error, "55P03")) throw new Rollback("locked");
-      this.#refusal = isMissing ? new Error(INCOMPLETE, { cause: error }) : explained(error);
+      this.#refusal = isMissing ? new Error(INCOMPLETE, { cause: error }) : withAdvice(error);
       throw this.#refusal;
     }
   }
@@ -282,7 +282,7 @@ export class StepRow implements AtomicEffect {
       await transact(this.#open, (sql) => sql.execute(createStepRowsSql()));
       this.#hasCreated = true;
     } catch (error) {
-      if (!hasSqlState(error, "55P03") && !isSqlConflict(error)) throw explained(error);
+      if (!hasSqlState(error, "55P03") && !isSqlConflict(error)) throw withAdvice(error);
     }
   }
 
@@ -309,7 +309,7 @@ export class StepRow implements AtomicEffect {
   }
 }
 
-function explained(cause: unknown): unknown {
+function withAdvice(cause: unknown): unknown {
   if (hasSqlState(cause, "ETS01")) {
     const what =
       "has opened no transaction, or the step has ended it, or its driver has continued in a new " +
