@@ -81,10 +81,8 @@ export class Backlog {
   }
 
   async #read(end: string): Promise<void> {
-    const { entries, more } = await this.#source.range(
-      { start: this.#start, end },
-      { limit: READ_MAX },
-    );
+    const range = { start: this.#start, end };
+    const { entries, more } = await this.#source.range(range, { limit: READ_MAX });
     for (const entry of entries) {
       this.#waiting[this.#index.priorityOf?.(entry) ?? 0]?.push(entry);
       this.#bytes += sizeOf(entry);

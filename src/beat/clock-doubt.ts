@@ -65,11 +65,8 @@ export async function aheadOfOthers(
   }
   const workers = (await readWorkers(store)).map((worker) => ({ worker, rank: random.next() }));
   const sample = workers.sort((a, b) => a.rank - b.rank).slice(0, ASKED_MAX);
-  const answers = await askAhead(
-    store,
-    runtime,
-    sample.map(({ worker }) => worker),
-  );
+  const asked = sample.map(({ worker }) => worker);
+  const answers = await askAhead(store, runtime, asked);
   // They are cut off or frozen: is it the clock, or was everybody away?
   if (answers.length === 0 && sample.length > 0 && !rested) return gapMs;
   const possible = answers.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);

@@ -130,11 +130,8 @@ async function compactTo(
   }
 }
 
-function noteRefusal(
-  { store, clock }: BeatDeps,
-  { revision, at }: Sample,
-  hurried: boolean,
-): Promise<void> {
+function noteRefusal({ store, clock }: BeatDeps, sample: Sample, hurried: boolean): Promise<void> {
+  const { revision, at } = sample;
   const now = clock.now();
   const ageMs = clock.monotonic() - at;
   return noteDenied(store, { revision, at: Math.round(now - ageMs) }, { now, hurried });

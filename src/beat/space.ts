@@ -86,19 +86,15 @@ async function adjust(
     if (result?.applied) announce(true, usage);
   } else if (!closed && usage && !hasSpace(usage, CLOSE_SHARE)) {
     const value = encodeRecord({ ...usage, ...who } satisfies AdmissionRecord);
-    const [result] = await store.commit([
-      {
-        guards: [keyAbsent(ADMISSION_KEY)],
-        writes: [put(ADMISSION_KEY, value)],
-        witness: ADMISSION_KEY,
-      },
-    ]);
+    const guards = [keyAbsent(ADMISSION_KEY)];
+    const writes = [put(ADMISSION_KEY, value)];
+    const [result] = await store.commit([{ guards, writes, witness: ADMISSION_KEY }]);
     if (result?.applied) announce(false, usage);
   }
 }
 
 /** Whether less than `shareMax` is used, and the file is not near the quota. */
-export function hasSpace(usage: StoreUsage, shareMax: number): boolean {
+function hasSpace(usage: StoreUsage, shareMax: number): boolean {
   const { fileBytes, quotaBytes } = usage;
   const reserve = Math.min(FILE_RESERVE_BYTES, FILE_RESERVE_SHARE * quotaBytes);
   return usedShare(usage) < shareMax && fileBytes < quotaBytes - reserve;

@@ -72,11 +72,9 @@ async function clear(
   for (let more = true; more && !signal.aborted; ) {
     const page = await store.range(range, { limit: COMMIT_PARTS_MAX });
     if (page.entries.length === 0) return;
-    await before?.(
-      beat,
-      page.entries.map(({ key }) => key),
-    );
-    await store.commit(page.entries.map(({ key }) => ({ guards: [], writes: [del(key)] })));
+    const keys = page.entries.map(({ key }) => key);
+    await before?.(beat, keys);
+    await store.commit(keys.map((key) => ({ guards: [], writes: [del(key)] })));
     more = page.more;
   }
 }

@@ -64,9 +64,8 @@ export async function findStrandedTasks(
     const page = await readTasks(reader, ranges[0], PAGE_KEYS);
     orphans.push(...(await orphansIn(store, page)));
     const reads = page.groups.map(({ id, entries }) => joinRecords(id, entries, page.revision));
-    tasks.push(
-      ...(await readBounded(store, reads, (read, store) => checkReadable(store, read, now))).flat(),
-    );
+    const found = await readBounded(store, reads, (read, store) => checkReadable(store, read, now));
+    tasks.push(...found.flat());
     damaged.push(
       ...reads.filter(({ unreadable, state }) => unreadable === "damaged-spec" && !state),
     );
@@ -75,11 +74,8 @@ export async function findStrandedTasks(
     else ranges.shift();
   }
   const unlisted = await withoutIndexEntry(store, damaged, keysMax);
-  tasks.push(
-    ...(
-      await readBounded(store, unlisted ?? [], (read, store) => checkDamaged(store, read, now))
-    ).flat(),
-  );
+  const check = (read: TaskRecords, store: Store) => checkDamaged(store, read, now);
+  tasks.push(...(await readBounded(store, unlisted ?? [], check)).flat());
   return { tasks, orphans, complete: ranges.length === 0 && unlisted !== undefined };
 }
 

@@ -212,10 +212,7 @@ class Ticker implements ActingSink, AsyncDisposable {
     } catch (error) {
       if (!(error instanceof InvalidScheduleError)) throw error;
       const { name } = first.stored;
-      publish("etask:record:malformed", {
-        key: `${PREFIX.schedule}${name}`,
-        reason: error.message,
-      });
+      publish("etask:record:malformed", { key: PREFIX.schedule + name, reason: error.message });
       this.#remember(followed?.stored ?? first.stored, { notBefore: Number.POSITIVE_INFINITY });
     }
   }

@@ -67,13 +67,9 @@ export async function changeSchedule(
     }
     const record: ScheduleRecord = { ...changed, nonce };
     const key = scheduleKey(name);
-    const [result] = await store.commit([
-      {
-        guards: [keyUnchanged(key, stored?.revision ?? 0)],
-        writes: [put(key, encodeSchedule(record))],
-        witness: key,
-      },
-    ]);
+    const guards = [keyUnchanged(key, stored?.revision ?? 0)];
+    const writes = [put(key, encodeSchedule(record))];
+    const [result] = await store.commit([{ guards, writes, witness: key }]);
     return result?.applied ? { name, record, revision: result.revision } : AGAIN;
   };
   return untilHeld(attempt, () => keptChanging(name));

@@ -15,7 +15,7 @@ import {
 } from "./schedule-record.ts";
 
 /** Largest delay that does not count as missed; long enough for another Beat to take over. */
-export const ON_TIME_MS = 10_000;
+const ON_TIME_MS = 10_000;
 
 /** Most missed runs that are counted in one step. */
 const MISSED_COUNTED_MAX = 1_000;

@@ -27,18 +27,11 @@ import type { ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
 import { claimOfRuns, type DefinitionRecord, OVERLAPS } from "./schedule-record.ts";
 import { zoneNamed } from "./zone.ts";
 
-export { OVERLAPS };
-
 /** Largest input of a schedule as JSON. It is small because every run writes the record again. */
-export const SCHEDULE_INPUT_BYTES_MAX = 16_384;
-/** Longest name of a schedule. */
-export const SCHEDULE_NAME_LENGTH_MAX = 100;
+const SCHEDULE_INPUT_BYTES_MAX = 16_384;
+const SCHEDULE_NAME_LENGTH_MAX = 100;
 
-const INPUT_RULES = {
-  what: "input",
-  of: "a schedule",
-  bytesMax: SCHEDULE_INPUT_BYTES_MAX,
-};
+const INPUT_RULES = { what: "input", of: "a schedule", bytesMax: SCHEDULE_INPUT_BYTES_MAX };
 const NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
 const SECOND_MS = 1_000;
 const DAY_MS = 86_400_000;

@@ -51,11 +51,8 @@ export function ticksFrom(
   end: number,
   count: number,
 ): number[] {
-  return nextTicks(
-    { ...rhythm, endAt: Math.min(rhythm.endAt ?? end - 1, end - 1) },
-    from - 1,
-    count,
-  );
+  const endAt = Math.min(rhythm.endAt ?? end - 1, end - 1);
+  return nextTicks({ ...rhythm, endAt }, from - 1, count);
 }
 
 /**

@@ -91,11 +91,8 @@ export interface DefinitionRecord extends TaskSettings, RecordOf<typeof DEFINITI
 }
 
 /** The claim that each task of a schedule makes, if there is one. */
-export function claimOfRuns({
-  unique,
-  throttle,
-  debounce,
-}: Pick<DefinitionRecord, ClaimKind>): ResolvedClaim | undefined {
+export function claimOfRuns(claims: Pick<DefinitionRecord, ClaimKind>): ResolvedClaim | undefined {
+  const { unique, throttle, debounce } = claims;
   if (unique !== undefined) return { kind: "unique", key: unique };
   if (throttle) return { kind: "throttle", ...throttle };
   return debounce && { kind: "debounce", ...debounce };

@@ -197,12 +197,8 @@ export class Schedules {
     const stored = schedulesIn(page.entries);
     const last = page.more ? page.entries.at(-1) : undefined;
     const isDeclared = declaredIn(store);
-    const items = await readBounded(
-      store,
-      stored,
-      (each, store) => viewed(store, each, isDeclared),
-      stored.length,
-    );
+    const view = (each: StoredSchedule, store: Store) => viewed(store, each, isDeclared);
+    const items = await readBounded(store, stored, view, stored.length);
     const next = last && nameOfKey(last.key);
     return { items, schedules: items, cursor: next, revision: page.revision };
   }
@@ -387,10 +383,8 @@ export class Schedules {
     change: ScheduleChanger,
     seen: IfRevision = {},
   ): Promise<ScheduleView> {
-    return viewed(
-      this.#store,
-      await changeSchedule(this.#store, this.#runtime, name, change, seen),
-    );
+    const stored = await changeSchedule(this.#store, this.#runtime, name, change, seen);
+    return viewed(this.#store, stored);
   }
 }
 

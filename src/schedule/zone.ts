@@ -83,9 +83,8 @@ function offsetsOf(timeZone: string): (instant: number) => number {
   const format = formatOf(timeZone);
   return (instant) => {
     const second = Math.floor(instant / 1_000) * 1_000;
-    const [month = 0, day = 0, year = 0, hour = 0, minute = 0, rest = 0] = (
-      format.format(second).match(/\d+/g) ?? []
-    ).map(Number);
+    const fields = (format.format(second).match(/\d+/g) ?? []).map(Number);
+    const [month = 0, day = 0, year = 0, hour = 0, minute = 0, rest = 0] = fields;
     return Date.UTC(year, month - 1, day, hour, minute, rest) - second;
   };
 }

@@ -113,12 +113,8 @@ export class TestApp implements AsyncDisposable {
   async restart(changes: RestartOptions = {}): Promise<void> {
     refuseOptions(changes, ["store", "clock"], "restart reuses the test's store and clock");
     const { worker, ...options } = withDefinition({ ...this.#options, ...changes });
-    const app = await createApp({
-      ...options,
-      alerts: undefined,
-      clock: this.clock,
-      store: this.#store,
-    });
+    const { clock } = this;
+    const app = await createApp({ ...options, alerts: undefined, clock, store: this.#store });
     this.#apps.push(app);
     await this.#time.stopWorkers();
     this.#time.failures.workerStopped();

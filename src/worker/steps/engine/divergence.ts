@@ -110,22 +110,16 @@ function markerBefore(
 }
 
 /** The error for a step whose record is of another kind. */
-export function kindDiverged(
-  { name, key, facts }: Step,
-  { record }: StoredStep,
-): ReplayDivergedError {
+export function kindDiverged(step: Step, { record }: StoredStep): ReplayDivergedError {
+  const { name, key, facts } = step;
   const [was, is] = [record, facts].map(({ kind, of = key }) => STEP_KIND_TEXTS[kind](of));
   const message = `The step ${shown(name)} was recorded as ${was} but is now ${is}. ${KEEP_KIND}`;
   return new ReplayDivergedError(message, name, name);
 }
 
 /** An interrupted step has only the record of its undo, which no map or wait can have. */
-export function begunAsOtherKind({
-  engine,
-  name,
-  key,
-  facts,
-}: Step): ReplayDivergedError | undefined {
+export function begunAsOtherKind(step: Step): ReplayDivergedError | undefined {
+  const { engine, name, key, facts } = step;
   const { kind, of = key } = facts;
   if (kind === "function" || kind === "task") return undefined;
   const undo = engine.history.records.get(attachedKey(key, "undo"));
@@ -193,11 +187,8 @@ function skippedUndo(
 }
 
 /** A step of another kind registers no undo, and the handler may have caught its error. */
-function undoOfChangedKind({
-  host,
-  undos,
-  steps,
-}: ReplayedWorkflow): ReplayDivergedError | undefined {
+function undoOfChangedKind(flow: ReplayedWorkflow): ReplayDivergedError | undefined {
+  const { host, undos, steps } = flow;
   if (!host.isStrict || !undos.phase) return undefined;
   for (const step of steps.values()) {
     const { key, stored, facts } = step;

@@ -159,10 +159,8 @@ export class Journal {
     for (const key of this.retry.reopened) {
       const stored = records.get(key) as StoredStep;
       if (generation === this.generation) this.#keepDeadlines(raceIn(stored)?.steps ?? []);
-      this.#keep(key, {
-        ...stored,
-        record: this.note(key, { kind: "function", late: 0, askedAfter: START }),
-      });
+      const record = this.note(key, { kind: "function", late: 0, askedAfter: START });
+      this.#keep(key, { ...stored, record });
     }
   }
 

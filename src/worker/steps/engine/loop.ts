@@ -335,11 +335,8 @@ export class Loop implements StepLoop {
       this.#hasCancelledTasks = true;
       this.during(() => cancelTasks(this.#flow, [...this.#flow.steps.keys()]));
     }
-    const waits = new Waits(
-      this.#flow.open,
-      false,
-      this.#wokeAt > 1 ? host.runtime.random : undefined,
-    );
+    const random = this.#wokeAt > 1 ? host.runtime.random : undefined;
+    const waits = new Waits(this.#flow.open, false, random);
     // A remainder that is only a rounding error would never pass on a virtual clock.
     const isDirty = await host.slot.wait({ waits, ms: Math.ceil(ms), rests, wakeup: this.#wakeup });
     this.#wokeAt = host.runtime.clock.now();

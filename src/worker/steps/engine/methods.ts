@@ -148,10 +148,8 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       }
       const create = (step: Step) => new FunctionWork(step, work, options);
       const undo = undoIn(name, options);
-      return steps.request(name, { kind: "function" }, create, {
-        undo,
-        formerly: options.formerly,
-      });
+      const { formerly } = options;
+      return steps.request(name, { kind: "function" }, create, { undo, formerly });
     },
     transaction: (name, db, work, options = {}) =>
       requestTransaction(steps, name, db, work, options),

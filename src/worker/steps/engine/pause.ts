@@ -104,12 +104,8 @@ function isOtherName(flow: Engine, key: string): boolean {
 }
 
 /** After a manual retry the same code may take another path, once a step runs again. */
-function comparableRecords({
-  host,
-  journal,
-  history,
-  open,
-}: PausableWorkflow): [string, StoredStep][] {
+function comparableRecords(flow: PausableWorkflow): [string, StoredStep][] {
+  const { host, journal, history, open } = flow;
   const { generation } = host.spec.ending ?? journal;
   const isCurrent = ({ record }: StoredStep) => generationOf(record) >= generation;
   const hasRerun = open.size > 0 || [...journal.recordsOf("").values()].some(isCurrent);

@@ -71,10 +71,8 @@ export async function removeForgotten(
       for (const key of await oldKeysIn(store, range)) keys.push(key);
     }
   }
-  await commitFenced(
-    host,
-    keys.map((key) => ({ guards: [], writes: [del(key)] })),
-  );
+  const deletes = keys.map((key) => ({ guards: [], writes: [del(key)] }));
+  await commitFenced(host, deletes);
   return keptSteps.size === 0;
 }
 
@@ -126,10 +124,8 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
       removals.push({ key, part: removePart(task) });
     else keptSteps.add(key);
   }
-  const applied = await commitFenced(
-    host,
-    removals.map(({ part }) => part),
-  );
+  const parts = removals.map(({ part }) => part);
+  const applied = await commitFenced(host, parts);
   for (const [index, { key }] of removals.entries()) if (!applied[index]) keptSteps.add(key);
   return keptSteps;
 }

@@ -207,10 +207,8 @@ export class Workflow implements Engine {
     this.#raceCounts.set(chosen, countOf(chosen) + 1);
     const stored = this.history.records.get(key);
     const facts: StepFacts = { kind: "function" };
-    const race = new Step(
-      { engine: this, scope: this.scope, name: "", key, stored, facts },
-      create,
-    );
+    const seed = { engine: this, scope: this.scope, name: "", key, stored, facts };
+    const race = new Step(seed, create);
     this.#races.set(key, race);
     if (!this.isClosed) this.host.streams?.requests();
     return this.#add(race);
@@ -318,10 +316,8 @@ export class Workflow implements Engine {
     countLap(this);
     if (continues) return;
     this.#isComplete = true;
-    reportDropped(
-      this,
-      [...this.open].filter(({ interest }) => interest === "awaited"),
-    );
+    const awaited = [...this.open].filter(({ interest }) => interest === "awaited");
+    reportDropped(this, awaited);
     reportPassedBy(this, "returned");
   }
 

@@ -133,9 +133,7 @@ class RaceWork implements StepWork {
     const isFirstWarning = continues && !engine.journal.hasRace(({ continues }) => continues === 1);
     // A winner without a step takes time, which no event has recorded.
     const time = at.late ? engine.host.runtime.clock.now() : 0;
-    this.#recorded(
-      await this.step.save({ ...at, done: 1, result: race, time, position: position as Position }),
-    );
+    this.#recorded(await this.step.save({ ...at, done: 1, result: race, time, position }));
     const { attempt, spec } = engine.host;
     if (isFirstWarning) publish("etask:task:loser-continues", { id: attempt.id, name: spec.name });
   }

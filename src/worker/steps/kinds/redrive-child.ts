@@ -55,12 +55,8 @@ export function redriveChild(
     const part = await retryPart(store, task, edit, facts);
     const guards = [...part.guards, attemptHolds(attempt)];
     const otherwise = [taskKey(attempt.id, "state")];
-    const [result] = await commitUntilKnown(
-      store,
-      [{ ...part, guards, otherwise }],
-      runtime,
-      giveUp,
-    );
+    const fenced = { ...part, guards, otherwise };
+    const [result] = await commitUntilKnown(store, [fenced], runtime, giveUp);
     if (result?.applied) return;
     if (!(await host.commits.lostBy(attempt))) return redrive();
     const now = await readRecords(store, task.id);

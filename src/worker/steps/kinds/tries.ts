@@ -178,13 +178,8 @@ export class Tries {
     const failing = { tries: this.count, at, error: failureSummary(error) };
     const until = failing.at + delayMs;
     this.#keep({ since, at, until, error });
-    await this.#step.save({
-      ...facts(),
-      ...this.past,
-      tries: this.count,
-      until,
-      failure: failing.error,
-    });
+    const pause = { tries: this.count, until, failure: failing.error };
+    await this.#step.save({ ...facts(), ...this.past, ...pause });
     const about = { id: host.attempt.id, name: host.spec.name, step: this.#step.name };
     publish("etask:task:step-retry", { ...about, attempt: this.count, delayMs, failure: error });
     this.failed = "in this call";

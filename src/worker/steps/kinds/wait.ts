@@ -171,9 +171,8 @@ export async function unreadSignals(host: StepsHost, signal: string): Promise<Ra
     const page = await store.range(mailRange(id, signal), { limit: MAIL_MAX });
     if (page.entries.every(({ createRevision }) => createRevision > fence)) return page;
     const spec = await store.get(taskKey(id, "spec"));
-    const strays = page.entries.filter(
-      ({ createRevision }) => createRevision < (spec?.createRevision ?? 0),
-    );
+    const taskCreated = spec?.createRevision ?? 0;
+    const strays = page.entries.filter(({ createRevision }) => createRevision < taskCreated);
     if (!spec || strays.length === 0) return page;
     const writes = strays.slice(0, PART_OPS_MAX).map(({ key }) => del(key));
     await store.commit([{ guards: [keyUnchanged(spec.key, spec.modRevision)], writes }]);

@@ -321,11 +321,9 @@ export class MapWork implements StepWork {
     const idOf = (at: number) =>
       childId(host.attempt.id, nameOfOne(this.step.key, this.#begun + at));
     if (host.cancel || this.step.engine.isClosed || this.#isStopped) return false;
-    const answers = await host.commits.start(
-      inputs.map((input, at) =>
-        newTask(host, this.#stopping(childRequest(request, idOf(at), input)), []),
-      ),
-    );
+    const taskOf = (input: TakenInput, at: number) =>
+      newTask(host, this.#stopping(childRequest(request, idOf(at), input)), []);
+    const answers = await host.commits.start(inputs.map(taskOf));
     const taken = answers.findIndex(({ is }) => is === "taken");
     if (taken >= 0) throw new StepMisusedError(idTaken(idOf(taken)).message);
     const isFull = answers.some(({ is }) => is === "no room");
