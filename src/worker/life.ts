@@ -270,7 +270,7 @@ export class Incarnation {
       queues: this.#deps.options.queues,
       workers: this.#roster.workers,
       hasFreeSlot: () => this.#deps.slots.free > 0,
-      // During a drain, no taker keeps the mark up to date.
+      // During a drain, no taker keeps the busy flag up to date.
       wake: () => (this.#stopTaking.signal.aborted ? this.#busyFlag.check() : this.#taker.wake()),
     });
   }
@@ -436,7 +436,7 @@ export class Incarnation {
   /** Call this after each sample of the host and whenever the number of slots may have changed. */
   sampled(): void {
     const { headroom } = this.#deps;
-    // Repeated each time, because a take in flight may start idle tasks after the room ended.
+    // Repeated each time, because a take in flight may start idle tasks after the headroom is gone.
     if (headroom.obstacles.some((obstacle) => obstacle !== "event-loop")) {
       this.#preempt({ count: Number.POSITIVE_INFINITY });
     }

@@ -1,5 +1,5 @@
 /**
- * Monitors whether this host has spare capacity ("room") for idle tasks.
+ * Monitors whether this host has spare capacity (headroom) for idle tasks.
  *
  * Once a second it samples the host and calls the user's probe; `headroom.ts` evaluates both. The
  * host counts as busy until the first sample. A probe that throws or takes over a second counts as
@@ -63,7 +63,7 @@ export class HeadroomWatch {
     this.#options = options;
   }
 
-  /** Whether there is room for idle tasks now. */
+  /** Whether there is headroom for idle tasks now. */
   get idle(): boolean {
     return this.#state?.idle === true;
   }

@@ -37,31 +37,31 @@ function times<T>(count: number, value: T): T[] {
   return Array.from({ length: count }, () => value);
 }
 
-test("room: the first sample decides alone", () => {
+test("headroom: the first sample decides alone", () => {
   expect(after(NOTHING).map(({ idle }) => idle)).toEqual([true]);
   expect(after(NEARLY).map(({ idle }) => idle)).toEqual([true]);
   expect(after(CPU).map(({ idle }) => idle)).toEqual([false]);
 });
 
-test("room: it ends with the second sample in a row over a limit, and not with one alone", () => {
+test("headroom: it ends with the second sample in a row over a limit, and not with one alone", () => {
   const states = after(NOTHING, CPU, NOTHING, CPU, NEARLY, CPU, CPU);
   expect(states.map(({ idle }) => idle)).toEqual([true, true, true, true, true, true, false]);
 });
 
-test("room: it returns when every reading was below its lower limit for a while", () => {
+test("headroom: it returns when every reading was below its lower limit for a while", () => {
   const states = after(CPU, ...times(5, NOTHING));
   expect(states.map(({ idle }) => idle)).toEqual([false, false, false, false, false, true]);
   const disturbed = after(CPU, NOTHING, NOTHING, NEARLY, ...times(5, NOTHING));
   expect(disturbed.map(({ idle }) => idle)).toEqual([...times(8, false), true]);
 });
 
-test("room: the obstacles are those seen within that time", () => {
+test("headroom: the obstacles are those seen within that time", () => {
   const memory: Judgement = { over: ["memory"], high: ["memory"] };
   const states = after(CPU, memory, ...times(4, memory));
   expect(states.map(obstaclesOf)).toEqual([["cpu"], ...times(4, ["cpu", "memory"]), ["memory"]]);
 });
 
-test("room: samples are held against two limits", () => {
+test("headroom: samples are held against two limits", () => {
   const limits = resolveIdleOptions({ cpu: 0.5, memoryFree: 0.08, eventLoopDelay: 50 });
   const judged = (sample: Partial<HostSample>, probe?: "yes" | "no" | "failed") =>
     judgeHeadroom({ ...AT_REST, ...sample }, limits, probe);
@@ -81,7 +81,7 @@ test("room: samples are held against two limits", () => {
   expect(judged({}, "failed").over).toEqual(["probe-failed"]);
 });
 
-test("room: extreme limits turn conditions off", () => {
+test("headroom: extreme limits turn conditions off", () => {
   const limits = resolveIdleOptions({ cpu: 1, memoryFree: 0, diskWait: 1, eventLoopDelay: "1m" });
   const worst = {
     cpuUsed: 1,
@@ -98,7 +98,7 @@ const judgement = fc
   .record({ over: fc.uniqueArray(obstacle), nearly: fc.uniqueArray(obstacle) })
   .map(({ over, nearly }): Judgement => ({ over, high: [...new Set([...over, ...nearly])] }));
 
-test("property: room ends only after two samples over, and comes back only after calm", () => {
+test("property: headroom ends only after two samples over, and comes back only after calm", () => {
   fc.assert(
     fc.property(fc.array(judgement, { maxLength: 60 }), (judgements) => {
       const states = after(...judgements);

@@ -1,9 +1,9 @@
 /**
- * Decides from successive samples whether a host has room for idle tasks.
+ * Decides from successive samples whether a host has headroom for idle tasks.
  *
- * There is room until two samples in a row exceed a limit; a single one may be a coincidence. Then
- * there is none until every reading has stayed below a lower limit for a while. Between the two
- * limits nothing changes. So a host near a limit does not flip all the time, and the worker's
+ * There is headroom until two samples in a row exceed a limit; a single one may be a coincidence.
+ * Then there is none until every reading has stayed below a lower limit for a while. Between the
+ * two limits nothing changes. So a host near a limit does not flip all the time, and the worker's
  * published state changes rarely.
  */
 import type { HostSample } from "../meter/host-meter.ts";
@@ -71,7 +71,8 @@ function beyond(
 
 /**
  * The state after the next sample, taken at `now`. For the first one `before` is `undefined`, and
- * that sample decides alone. `calmMs`: how long it has to be calm if there is no room from now on.
+ * that sample decides alone. `calmMs`: how long it has to be calm if there is no headroom from now
+ * on.
  */
 export function nextHeadroom(
   before: HeadroomState | undefined,

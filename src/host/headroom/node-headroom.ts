@@ -6,14 +6,14 @@ import { IdleWork } from "./idle-work.ts";
 
 export { type IdleOptions, type ResolvedIdleOptions, resolveIdleOptions } from "./idle-options.ts";
 
-/** Whether an agent's node has room for idle calls, decided as for workers. */
+/** Whether an agent's node has headroom for idle calls, decided as for workers. */
 export class NodeHeadroom {
   readonly work: IdleWork = new IdleWork();
   readonly #watch: HeadroomWatch;
   readonly #none: HeadroomRecord;
   #idle: boolean | undefined;
 
-  /** Without `limits` there is never room. Calls `changed` whenever that changes. */
+  /** Without `limits` there is never headroom. Calls `changed` whenever that changes. */
   constructor(runtime: Runtime, limits: ResolvedIdleOptions | undefined, changed: () => void) {
     const sampled = () => {
       const { idle } = this.#watch;
@@ -29,7 +29,7 @@ export class NodeHeadroom {
     this.#watch = new HeadroomWatch({ runtime, limits, work: this.work, sampled });
   }
 
-  /** The room while this many ordinary calls are running. */
+  /** The headroom while this many ordinary calls are running. */
   recordWith(others: number): HeadroomRecord {
     const { record = this.#none } = this.#watch;
     if (others === 0) return record;

@@ -3,7 +3,7 @@
  *
  * The kernel measures the time in which somebody had to wait for a disk, on the whole host and in
  * each cgroup of version 2. The higher value counts, so a container that has used up its own share
- * of the disks has no room either.
+ * of the disks has no headroom either.
  *
  * The kernel does not measure who made whom wait. Idle work that reads has to wait for disks
  * itself, and must not keep stopping itself because of that. So while idle tasks run, the host's

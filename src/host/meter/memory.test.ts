@@ -69,7 +69,7 @@ test("memory: the fullest of host and cgroups counts", () => {
   expect(memoryFree(read, groups(2, "/a/b", "/a"))).toBeCloseTo(0.1);
 });
 
-test("memory: above memory.high there is as little room as above memory.max", () => {
+test("memory: above memory.high there is as little headroom as above memory.max", () => {
   const read = reading({
     "/c/memory.max": 4 * MIB,
     "/c/memory.high": MIB,
@@ -102,7 +102,7 @@ test("memory: without /proc, Node's own figures are used", () => {
   expect(free).toBeLessThanOrEqual(1);
 });
 
-test("memory: a Mac has room for idle tasks, because its own figure counts cached files as used", () => {
+test("memory: a Mac has headroom for idle tasks, because its own figure counts cached files as used", () => {
   vi.stubGlobal("process", Object.create(process, { platform: { value: "darwin" } }));
   expect(memoryFree(() => undefined, NONE)).toBe(1);
 });

@@ -21,7 +21,7 @@ const FILES: Readonly<Record<CgroupPath["version"], MemoryFiles>> = {
     used: "memory.usage_in_bytes",
     reclaimable: ["total_inactive_file", "total_active_file"],
   },
-  // Memory above memory.high is no room either, because the kernel throttles a process there.
+  // Memory above memory.high is not free either, because the kernel throttles a process there.
   2: {
     bounds: ["memory.max", "memory.high"],
     used: "memory.current",

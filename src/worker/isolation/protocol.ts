@@ -57,7 +57,7 @@ export interface ChunkReport {
   readonly waits: boolean;
 }
 
-/** The worker has room for more chunks, or has refused one. */
+/** The worker accepts more chunks, or has refused one. */
 export interface ChunkReceipt {
   readonly kind: "receipt";
   readonly failure?: TaskFailure;

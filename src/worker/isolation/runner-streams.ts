@@ -1,6 +1,6 @@
 /**
  * Passes the chunks of an isolated handler to its worker. After every {@link WINDOW_BYTES}, the
- * handler waits until the worker has room. A chunk that the worker refuses fails the attempt.
+ * handler waits until the worker accepts more. A chunk that the worker refuses fails the attempt.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { nextTurn, systemClock } from "../../base/time/clock.ts";

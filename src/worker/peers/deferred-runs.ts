@@ -16,7 +16,7 @@ import { readLeader } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { isDeferred } from "../../task/records/current.ts";
 
-/** The pause between two rounds. */
+/** The pause between two iterations. */
 const PAUSE_MS = 250;
 
 /** The deferred runs that a worker has met. */
@@ -24,7 +24,7 @@ export class DeferredRuns {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #runs = new Map<string, MissingSince>();
-  /** The runs that need a turn. The others wait for keys to change. */
+  /** The runs to check in the next iteration. The others wait for keys to change. */
   readonly #due = new Set<string>();
   readonly #wakeup = new Wakeup();
 

@@ -73,7 +73,7 @@ async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>):
 async function judgeThrown(host: DryHost, error: unknown): Promise<void> {
   const { workflow } = host;
   if (await pauseAfter(workflow, error)) return;
-  // Other branches may still request their steps in this turn.
+  // Other branches may still request their steps in this turn of the event loop.
   workflow.hasReturned = true;
   await nextTurn(host.runtime.clock);
   if (workflow.misuse || hadPassed(workflow)) host.fail(workflow.misuse ?? error);

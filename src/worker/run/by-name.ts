@@ -2,8 +2,8 @@
  * Applies a definition to a task that was enqueued without it, as `byName` in its spec records.
  *
  * The worker that takes such a task gives it back before its handler starts. One fenced commit
- * writes the completed spec and returns the task to its old place, now in the line of its limits;
- * the attempt does not count. If the definition adds nothing, the task runs at once.
+ * writes the completed spec and returns the task to its old position, now in the subqueue of its
+ * limits; the attempt does not count. If the definition adds nothing, the task runs at once.
  */
 import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";

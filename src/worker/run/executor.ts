@@ -14,7 +14,7 @@
  * - The worker stops (`abortAll`): the task is given back when its handler ends, and the attempt
  *   does not count. Attempts from takes still in flight are given back without a start.
  *   `releaseAll` does not wait for handlers, only for outcomes that are being recorded.
- * - An idle task must make room (`preempt.ts`): it is given back in the same way.
+ * - An idle task is preempted (`preempt.ts`): it is given back in the same way.
  * - A cancel or a time limit: this is the outcome if the handler throws. A handler that returns has
  *   succeeded all the same, except in `late-return.ts`.
  *

@@ -110,7 +110,7 @@ export class LogWriter {
     piece.bytes += bytes;
   }
 
-  /** Starts a piece, after `skipped` lines for which the ring has no room. */
+  /** Starts a piece, after `skipped` lines that do not fit into the ring. */
   #begin(skipped = 0): Piece {
     const last = this.#pieces.at(-1);
     const piece: Piece = {
@@ -189,7 +189,7 @@ export class LogWriter {
     this.#before = last ? this.#continue(last) : { chunk: 0, line: 0 };
   }
 
-  /** Merges the last piece of earlier attempts into the first one here, if there is room. */
+  /** Merges the last piece of earlier attempts into the first one here, if it fits. */
   #continue({ chunk, first, lines, texts: undecoded }: LogRecord): { chunk: number; line: number } {
     const line = first + lines.length;
     const piece = this.#pieces[0];

@@ -162,7 +162,7 @@ export class OutcomeRecorder {
     }
   }
 
-  /** Makes room for a hook in an outcome's commit: the last log, progress and steps go first. */
+  /** Commits the last log, progress and steps first, so that a hook fits the outcome's commit. */
   async #writeAhead(attempt: Attempt, facts: FinishFacts, writes: readonly Write[]) {
     const { store, runtime, giveUp } = this.#deps;
     const part = { guards: [attemptHolds(attempt)], writes };
@@ -316,7 +316,7 @@ export class OutcomeRecorder {
   }
 
   /**
-   * Frees the permits and the zombie mark of a handler that outlasts its attempt, once it ends.
+   * Frees the permits and the zombie marker of a handler that outlasts its attempt, once it ends.
    * Until then its batch stays under `hand/`, so that a rescuer finds them if this worker dies.
    */
   async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {

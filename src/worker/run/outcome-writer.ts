@@ -5,11 +5,11 @@
  * store and this thread far less than one call each. Each part still succeeds or fails alone. The
  * call also contains the sweeper's entry for these tasks, which they share.
  *
- * Outcomes from one turn of microtasks are sent together. A store writes one commit after the
- * other. So while {@link CALLS_BUSY} calls are in flight, further outcomes are collected until one
- * of these is answered or they fill a call. Sent at once, they would only wait in the store, and
- * fewer would share an entry. This brings 3 % more tasks per second (`npm run bench`) and saves a
- * warm worker 8 % of its processor time.
+ * Outcomes from one run of microtasks are sent together. A store writes one commit after the other.
+ * So while {@link CALLS_BUSY} calls are in flight, further outcomes are collected until one of
+ * these is answered or they fill a call. Sent at once, they would only wait in the store, and fewer
+ * would share an entry. This brings 3 % more tasks per second (`npm run bench`) and saves a warm
+ * worker 8 % of its processor time.
  *
  * The end of a step goes alone if it checks other steps to see whether it is the last one: those
  * may end at the same moment, and no part may read what another part of the same call writes.

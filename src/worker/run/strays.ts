@@ -20,9 +20,9 @@
  *
  * A task that calls `process.exit` is recorded in the same way.
  *
- * The thread that renews the lease writes the record, because the main thread gets no further turn.
- * All workers of a process die together, so each of them writes one. Other copies of etask in this
- * process have listeners of their own, which recognize each other by {@link OURS}.
+ * The thread that renews the lease writes the record, because the main thread runs no more
+ * callbacks. All workers of a process die together, so each of them writes one. Other copies of
+ * etask in this process have listeners of their own, which recognize each other by {@link OURS}.
  */
 
 import { LinkedList } from "../../base/collections/linked-list.ts";
@@ -156,7 +156,7 @@ function judgeOf(listener: object): ((error: unknown) => boolean) | undefined {
 
 /**
  * Raises an error again without our listeners, so that Node acts as if nobody listened. Nothing
- * else runs between the two turns.
+ * else runs between the two turns of the event loop.
  */
 function raiseAgain(error: unknown): void {
   let away: NodeJS.UnhandledRejectionListener[] = [];

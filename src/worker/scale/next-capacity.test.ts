@@ -33,7 +33,7 @@ test("capacity: it grows by half while slots are wanted, to its upper bound", ()
   expect(after(2, times(7, WANTED))).toEqual([3, 5, 8, 12, 16, 16, 16]);
 });
 
-test("capacity: a host without room lets it stay as it is", () => {
+test("capacity: a host without headroom lets it stay as it is", () => {
   expect(after(4, times(20, { ...WANTED, host: "same" }))).toEqual(Array(20).fill(4));
 });
 

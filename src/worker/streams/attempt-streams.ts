@@ -13,9 +13,9 @@
  * There are three kinds of parts:
  *
  * - With `step`: written by one try of a step. The step's record says whether that try counts.
- * - With `place`: written by the handler outside of steps, one part for each place in the
+ * - With `place`: written by the handler outside of steps, one part for each position in the
  *   workflow's history. A replay makes these writes again, so as many are skipped as the part has
- *   already. If the replay passes the place without writing, the part is reset. Until a handler
+ *   already. If the replay passes the position without writing, the part is reset. Until a handler
  *   requests a step it counts as a plain task: its part has `once`, and the next call resets it
  *   instead of continuing it.
  * - With `child`: a link that shows the streams of a child task among those of this task.
@@ -344,7 +344,7 @@ export class AttemptStreams implements HostStreams {
     this.#refusals.clear();
   }
 
-  /** Adds a chunk to the part of its writer. Returns a promise if the writer must wait for room. */
+  /** Adds a chunk to the part of its writer. Returns a promise if the writer must wait. */
   #add(name: string, json: string, context: Context | undefined): Promise<void> | undefined {
     const { call: runningTry, scope } = context ?? {};
     const call = this.#call;
@@ -358,8 +358,9 @@ export class AttemptStreams implements HostStreams {
     const work = { name, place: this.#positionIn(scope), once: call.hasSteps ? 0 : 1 };
     if (this.#skipsWrite(work, scope)) return undefined;
     const writable = this.#append(work, json, scope);
-    // A workflow does not wait for room between steps. Steps could end during that wait, but not in
-    // a replay, which skips the write, so the two would see events in different orders.
+    // A workflow does not wait for the stream's buffer between steps. Steps could end during that
+    // wait, but not in a replay, which skips the write, so the two would see events in different
+    // orders.
     return call.hasSteps ? undefined : writable;
   }
 
@@ -506,7 +507,7 @@ export class AttemptStreams implements HostStreams {
     const ahead = compare(now.position, place.position);
     // The handler has received no event since it wrote the part.
     const isLatest = reached.has(part) && ahead === 0 && now.event === place.event;
-    // The replay has passed the place of the part without writing there.
+    // The replay has passed the position of the part without writing there.
     const isMissed = !reached.has(part) && (end === "succeeded" || (ahead > 0 && !place.isLate));
     // The next attempt makes these writes anew.
     const isRepeated = isLatest && (end === "retried" || (end === "paused" && !hasSteps));

@@ -1,7 +1,7 @@
 /**
- * Finds out which queues have tasks in rare shards (`task/apart.ts`) and which have lines of tasks
- * with limits, so that a worker follows these only where they exist. This costs one read and one
- * watch per queue instead of one per shard.
+ * Finds out which queues have tasks in rare shards (`task/apart.ts`) and which have subqueues of
+ * tasks with limits, so that a worker follows these only where they exist. This costs one read and
+ * one watch per queue instead of one per shard.
  *
  * The first read covers the whole queue. If that is empty, its shards need no reads of their own.
  *
@@ -22,11 +22,11 @@ const FIRST_KEY = { limit: 1, keysOnly: true };
 interface ApartGateDeps {
   readonly store: Store;
   readonly runtime: Runtime;
-  /** Called when a queue turns out to have such tasks or lines. */
+  /** Called when a queue turns out to have such tasks or subqueues. */
   changed(): void;
 }
 
-/** Knows the queues with tasks in rare shards, and those with lines. */
+/** Knows the queues with tasks in rare shards, and those with subqueues. */
 export class ApartGate {
   readonly #deps: ApartGateDeps;
   /** Starts of the ranges in which something was found. */
@@ -44,14 +44,14 @@ export class ApartGate {
     return open ? shards : shards.filter((shard) => !isRareShard(shard));
   }
 
-  /** Whether a queue may have lines. */
+  /** Whether a queue may have subqueues. */
   hasSubqueues(queue: string): boolean {
     return this.#open.has(subqueuesRange(queue).start);
   }
 
   /**
-   * Resolves once it is known whether a queue has rare shards or lines: with the revision at which
-   * the whole queue was empty, if it was.
+   * Resolves once it is known whether a queue has rare shards or subqueues: with the revision at
+   * which the whole queue was empty, if it was.
    */
   firstRead(queue: string): Promise<Revision | undefined> {
     return this.#firstReadOf(queue).promise;

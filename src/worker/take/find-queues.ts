@@ -2,7 +2,8 @@
  * Finds the queues of a worker that takes from all of them. A queue exists once a task waits.
  *
  * The worker follows at most {@link FOUND_MAX} queues at once. When one more appears, it drops the
- * empty ones. If tasks wait in more than that many, the queues take turns, so none is left out.
+ * empty ones. If tasks wait in more than that many, it follows them round-robin, so none is left
+ * out.
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { RangeFollower } from "../../coordination/follower.ts";

@@ -1,8 +1,8 @@
 /**
  * Follows what one worker takes from: the shards that it owns, all shards of a queue with strict
- * order, and the lines of tasks with limits where there are any. This changes with the live workers
- * and with the settings of the queues. `arbiter/helping.ts` adds shards of other workers for a
- * while.
+ * order, and the subqueues of tasks with limits where there are any. This changes with the live
+ * workers and with the settings of the queues. `arbiter/helping.ts` adds shards of other workers
+ * for a while.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -30,7 +30,7 @@ import type { TakingSource } from "./taking-source.ts";
 const CLOCK_CHECK_MS = 30_000;
 /** Less than this is no correction of the clock, but a late timer or rounding. */
 const CLOCK_STEP_MS = 1_000;
-/** The longest that the shards of a new queue wait for its lines. */
+/** The longest that the shards of a new queue wait for its subqueues. */
 const SUBQUEUES_WAIT_MS = 1_000;
 /** Busy queues are watched again only this often, because each watch receives a batch of tasks. */
 const WATCH_EVERY_MS = 10_000;
@@ -158,7 +158,7 @@ export class Followers {
     this.#followers = undefined;
   }
 
-  /** Looks for queues, rare shards and lines until `ends` aborts, or until all are found. */
+  /** Looks for queues, rare shards and subqueues until `ends` aborts, or until all are found. */
   async run(): Promise<void> {
     const { queues, runtime } = this.#deps;
     this.#loop("clock", this.#ends, (signal) => this.#followClock(signal));
@@ -169,7 +169,7 @@ export class Followers {
 
   /**
    * If the clock is set back, tasks that were skipped as expired may start after all. If it is set
-   * forward, rate limits have room before the timers of their lines fire.
+   * forward, rate limits have permits before the timers of their subqueues fire.
    */
   async #followClock(signal: AbortSignal): Promise<void> {
     const { runtime } = this.#deps;
@@ -216,7 +216,7 @@ export class Followers {
     await Promise.all(this.#loops);
   }
 
-  /** Reads the tasks in lines and in rare shards afresh, or those in `all` shards. */
+  /** Reads the tasks in subqueues and in rare shards afresh, or those in `all` shards. */
   rescan(shards: "rare" | "all" = "rare"): void {
     const isMeant = (shard: number) => shards === "all" || isRareShard(shard);
     for (const { shard, follower } of this.#shards.values()) {
@@ -272,7 +272,9 @@ export class Followers {
     return { queue, shard, share, follower, stop: this.#start(follower, shard) };
   }
 
-  /** Also waits for the queue's lines, or lower priorities in its shards would fill all slots. */
+  /**
+   * Also waits for the queue's subqueues, or lower priorities in its shards would fill all slots.
+   */
   async #headIfEmpty(queue: string, shard: number): Promise<ShardHead | undefined> {
     const revision = await this.#gate.firstRead(queue);
     const subqueues = this.#subqueues.get(queue);

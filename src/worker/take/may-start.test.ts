@@ -98,12 +98,7 @@ test.each<readonly [string, ReadyEntry, Case, string | undefined]>([
     { running: ["r", "r", "r"] },
     "spare-place",
   ],
-  [
-    "idle work that cannot give back the only place",
-    taskOf({}, IDLE),
-    { slotsMax: 1 },
-    "elsewhere",
-  ],
+  ["idle work that cannot give back the only slot", taskOf({}, IDLE), { slotsMax: 1 }, "elsewhere"],
   ["idle work that can", taskOf({ preempt: true }, IDLE), { slotsMax: 1 }, undefined],
 ])("may start: %s", (_what, task, given, code) => {
   const { here, fit } = workerWith(given);
@@ -121,7 +116,7 @@ test("may start: nothing beside a task that was lost with two workers, until it 
   expect(obstacleTo(taskOf(), here, fit())).toBeUndefined();
 });
 
-test("may start: of idle tasks so many that one place of their queue stays free", () => {
+test("may start: of idle tasks so many that one slot of their queue stays free", () => {
   const { here, fit } = workerWith({ slotsMax: 10, queue: { concurrency: 3 } });
   const idle = Array.from({ length: 5 }, (_, n) => taskOf({ id: `t${n}` }, IDLE));
   expect(startable(idle, here, fit())).toMatchObject({ count: 2, next: { code: "queue-limit" } });

@@ -1,9 +1,9 @@
 /**
  * Decides whether a task may start in this worker now, and if not, why.
  *
- * Everything that a worker takes is checked here: tasks in the windows of its shards and lines
- * (`picker.ts`), and tasks that become ready when another one ends here (`next-taker.ts`).
- * Each rule is one function in one of the lists below, next to its text.
+ * Everything that a worker takes is checked here: tasks in the windows of its shards and subqueues
+ * (`picker.ts`), and tasks that become ready when another one ends here (`next-taker.ts`). Each
+ * rule is one function in one of the lists below, next to its text.
  *
  * The store checks again by the guards of the take, so a rule with outdated data costs a refused
  * take. An obstacle that has lasted for a second is reported to people (`unused-slots.ts`).
@@ -51,7 +51,7 @@ export interface Here extends WorkerFacts {
   /** Queues with strict order that have a take under way: one at a time, see `taker.ts`. */
   readonly strictTakes: ReadonlySet<string>;
   readonly runtime: Runtime;
-  /** Whether the host has room for idle tasks. */
+  /** Whether the host has headroom for idle tasks. */
   hasHeadroom(): boolean;
 }
 
@@ -59,7 +59,7 @@ type WorkerRule = (task: ReadyEntry, facts: WorkerFacts) => StartObstacle | unde
 type QueueRule = (queue: string, here: Here) => StartObstacle | undefined;
 type TaskRule = (task: ReadyEntry, here: Here, fit: Fit) => StartObstacle | undefined;
 
-/** The room in a queue that starts nothing, not even tasks that need no slot. */
+/** The free slots of a queue that starts nothing, not even tasks that need no slot. */
 const SHUT = -1;
 
 const OVER = obstacle("over", () => "leaves it to the Beat");

@@ -11,7 +11,7 @@
  *    the queue until it is done, so a chain never keeps a slot from a task that waits elsewhere.
  * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
  *    tasks and fan-outs are spread over the workers by their shards, and so are chains that wait
- *    for each other's turn on the event loop. Each end takes only one task.
+ *    for each other on the event loop. Each end takes only one task.
  * 3. The task needs only a slot: no other permits, batch, idle host or strict order. It is no
  *    suspect, and no retry that this worker leaves to others.
  * 4. The worker is recording few outcomes; see {@link RECORDING_MAX}.
@@ -109,7 +109,7 @@ export class NextTaker {
     const take = next && this.#mayStart(next.entry, true) && this.#takeOf(next.entry, part);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (taken) => {
-      // A worker that has begun to stop would not wait for a later turn.
+      // A worker that has begun to stop would not wait for a later turn of the event loop.
       if (this.#deps.isOpen()) this.#track(this.#startSuccessor(take, taken, next));
       else this.#start(take, taken, false);
     });
@@ -156,7 +156,7 @@ export class NextTaker {
     const taker = this.#deps.guards.current();
     const hand = takenBatches.begin();
     const end = endWithNext(part, next, taker, { hand, at: runtime.clock.now() });
-    // If many steps end in one join, there may be no room for a take.
+    // If many steps end in one join, a take may not fit into the part.
     if (end.part.guards.length <= PART_OPS_MAX) {
       const { permits: _notReserved, ...task } = next;
       return { entry: next, reservation: new Reservation(this.#deps, task), end, taker, hand };
@@ -225,7 +225,7 @@ export class NextTaker {
   async #findOut(take: Take): Promise<void> {
     // This fails only if the session is lost, and then a rescuer finds the task.
     const attempt = await this.#takenBy(take).catch(() => undefined);
-    // A successor may no longer be the first of its line.
+    // A successor may no longer be the first of its subqueue.
     if (attempt) this.#start(take, attempt, this.#deps.isOpen() && !take.entry.permits);
     else this.#notTaken(take);
   }

@@ -11,7 +11,7 @@ export interface EntryVersion {
 /** The ready entries that this worker has picked, until it sees their deletion. */
 export class PickedEntries {
   readonly #revisions = new Map<string, Revision>();
-  /** Entries up to this revision may have been dropped for lack of room. */
+  /** Entries up to this revision may have been dropped because the map was full. */
   #droppedUpTo: Revision = 0;
 
   add(entry: EntryVersion): void {

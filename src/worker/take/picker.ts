@@ -2,10 +2,11 @@
  * Chooses what a worker takes next, from the windows of its shards merged into one order.
  *
  * Priority comes first, and idle tasks come after all others. Among tasks of one priority, queues
- * take turns, so that a flood in one does not delay the others; within a queue, the oldest task
- * comes first, except that keyed tasks alternate with the others (`limits/alternation.ts`). Nothing
- * is picked if an unread part of a shard may contain something that goes before it. A queue is
- * skipped if it is paused, or if this worker runs as many of its tasks as it may.
+ * are served round-robin, so that a flood in one does not delay the others; within a queue, the
+ * oldest task comes first, except that keyed tasks alternate with the others
+ * (`limits/alternation.ts`). Nothing is picked if an unread part of a shard may contain something
+ * that goes before it. A queue is skipped if it is paused, or if this worker runs as many of its
+ * tasks as it may.
  *
  * Whether the next task may start is decided by `may-start.ts`, and whether this worker takes it by
  * `arbiter/`. If a task waits for a slot, no other task that needs one goes before it.
@@ -38,7 +39,7 @@ export interface PickerDeps extends Here {
   readonly batches: TaskBatches;
   readonly arbiter: Arbiter;
   readonly helping: Pick<Helping, "mayFindBefore" | "nothingWaits">;
-  /** The shards and lines that this worker follows now. */
+  /** The shards and subqueues that this worker follows now. */
   followers(): readonly TakingSource[];
 }
 
@@ -57,7 +58,7 @@ export interface Pressure {
 /** Picks the next tasks from all windows. */
 export class Picker {
   readonly #deps: PickerDeps;
-  /** Number of each queue's last turn. */
+  /** The number of each queue's last pick. */
   readonly #lastPicks = new Map<string, number>();
   #picks = 0;
 
@@ -239,7 +240,7 @@ interface Choice {
   /** The position of the queue's first task, which a keyed one may pass. */
   readonly order: string;
   readonly level: string;
-  /** Number of the queue's last turn. */
+  /** The number of the queue's last pick. */
   readonly lastPick: number;
   readonly alternation: KindAlternation | undefined;
 }

@@ -30,7 +30,7 @@ export interface FeedDeps {
 export class ReadyFeed {
   readonly window: ReadyWindow;
   readonly #deps: FeedDeps;
-  /** Created by the first read: most lines are known without one. */
+  /** Created by the first read: most subqueues are known without one. */
   #scan: ReadyScan | undefined;
   #scanning: Promise<void> | undefined;
   /** Least size of the next read; it grows while reads find only entries to skip. */

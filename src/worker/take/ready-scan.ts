@@ -32,9 +32,9 @@ export interface ScanPage {
  * or if a period of hours contained next to nothing. The first step among idle tasks covers all of
  * them, because most shards have none.
  *
- * The lines of limits are read in the same way. But they are many and mostly short, and finding the
- * end in steps takes 15 reads. So a line is read to its end if little is known to be left of it,
- * and the first step from its start covers all priorities.
+ * The subqueues of limits are read in the same way. But they are many and mostly short, and finding
+ * the end in steps takes 15 reads. So a subqueue is read to its end if little is known to be left
+ * of it, and the first step from its start covers all priorities.
  */
 export class ReadyScan {
   readonly #store: Store;

@@ -38,7 +38,7 @@ export class ReadyWindow implements TakingWindow {
   #ordered: ReadyEntry | undefined;
   /**
    * Entries taken lately, so that an event from before the take does not bring them back. Most
-   * windows belong to lines from which nothing is taken for long, so they have none.
+   * windows belong to subqueues from which nothing is taken for long, so they have none.
    */
   #picked: PickedEntries | undefined;
 

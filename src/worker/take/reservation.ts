@@ -66,7 +66,7 @@ export class Reservation implements SlotWaiter {
   #batch: TaskBatch | undefined;
   #attempt: Attempt | undefined;
   #stopKeepingLease: (() => void) | undefined;
-  /** Under a rate limit or a budget: its lead, and when it was picked and taken. */
+  /** Under a rate limit or a budget: its margin, and when it was picked and taken. */
   readonly #dated:
     | { readonly marginMs: number; readonly pickedAt: number; takenAt: number }
     | undefined;
@@ -186,7 +186,9 @@ export class Reservation implements SlotWaiter {
     if (this.#stage === "taking") this.#vacate();
   }
 
-  /** This follows the outcome, so that a task which was given back is first in line for a start. */
+  /**
+   * This follows the outcome, so that a task which was given back is the first to get the start.
+   */
   #releaseTaken({ outcome, handlerDone }: EndedAttempt): void {
     const { permits } = this.#deps;
     const attempt = this.#attempt as Attempt;

@@ -45,7 +45,7 @@ test("slots: what was not taken after all is free again, and said so", () => {
   expect([slots.free, slots.used("a"), slots.used("b"), rings()]).toEqual([2, 1, 0, 2]);
 });
 
-test("slots: a handler that has ended makes place while its outcome is recorded", () => {
+test("slots: a handler that has ended frees its slot while its outcome is recorded", () => {
   const { slots, take, rings } = setup(2);
   take("1", "2");
   slots.handlerEnded("q");
@@ -68,7 +68,7 @@ test("slots: outcomes that cannot be recorded stop the taking", () => {
   expect(slots.free).toBe(1);
 });
 
-test("slots: tasks that were taken ahead begin in order as places become free", async () => {
+test("slots: tasks that were taken ahead begin in order as slots become free", async () => {
   const world = setup(2);
   await quicken(world);
   const { slots, take, begun } = world;
@@ -81,7 +81,7 @@ test("slots: tasks that were taken ahead begin in order as places become free", 
   expect(begun).toEqual(["quick", "a", "b", "c", "d"]);
 });
 
-test("slots: who got no place in time is given back, and nothing is taken ahead", async () => {
+test("slots: who got no slot in time is given back, and nothing is taken ahead", async () => {
   const world = setup(1);
   await quicken(world);
   const { clock, slots, take, back } = world;

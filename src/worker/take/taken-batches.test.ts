@@ -5,17 +5,17 @@ import { TakenBatches } from "./taken-batches.ts";
 const keysOf = (parts: readonly { writes: readonly { key: string }[] }[]) =>
   parts.flatMap(({ writes }) => writes.map(({ key }) => key));
 
-test("hands: batches are numbered, each once", () => {
+test("in-flight lists: batches are numbered, each once", () => {
   const takenBatches = new TakenBatches("w");
   expect([takenBatches.begin(), takenBatches.begin(), takenBatches.begin()]).toEqual([1, 2, 3]);
 });
 
-test("hands: the entry of a batch of which nothing was taken goes at once", () => {
+test("in-flight lists: the entry of a batch of which nothing was taken goes at once", () => {
   const takenBatches = new TakenBatches("w");
   expect(keysOf(takenBatches.taken(7, []))).toEqual([inFlightKey("w", 7)]);
 });
 
-test("hands: the last outcome takes the entry with it", () => {
+test("in-flight lists: the last outcome takes the entry with it", () => {
   const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a", "b"]);
   expect(takenBatches.ending(1)).toEqual([]);
@@ -24,7 +24,7 @@ test("hands: the last outcome takes the entry with it", () => {
   expect(takenBatches.ended(1, "b", true)).toEqual([]);
 });
 
-test("hands: when the last outcomes are under way together, the entry goes after both", () => {
+test("in-flight lists: when the last outcomes are under way together, the entry goes after both", () => {
   const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a", "b"]);
   expect([takenBatches.ending(1), takenBatches.ending(1)]).toEqual([[], []]);
@@ -32,14 +32,14 @@ test("hands: when the last outcomes are under way together, the entry goes after
   expect(keysOf(takenBatches.ended(1, "b", true))).toEqual([inFlightKey("w", 1)]);
 });
 
-test("hands: the entry does not stay behind when the last outcome was refused", () => {
+test("in-flight lists: the entry does not stay behind when the last outcome was refused", () => {
   const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a"]);
   takenBatches.ending(1);
   expect(keysOf(takenBatches.ended(1, "a", false))).toEqual([inFlightKey("w", 1)]);
 });
 
-test("hands: a task is attended to from its take until its outcome", () => {
+test("in-flight lists: a task is attended to from its take until its outcome", () => {
   const takenBatches = new TakenBatches("w");
   const batch = takenBatches.begin();
   expect(takenBatches.attends(batch, "a")).toBe(true);

@@ -3,7 +3,7 @@
  *
  * 1. picks tasks for the free slots (`picker.ts`), idle ones last, reserves what they need
  *    (`reservation.ts`) and sends their takes (`take-commit.ts`);
- * 2. helps other workers, and tells them whether this one has room (`arbiter/`);
+ * 2. helps other workers, and tells them whether this one has capacity (`arbiter/`);
  * 3. makes idle tasks give back the slots and permits that other tasks wait for;
  * 4. reports why a slot stays free (`unused-slots.ts`).
  *
@@ -11,7 +11,7 @@
  * overtake each other.
  *
  * While idle tasks run that can be given back, searches continue even if all slots are in use, and
- * nothing is taken ahead (`take-ahead.ts`), because they make room only for tasks that wait in
+ * nothing is taken ahead (`take-ahead.ts`), because they are preempted only for tasks that wait in
  * queues.
  */
 import { onAbort } from "../../base/async/aborted.ts";
@@ -220,13 +220,13 @@ export class Taker {
     this.#takes.set(take, reservations);
   }
 
-  /** Tells the other workers whether this one has room. `isTaking`: a take has just begun. */
+  /** Tells the other workers whether this one has capacity. `isTaking`: a take has just begun. */
   #updateBusyFlag(isTaking: boolean): void {
     const { busyFlag, slots, hasHeadroom } = this.#deps;
     if (!busyFlag.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
     const takesIdle = hasHeadroom() && hasSlotForIdle(this.#deps);
-    // With quick handlers, slots are filled and freed faster than a mark reaches the others.
+    // With quick handlers, slots are filled and freed faster than a busy flag reaches the others.
     const isQuick = slots.takenMax > slots.capacity;
     const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
     busyFlag.set(

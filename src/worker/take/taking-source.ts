@@ -1,4 +1,4 @@
-/** What a worker takes from: its own shards, shards of other workers, and lines. */
+/** What a worker takes from: its own shards, shards of other workers, and subqueues. */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
@@ -23,7 +23,7 @@ export interface TakingWindow {
   putBack(entry: ReadyEntry): void;
   /** Forgets a removed task that no worker should take. */
   pass(entry: ReadyEntry): void;
-  /** Only lines have this. Without it, their keyed tasks come last in their priority. */
+  /** Only subqueues have this. Without it, their keyed tasks come last in their priority. */
   readonly alternation?: KindAlternation;
   /** Whether another worker was to take {@link head}. */
   readonly isHeadOfOthers?: boolean;
@@ -32,19 +32,21 @@ export interface TakingWindow {
    * a task of `level`, or none at all, and returns whether a left task has become the head instead.
    */
   claimAbove?(level: string | undefined): boolean;
-  /** Whether tasks in it can start only when a permit of this pool is given back. */
+  /** Whether tasks in it can start only when a permit of this semaphore is given back. */
   waitsFor?(semaphore: string): boolean;
-  /** False if it is certain that no task in it would take a free permit of this pool. */
+  /** False if it is certain that no task in it would take a free permit of this semaphore. */
   mayNeed?(semaphore: string): boolean;
-  /** The first task of the one line that would take it; `undefined` if there may be several. */
+  /** The first task of the one subqueue that would take it; `undefined` if there may be several. */
   onlyHeadFor?(semaphore: string): ReadyEntry | undefined;
-  /** Whether an earlier task of this task's line, or another line, waits for the pool. */
+  /**
+   * Whether an earlier task of this task's subqueue, or another subqueue, waits for the semaphore.
+   */
   hasRivalOf?(entry: ReadyEntry, semaphore: string): boolean;
-  /** Whether tasks in it wait for a permit of any pool. */
+  /** Whether tasks in it wait for a permit of any semaphore. */
   readonly lacksPermit?: boolean;
   /** The limits of those tasks that are not idle, in order. */
   neededOf?(semaphore: string): Iterable<readonly LimitRecord[]>;
-  /** The limits of such tasks whose permits are free by now, while it is another worker's turn. */
+  /** The limits of such tasks whose permits are free by now, but that are left to other workers. */
   leftToOthers?(): Iterable<readonly LimitRecord[]>;
 }
 
@@ -54,7 +56,7 @@ export type NextTask = Pick<
   "head" | "headOrder" | "takeHead" | "putBack" | "pass" | "isHeadOfOthers" | "claimAbove"
 >;
 
-/** The turns of keyed and plain tasks in one queue; see `limits/alternation.ts`. */
+/** Alternates between keyed and plain tasks in one queue; see `limits/alternation.ts`. */
 export interface KindAlternation {
   /**
    * Returns `first`, the first task of the queue, or a keyed task that goes before it. `order` is

@@ -39,9 +39,9 @@ interface Gathering {
 /** The batches of one worker that still gather. */
 export class TaskBatches {
   readonly #deps: TaskBatchesDeps;
-  /** Batches that accept tasks, by kind; each has room. */
+  /** Batches that accept tasks, by kind; each has capacity. */
   readonly #open = new Map<string, { readonly queue: string; readonly batch: TaskBatch }>();
-  /** Batches that gather, and the pools of which their tasks have permits until they end. */
+  /** Batches that gather, and the semaphores of which their tasks have permits until they end. */
   readonly #gathering = new Map<TaskBatch, Set<string>>();
 
   constructor(deps: TaskBatchesDeps) {
@@ -162,7 +162,7 @@ export class Fit {
     this.#most = this.#slots;
   }
 
-  /** Whether a batch has room, in one queue or in any. */
+  /** Whether a batch has capacity, in one queue or in any. */
   gathers(queue?: string): boolean {
     for (const each of this.#gathering.values()) {
       if (each.remaining > 0 && (queue === undefined || each.queue === queue)) return true;
@@ -170,7 +170,7 @@ export class Fit {
     return false;
   }
 
-  /** Whether a task needs no slot, because a batch of its kind has room. */
+  /** Whether a task needs no slot, because a batch of its kind has capacity. */
   joins(kind: BatchKind | undefined): boolean {
     return kind !== undefined && (this.#gathering.get(kind.name)?.remaining ?? 0) > 0;
   }

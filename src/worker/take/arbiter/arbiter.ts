@@ -1,5 +1,6 @@
 /**
- * Decides when it is this worker's turn to take a task. README.md in this folder has the rule.
+ * Decides when this worker becomes eligible to take a task. Each task has a list of candidate
+ * workers, and each of them gives those before it some time. README.md in this folder has the rule.
  *
  * Nothing here is needed for correctness: a wrong answer costs a lost race or a later start.
  */
@@ -13,7 +14,7 @@ import { type CandidateList, Candidates, type Peer } from "./candidates.ts";
 import { Sightings } from "./sightings.ts";
 import { StoreTimes } from "./store-times.ts";
 
-/** The least time that each earlier candidate with room gets. */
+/** The least time that each earlier candidate with capacity gets. */
 export const STAGGER_MS = 150;
 /** The least time for a candidate that may not want the task, or may not see it. */
 export const YIELD_MS = 25;
@@ -23,12 +24,12 @@ const TAKES_AWAITED = 5;
 const FULL_AWAITED_MAX = 10;
 /** For this many takes' time after another worker's take, one more may be under way. */
 const TAKES_CONTESTED = 20;
-/** From this age on, a task is taken out of turn rather than passed by a lower priority. */
+/** From this age on, a task is taken by an ineligible worker before any lower priority. */
 const OVERDUE_MS = 1_500;
 /** A worker announces the retries that it leaves to others only every few seconds. */
 const LEAVES_RETRIES_MS = 7_000;
 
-/** A worker's turn at one task. */
+/** When a worker may take one task. */
 export interface Eligibility {
   /** The monotonic time from which it may take the task. */
   readonly at: number;
@@ -36,7 +37,7 @@ export interface Eligibility {
   readonly isFirst: boolean;
 }
 
-/** The turn of a task's first candidate. */
+/** The eligibility of a task's first candidate. */
 export const AT_ONCE: Eligibility = { at: Number.NEGATIVE_INFINITY, isFirst: true };
 
 /** When a task became able to start, if that was after it became ready. */
@@ -53,11 +54,11 @@ interface ArbiterDeps {
   /** The live workers. Call {@link Arbiter.workersChanged} when one comes or goes. */
   readonly workers: ReadonlyMap<string, Peer>;
   hasFreeSlot(): boolean;
-  /** Called when a turn may have come. */
+  /** Called when this worker may have become eligible. */
   wake(): void;
 }
 
-/** The turns of one worker. */
+/** Computes the eligibility of one worker. */
 export class Arbiter {
   readonly busyFlags: BusyFlags;
   readonly sightings: Sightings;
@@ -79,12 +80,12 @@ export class Arbiter {
     this.candidates = new Candidates(deps.worker, deps.workers);
   }
 
-  /** Differs after a change of the workers, their marks or the free slots, as answers then may. */
+  /** Changes with the workers, their busy flags and the free slots, which invalidate answers. */
   get version(): number {
     return 2 * this.#changes + Number(this.#deps.hasFreeSlot());
   }
 
-  /** This worker's turn at a task with these candidates. */
+  /** When this worker may take a task with these candidates. */
   eligibility(task: ReadyEntry, candidates: CandidateList, since?: StartableSince): Eligibility {
     const { worker: self, hasFreeSlot } = this.#deps;
     const { queue, idle = false } = task.position;
@@ -94,7 +95,7 @@ export class Arbiter {
     const hadCapacity = (worker: string) =>
       hasCapacity(worker) && this.busyFlags.of(worker).revision < revision;
 
-    // A worker that gets room later does not pass those that may be taking the task already.
+    // A worker that gets capacity later does not pass those that may be taking the task already.
     const isLate = !hadCapacity(self);
     const mayBeTaking = (worker: string) =>
       hadCapacity(worker) && this.candidates.canRun(worker, task);
@@ -118,7 +119,7 @@ export class Arbiter {
     return { at: Math.max(seenAt, since?.at ?? seenAt) + waitMs, isFirst };
   }
 
-  /** Whether it is this worker's turn at a task that it owns. If not, it is woken then. */
+  /** Whether this worker may take a task that it owns. If not, it is woken when it may. */
   isEligibleAsOwner(task: ReadyEntry): boolean {
     if (!this.busyFlags.isShared) return true;
     const eligible = this.eligibility(task, this.#ownList);
@@ -127,10 +128,10 @@ export class Arbiter {
     return false;
   }
 
-  /** Whether this worker is the first with room for tasks of a shard that another one owns. */
+  /** Whether this worker is the first with capacity for tasks of a shard that another one owns. */
   standsIn(queue: string, shard: number, takesIdle: boolean): boolean {
     const { worker: self } = this.#deps;
-    // Others wait for a worker whose record shows room. It corrects that when it sees an idle task.
+    // Others wait for a worker whose record shows headroom, until it sees an idle task.
     const seeksIdle = takesIdle || this.#hasCapacity(self, queue, true);
     return this.candidates.ofShard(queue, shard).some((list) => {
       const [owner = self] = list;
@@ -144,7 +145,7 @@ export class Arbiter {
     });
   }
 
-  /** Whether another live worker could run the task, if it had room. */
+  /** Whether another live worker could run the task, if it had capacity. */
   hasPeerFor(task: ReadyEntry): boolean {
     const { all } = this.candidates.peersIn(task.position.queue);
     return all.some((worker) => this.candidates.canRun(worker, task));

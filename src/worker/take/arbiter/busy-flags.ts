@@ -2,7 +2,7 @@
  * A live view of which workers are full, from the keys under `full/`.
  *
  * A worker without peers follows nothing. If all its peers serve the same queues, it follows only
- * their marks, and hears nothing of other workers.
+ * their busy flags, and hears nothing of other workers.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -14,19 +14,19 @@ import { decodeFull } from "../../../task/records/decode-members.ts";
 import type { FullRecord } from "../../../task/records/member-records.ts";
 
 /**
- * A mark shares its revision with a take, whose events come through another watch. They must arrive
- * first, or the next candidate would try for the task that was just taken.
+ * A busy flag shares its revision with a take, whose events come through another watch. They must
+ * arrive first, or the next candidate would try for the task that was just taken.
  */
 const DELAY_MS = 5;
 
-/** A worker's mark, and the revision at which it was written. */
+/** A worker's busy flag, and the revision at which it was written. */
 export interface BusyFlag extends FullRecord {
   readonly revision: Revision;
 }
 
 const NEVER_FULL: BusyFlag = { queues: [], revision: 0 };
 
-/** The marks of a worker and its peers. */
+/** The busy flags of a worker and its peers. */
 export class BusyFlags implements FollowerSink {
   readonly #runtime: Runtime;
   readonly #changed: () => void;
@@ -41,7 +41,7 @@ export class BusyFlags implements FollowerSink {
     this.#changed = changed;
   }
 
-  /** Whether there are peers, which read this worker's mark. */
+  /** Whether there are peers, which read this worker's busy flag. */
   get isShared(): boolean {
     return this.#range !== undefined;
   }
@@ -50,7 +50,7 @@ export class BusyFlags implements FollowerSink {
     return this.#flags.get(worker) ?? NEVER_FULL;
   }
 
-  /** Notes a mark, unless a later one is known. */
+  /** Notes a busy flag, unless a later one is known. */
   note(worker: string, flag: BusyFlag): void {
     if (flag.revision > this.of(worker).revision) this.#flags.set(worker, flag);
   }

@@ -52,7 +52,9 @@ export class Candidates {
     this.#team = workers.get(self)?.kindsText;
   }
 
-  /** The range with the marks of all workers that share one of these queues, if there are any. */
+  /**
+   * The range with the busy flags of all workers that share one of these queues, if there are any.
+   */
   busyFlagsRange(queues: readonly string[]): KeyRange | undefined {
     const own = fullRange(queues);
     const isShared = (queue: string) => queue === ALL_QUEUES || takesFrom(queues, queue);
@@ -85,7 +87,7 @@ export class Candidates {
     });
   }
 
-  /** Whether a worker of the task's queue could run the task, if it had room. */
+  /** Whether a worker of the task's queue could run the task, if it had capacity. */
   canRun(worker: string, { record: task }: ReadyEntry): boolean {
     const record = this.#workers.get(worker)?.record;
     if (!record) return false;
@@ -126,7 +128,10 @@ export class Candidates {
     });
   }
 
-  /** The list for a whole line or pool, whose tasks would otherwise compete for few permits. */
+  /**
+   * The list for a whole subqueue or semaphore, whose tasks would otherwise compete for few
+   * permits.
+   */
   ofSubqueue(queue: string, subqueue: string): CandidateList {
     return cached(this.#ofSubqueues, `${queue} ${subqueue}`, () => {
       const weightOf = ([owner = ""]: CandidateList) => weigh(owner, subqueue);

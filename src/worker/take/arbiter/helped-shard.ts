@@ -1,5 +1,5 @@
 /**
- * The tasks of other workers in one shard, as a window that shows those whose turn has come.
+ * The tasks of other workers in one shard, as a window that shows those that this one may take.
  *
  * The owner takes from the head of the shard. So while other workers take from it too, this one
  * chooses at random among the later tasks of the same priority that are not much younger.
@@ -87,7 +87,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
     this.follower.refillSoon();
   }
 
-  /** Forgets which task is next: tasks, marks or the time have changed. */
+  /** Forgets which task is next: tasks, busy flags or the time have changed. */
   reconsider(): void {
     this.#next = undefined;
   }

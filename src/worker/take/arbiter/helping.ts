@@ -1,6 +1,6 @@
 /**
- * Decides which shards of other workers this one follows, so that it sees the tasks whose turn may
- * come. It begins to follow a shard after a search has read its head, if
+ * Decides which shards of other workers this one follows, so that it sees the tasks that it may
+ * have to take. It begins to follow a shard after a search has read its head, if
  *
  * - it stands in for the owner, which is full (`arbiter.ts`), or
  * - a task has waited there that goes before this worker's own (`own-first.ts`).
@@ -8,10 +8,10 @@
  * It stops when neither has been so for a few seconds, unless tasks wait there that it cannot run:
  * it would only have to read them again.
  *
- * A worker that takes tasks or has room searches every {@link SEARCH_MS}. A full worker does not,
- * so it searches before its next take. What a search finds and does not follow is remembered as a
- * lead, which causes another search once it goes before the worker's own tasks. A search is skipped
- * if the queues are known not to have changed since the last one.
+ * A worker that takes tasks or has capacity searches every {@link SEARCH_MS}. A full worker does
+ * not, so it searches before its next take. What a search finds and does not follow is remembered
+ * as a hint, which causes another search once it goes before the worker's own tasks. A search is
+ * skipped if the queues are known not to have changed since the last one.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { publish } from "../../../base/events/events.ts";
@@ -27,7 +27,7 @@ import { aheadOfOwn, amongOwn } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
 
-/** With the patience for a frozen owner and a take, this stays below 2 s. */
+/** With the stagger for a frozen owner and a take, this stays below 2 s. */
 const SEARCH_MS = 1_600;
 /** Spreads the searches of workers that have started together. */
 const JITTER_MS = 40;
@@ -36,7 +36,7 @@ const GRACE_MS = 100;
 const FAILED_PAUSE_MS = 1_000;
 /** A shard is followed for this long after it was needed: a worker that was full soon is again. */
 const LINGER_MS = 3_000;
-/** The same while it has no news. */
+/** The same while it does not change. */
 const LONG_LINGER_MS = 30_000;
 /** The position of the first task in a queue without any. */
 const NO_TASK = "~";
@@ -149,7 +149,7 @@ export class Helping {
   }
 
   /**
-   * Whether a lead is worth a search before a task at `order` is taken. In a long backlog, the
+   * Whether a hint is worth a search before a task at `order` is taken. In a long backlog, the
    * worker passes the horizons of its last search at once, so their age can wait for the next one.
    */
   #mustGoBefore(hint: Hint, order: string): boolean {
@@ -175,7 +175,7 @@ export class Helping {
     return first;
   }
 
-  /** The shards for whose owners this worker stands in, if it has room and no task for it. */
+  /** The shards for whose owners this worker stands in, if it has capacity and no task for it. */
   #neededAsStandIn(): ShardToRead[] {
     const { slots, batches, arbiter, following, hasHeadroom, canPreempt } = this.#deps;
     if (slots.free === 0 && batches.remaining === 0 && !canPreempt()) return [];
@@ -208,7 +208,7 @@ export class Helping {
         arbiter.wakeAt(until);
         continue;
       }
-      // A search that is under way omits this shard, and would forget its lead.
+      // A search that is under way omits this shard, and would forget its hint.
       if (this.#searchingSince !== undefined) return;
       const order = follower.window.headOrder ?? follower.window.knownBefore;
       if (order !== undefined) this.#hints.push({ queue: shard.queue, order, at: LONG_AGO });

@@ -1,11 +1,11 @@
 /**
- * Writes the mark that tells other workers for which queues this one has no free slot.
+ * Writes the busy flag that tells other workers for which queues this one has no free slot.
  *
- * A worker becomes full by a take and gets room by an outcome. The mark is written in the same turn
- * of the event loop, so the group commit sends both together. Any other change costs a commit, and
- * is written only if it lasts for {@link STEADY_MS}.
+ * A worker becomes full by a take and gets a free slot by an outcome. The busy flag is written in
+ * the same turn of the event loop, so the group commit sends both together. Any other change costs
+ * a commit, and is written only if it lasts for {@link STEADY_MS}.
  *
- * The wanted mark is compared with the stored one, so a late copy of an earlier write is
+ * The wanted busy flag is compared with the stored one, so a late copy of an earlier write is
  * corrected too.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
@@ -19,7 +19,7 @@ import type { BusyFlags } from "./busy-flags.ts";
 
 const STEADY_MS = 30;
 const FAILED_PAUSE_MS = 1_000;
-/** By then the searches of the others have found the task, so they no longer need the mark. */
+/** By then the searches of the others have found the task, so they no longer need the busy flag. */
 const IDLE_SEEN_MS = 120_000;
 
 /** Dependencies of an {@link OwnBusyFlag}. */
@@ -32,7 +32,7 @@ interface OwnBusyFlagDeps {
   readonly busyFlags: BusyFlags;
 }
 
-/** The mark of one life of a worker. */
+/** The busy flag of one life of a worker. */
 export class OwnBusyFlag {
   readonly #deps: OwnBusyFlagDeps;
   readonly #key: string;
@@ -48,7 +48,7 @@ export class OwnBusyFlag {
     this.#key = fullKey(deps.worker, deps.queues);
   }
 
-  /** Whether any other worker reads the mark. */
+  /** Whether any other worker reads the busy flag. */
   get isShared(): boolean {
     return this.#deps.busyFlags.isShared;
   }
@@ -58,19 +58,22 @@ export class OwnBusyFlag {
     return this.#deps.clock.monotonic() - this.#idleSeenAt < IDLE_SEEN_MS;
   }
 
-  /** Notes a waiting idle task. `isRefused`: this worker would not run it even with room. */
+  /** Notes a waiting idle task. `isRefused`: this worker would not run it even with headroom. */
   sawIdleTask(isRefused: boolean): void {
     this.#idleSeenAt = this.#deps.clock.monotonic();
     if (isRefused) this.#idleRefusedAt = this.#idleSeenAt;
   }
 
-  /** Whether others should take this worker's idle tasks. Without any, the mark need not say so. */
+  /**
+   * Whether others should take this worker's idle tasks. Without any, the busy flag need not say
+   * so.
+   */
   leavesIdleTasks(couldRunOne: boolean): boolean {
     const seenAt = couldRunOne ? this.#idleRefusedAt : this.#idleSeenAt;
     return this.#deps.clock.monotonic() - seenAt < IDLE_SEEN_MS;
   }
 
-  /** Sets the mark. `joinsCommit`: a take or an outcome is being committed in this turn. */
+  /** Sets the busy flag. `joinsCommit`: a take or an outcome is being committed right now. */
   set(wanted: FullRecord, joinsCommit = false): void {
     this.#wanted = wanted;
     if (this.#isWriting) return;
@@ -79,7 +82,7 @@ export class OwnBusyFlag {
     else this.#writeAfter(STEADY_MS);
   }
 
-  /** Writes the mark again if the stored one differs. */
+  /** Writes the busy flag again if the stored one differs. */
   check(): void {
     this.set(this.#wanted);
   }

@@ -2,13 +2,13 @@
  * Leaves the retry of a task that has failed in this worker to the other workers.
  *
  * The worker may be the cause, and would otherwise get every attempt, because a task keeps its
- * owner. So while another worker that can run the task has room, this one lets its turn pass, for a
+ * owner. So while another worker that can run the task has capacity, this one holds back, for a
  * bounded time. If no other worker can run the task, it does not wait.
  *
  * - In a **shard**, the retry is skipped meanwhile. This worker's record says that it has left one,
  *   so the next candidate follows the shard.
- * - In a **line or a strict queue**, the retry keeps its place and this worker takes nothing behind
- *   it. All workers watch these, so the wait is short.
+ * - In a **subqueue or a strict queue**, the retry keeps its position and this worker takes nothing
+ *   behind it. All workers watch these, so the wait is short.
  *
  * A workflow may wake before the next try of its failed step is due. This worker leaves such a
  * wake-up to the others only if the workflow may stay awake until that try.
@@ -27,9 +27,9 @@ import type { Arbiter } from "./arbiter.ts";
 
 /** How long a retry is left to the others, by where this worker has found it. */
 const WAIT_MS = { shard: 1_500, head: 500 };
-/** It is also left this long to workers that are full, and may have room in a moment. */
+/** It is also left this long to workers that are full, and may have capacity in a moment. */
 const FULL_PEERS_MS = 150;
-/** After that, it asks this often whether a worker with room has become full. */
+/** After that, it asks this often whether a worker with capacity has become full. */
 const ASK_AGAIN_MS = 50;
 /** The others watch for further retries for longer than this after an announcement. */
 const ANNOUNCED_MS = 3_500;

@@ -32,7 +32,8 @@ export interface SearchedShard extends ShardHead {
 /**
  * Reads the heads of shards. One read covers as many shards as contain little, so a single read
  * shows that nothing waits, however many shards there are. A read of several queues passes queues
- * and lines that are not searched, so it asks only for keys. So does one whose tasks stay the same.
+ * and subqueues that are not searched, so it asks only for keys. So does one whose tasks stay the
+ * same.
  *
  * On etcd, a read costs all keys of its range, including those of queues that are not the worker's.
  * So after two slow searches in a row, each read covers only one queue for a while, if that helps.

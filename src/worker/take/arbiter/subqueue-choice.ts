@@ -1,14 +1,15 @@
 /**
- * Applies the turns to lines of tasks with limits, which all workers of a queue follow.
+ * Applies the arbiter's rule to subqueues of tasks with limits, which all workers of a queue
+ * follow.
  *
- * While a limit has permits for all known tasks of a line, each task has its own candidates.
- * Otherwise only the head may start, and the line has one list, so that workers do not race for
- * the same permits. So do all lines that wait for the last permits of a limit that they share.
+ * While a limit has permits for all known tasks of a subqueue, each task has its own candidates.
+ * Otherwise only the head may start, and the subqueue has one list, so that workers do not race for
+ * the same permits. So do all subqueues that wait for the last permits of a limit that they share.
  *
- * A line without a task for this worker is left to the others until its turn comes, or the marks
- * change. In a backlog, all workers are full and any may take any task. While others are taking,
- * the worker then prefers lines with a task that it owns, for a short time. It passes no plain
- * line that has room, because such tasks start by age.
+ * A subqueue without a task for this worker is left to the others until this one is eligible, or
+ * the busy flags change. In a backlog, all workers are full and any may take any task. While others
+ * are taking, the worker then prefers subqueues with a task that it owns, for a short time. It
+ * passes no plain subqueue that has permits, because such tasks start by age.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
@@ -29,7 +30,7 @@ import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { RetryHandoff } from "./retry-handoff.ts";
 
-/** Up to this many free permits of a limit that several lines share go to one worker. */
+/** Up to this many free permits of a limit that several subqueues share go to one worker. */
 const LAST_PERMITS = 4;
 
 /** Dependencies of a {@link SubqueueChoice}. */
@@ -42,22 +43,22 @@ export interface SubqueueChoiceDeps {
   isStrict(): boolean;
 }
 
-/** A task of a line, and this worker's turn at it. */
+/** A task of a subqueue, and when this worker may take it. */
 export interface ChosenTask {
   readonly entry: ReadyEntry;
   readonly eligible: Eligibility;
 }
 
-/** The choices of one worker among the lines of one queue. */
+/** The choices of one worker among the subqueues of one queue. */
 export class SubqueueChoice {
-  /** The revision from which the lines were first watched. */
+  /** The revision from which the subqueues were first watched. */
   watchedFrom: Revision = 0;
   readonly #deps: SubqueueChoiceDeps;
   readonly #left = new Map<CachedSubqueue, ChosenTask>();
-  /** The left lines need another look at this time, or with another version of the turns. */
+  /** The left subqueues need another look at this time, or with another version of the arbiter. */
   #leftUntil = Number.POSITIVE_INFINITY;
   #leftVersion = 0;
-  /** No left line is more urgent than this. */
+  /** No left subqueue is more urgent than this. */
   #leftLevel: string | undefined;
   #takenByOtherAt = Number.NEGATIVE_INFINITY;
 
@@ -65,12 +66,14 @@ export class SubqueueChoice {
     this.#deps = deps;
   }
 
-  /** The lines that are left to other workers, each with the task that this one would take. */
+  /** The subqueues that are left to other workers, each with the task that this one would take. */
   get left(): ReadonlyMap<CachedSubqueue, ChosenTask> {
     return this.#left;
   }
 
-  /** The task to take now from a line whose `head` may start; `undefined`: the line is left. */
+  /**
+   * The task to take now from a subqueue whose `head` may start; `undefined`: the subqueue is left.
+   */
   choose(subqueue: CachedSubqueue, head: ReadyEntry): ChosenTask | undefined {
     const { arbiter, runtime, permits, isStrict } = this.#deps;
     const now = runtime.clock.monotonic();
@@ -106,13 +109,13 @@ export class SubqueueChoice {
     return undefined;
   }
 
-  /** The pool whose last permits this line and others wait for, if there is one. */
+  /** The semaphore whose last permits this subqueue and others wait for, if there is one. */
   contestedSemaphore(subqueue: CachedSubqueue, head: ReadyEntry): string | undefined {
     const limit = this.#contestedLimit(subqueue, head);
     return limit && limit.kind !== "starts" ? subqueue.lacked : undefined;
   }
 
-  /** The pool of one of these limits whose free permits are all needed by left lines. */
+  /** The semaphore of one of these limits whose free permits are all needed by left subqueues. */
   usedUpByLeft(limits: readonly LimitRecord[]): string | undefined {
     for (const limit of limits) {
       if (limit.key !== undefined || this.#left.size === 0) continue;
@@ -125,7 +128,7 @@ export class SubqueueChoice {
     return undefined;
   }
 
-  /** The one of several limits that the line has lacked last, if it has few permits left. */
+  /** The one of several limits that the subqueue has lacked last, if it has few permits left. */
   #contestedLimit({ lacked }: CachedSubqueue, head: ReadyEntry): LimitRecord | undefined {
     const limits = lacked === undefined ? [] : limitsNeeded(head);
     if (limits.length < 2) return undefined;
@@ -133,18 +136,18 @@ export class SubqueueChoice {
     return limit && this.#deps.permits.available([limit]) <= LAST_PERMITS ? limit : undefined;
   }
 
-  /** Notes that another worker has taken a task of the line at `revision`. */
+  /** Notes that another worker has taken a task of the subqueue at `revision`. */
   takenByOther(subqueue: CachedSubqueue, revision: Revision): void {
     this.#takenByOtherAt = this.#deps.runtime.clock.monotonic();
     if (subqueue.isScarce) subqueue.since = { at: this.#takenByOtherAt, revision };
   }
 
-  /** Notes that a line is no longer left, if it was. */
+  /** Notes that a subqueue is no longer left, if it was. */
   forget(subqueue: CachedSubqueue): void {
     this.#left.delete(subqueue);
   }
 
-  /** Returns the left lines if they need another look, and forgets them. */
+  /** Returns the left subqueues if they need another look, and forgets them. */
   due(): readonly CachedSubqueue[] {
     const { arbiter, runtime } = this.#deps;
     if (this.#left.size === 0) return this.#clear();
@@ -154,7 +157,7 @@ export class SubqueueChoice {
     return [];
   }
 
-  /** Forgets all left lines, and returns them. */
+  /** Forgets all left subqueues, and returns them. */
   #clear(): readonly CachedSubqueue[] {
     const subqueues = [...this.#left.keys()];
     this.#left.clear();
@@ -163,7 +166,7 @@ export class SubqueueChoice {
     return subqueues;
   }
 
-  /** Chooses a left line that is not left after all; see `TakingWindow.claimAbove`. */
+  /** Chooses a left subqueue that is not left after all; see `TakingWindow.claimAbove`. */
   claimAbove(level: string | undefined): CachedSubqueue | undefined {
     const { arbiter, runtime } = this.#deps;
     if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
@@ -182,13 +185,13 @@ export class SubqueueChoice {
       ([subqueue, chosen]) => mayClaim(chosen, subqueue) && !this.#isLeftRetry(chosen.entry),
     );
     if (subqueues.length === 0) return undefined;
-    // Other workers are choosing among the same lines.
+    // Other workers are choosing among the same subqueues.
     const [subqueue, { entry }] = this.#anyOf(subqueues);
     subqueue.claimed = entry;
     return subqueue;
   }
 
-  /** The best task of the line for this worker: one whose turn has come, or comes first. */
+  /** The best task of the subqueue for this worker: one that it may take now, or else soonest. */
   #next(subqueue: CachedSubqueue, head: ReadyEntry, now: number): ChosenTask {
     const { arbiter, permits } = this.#deps;
     const { entries } = subqueue.feed.window;
@@ -206,7 +209,8 @@ export class SubqueueChoice {
       return { entry: head, eligible: { at: since.at + YIELD_MS, isFirst: false } };
     }
     if (!subqueue.isScarce) return this.#among(entries, since, now);
-    // Tasks that have only the contested limit wait for it too, so all use the list of their line.
+    // Tasks that have only the contested limit wait for it too, so all use the list of their
+    // subqueue.
     const { queue } = head.position;
     const contested = this.#contestedLimit(subqueue, head);
     const key = contested ? subqueuePrefix(queue, subqueueOf([contested])) : subqueue.key;
@@ -242,7 +246,7 @@ export class SubqueueChoice {
     return open[0] ?? soonest ?? { entry: head, eligible: AT_ONCE };
   }
 
-  /** The tasks of a line may differ in their priorities and costs. */
+  /** The tasks of a subqueue may differ in their priorities and costs. */
   #mayStartBeside(head: ReadyEntry, entry: ReadyEntry): boolean {
     if (entry === head) return true;
     const { position, record } = entry;

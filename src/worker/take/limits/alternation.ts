@@ -1,12 +1,12 @@
 /**
  * Divides a worker's starts in one queue between keyed and plain tasks of the same priority.
  *
- * Keyed tasks have a limit with a key or with `ready`, and take turns (`round-robin.ts`). All
- * others are plain, and start by age. While any keyed task is older than the first plain one, the
- * two kinds alternate, so a flood of either does not hold up the other. Otherwise the plain one
- * starts.
+ * Keyed tasks have a limit with a key or with `ready`, and are served round-robin
+ * (`round-robin.ts`). All others are plain, and start by age. While any keyed task is older than
+ * the first plain one, the two kinds alternate, so a flood of either does not hold up the other.
+ * Otherwise the plain one starts.
  *
- * A turn is one slot: a task that joins a batch needs no turn.
+ * Only slots are counted, so a task that joins a batch does not count.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { levelOf } from "../../../task/keys/ready-keys.ts";
@@ -14,14 +14,14 @@ import { openLimits } from "../../../task/records/index-entries.ts";
 import type { KindAlternation, NextTask } from "../taking-source.ts";
 import { areKeyed } from "./round-robin.ts";
 
-/** The position of keyed tasks unless it is their turn: after every sequence of their level. */
+/** The position of keyed tasks unless they are next: after all plain tasks of their priority. */
 export function behindPlain(level: string): string {
   return `${level}z`;
 }
 
-/** What an {@link Alternation} needs of a queue's lines. */
+/** What an {@link Alternation} needs of a queue's subqueues. */
 interface AlternationDeps {
-  /** The keyed task whose turn it is among the keys. */
+  /** The keyed task that is next in the round-robin. */
   keyed(): NextTask | undefined;
   /** The position of the oldest keyed task of a level. */
   oldestIn(level: string): string | undefined;
@@ -29,10 +29,10 @@ interface AlternationDeps {
   isPlainBlocked(): boolean;
 }
 
-/** The turns of the two kinds. */
+/** Alternates between the two kinds. */
 export class Alternation implements KindAlternation {
   readonly #deps: AlternationDeps;
-  /** How many more turns keyed tasks have had than plain ones, by level. */
+  /** How many more slots keyed tasks have got than plain ones, by priority level. */
   readonly #surpluses = new Map<string, number>();
   /** Whether the last choice was between both kinds. */
   #isContested = false;
@@ -71,7 +71,7 @@ export class Alternation implements KindAlternation {
 
   #stepOf(level: string, isKeyed: boolean): number {
     if (this.#isContested) return isKeyed ? 1 : -1;
-    // A blocked task keeps the turn, or keyed tasks would get every permit of a shared limit.
+    // A blocked plain task stays next, or keyed tasks would get every permit of a shared limit.
     return isKeyed || this.#surplusIn(level) <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
   }
 }

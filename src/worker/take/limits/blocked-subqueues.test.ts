@@ -4,7 +4,7 @@ import { BlockedSubqueues } from "./blocked-subqueues.ts";
 
 const SEMAPHORES = 10_000;
 
-test("aside: what waits for many pools is let go in several turns of the event loop", async () => {
+test("blocked: what waits for many semaphores is let go in several turns of the event loop", async () => {
   const clock = createVirtualClock();
   let told = 0;
   const blocked = new BlockedSubqueues<number>(clock, () => {
@@ -24,7 +24,7 @@ test("aside: what waits for many pools is let go in several turns of the event l
   expect(told).toBeGreaterThan(1);
 });
 
-test("aside: what waits for the same time is let go in several turns", async () => {
+test("blocked: what waits for the same time is let go in several turns", async () => {
   const clock = createVirtualClock();
   const freed: number[] = [];
   const blocked: BlockedSubqueues<number> = new BlockedSubqueues(clock, () =>
@@ -34,7 +34,7 @@ test("aside: what waits for the same time is let go in several turns", async () 
     blocked.put(`pool/${semaphore}`, String(semaphore).padStart(5, "0"), semaphore);
     blocked.wakeAt(`pool/${semaphore}`, clock.now() + 1_000);
   }
-  // The pause of this pool was ended sooner.
+  // The pause of this semaphore was ended sooner.
   blocked.wakeAt("pool/7", clock.now() + 500);
   await clock.advance(500);
   expect(blocked.first).toEqual(["00007", 7]);
@@ -45,7 +45,7 @@ test("aside: what waits for the same time is let go in several turns", async () 
   expect(blocked.first).toEqual(["00000", 0]);
 });
 
-test("aside: it is short while something waits for a pool without a permit", () => {
+test("blocked: it is short while something waits for a semaphore without a permit", () => {
   const blocked = new BlockedSubqueues<number>(createVirtualClock(), () => {});
   expect(blocked.isShort).toBe(false);
   blocked.put("pool/a", "2", 2);
@@ -59,7 +59,7 @@ test("aside: it is short while something waits for a pool without a permit", () 
   expect(blocked.first).toEqual(["3", 3]);
 });
 
-test("aside: an item that moves to another pool does not hide those behind it", () => {
+test("blocked: an item that moves to another semaphore does not hide those behind it", () => {
   const blocked = new BlockedSubqueues<number>(createVirtualClock(), () => {});
   blocked.put("pool/a", "1", 1);
   blocked.put("pool/a", "2", 2);

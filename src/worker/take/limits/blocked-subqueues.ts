@@ -5,67 +5,72 @@ import { idlePrefix } from "../../../task/keys/ready-keys.ts";
 
 /** Longest timer. What is still blocked then gets another one. */
 const WAKE_MS_MAX = 86_400_000;
-/** Most pools opened in one turn of the event loop, which takes about 10 ms. */
+/** Most semaphores opened in one turn of the event loop, which takes about 10 ms. */
 const OPENED_MAX = 2_048;
 /** The range of everything that is not idle. */
 const ORDINARY = { start: "", end: idlePrefix("") };
 /** The range of all positions. */
 export const ALL_ORDERS: KeyRange = { start: "", end: "\x7f" };
 
-/** Pools to be opened at the same time. */
+/** Semaphores to be opened at the same time. */
 interface Alarm {
   readonly semaphores: Set<string>;
   readonly cancel: CancelTimer;
 }
 
-/** Items of a pool that may have a permit again, and the position of the first. */
+/** Items of a semaphore that may have a permit again, and the position of the first. */
 interface Freed<Waiting> {
   readonly items: OrderedMap<Waiting>;
   readonly at: string;
 }
 
 /**
- * Items that wait for a permit, in order, by the pool that has none left. However many of them
+ * Items that wait for a permit, in order, by the semaphore that has none left. However many of them
  * cannot start, they cost nothing when something else is taken.
  */
 export class BlockedSubqueues<Waiting> {
   readonly #clock: Clock;
   readonly #changed: (due?: readonly string[]) => void;
-  /** Items by pool that has no permit. */
+  /** Items by semaphore that has no permit. */
   readonly #lacking = new Map<string, OrderedMap<Waiting>>();
-  /** Items by pool that may have a permit again. */
+  /** Items by semaphore that may have a permit again. */
   readonly #opened = new Map<string, Freed<Waiting>>();
-  /** These pools by the position of their first item. */
+  /** These semaphores by the position of their first item. */
   readonly #freed = new OrderedMap<string>();
-  /** By the time at which they open: a pause ends for many thousand pools at once. */
+  /** By the time at which they open: a pause ends for many thousand semaphores at once. */
   readonly #alarms = new Map<number, Alarm>();
-  /** The same time by pool. */
+  /** The same time by semaphore. */
   readonly #wakesAt = new Map<string, number>();
-  /** Pools still to be opened, after many may have got a permit. */
+  /** Semaphores still to be opened, after many may have got a permit. */
   #toOpen: string[] = [];
 
-  /** `changed` is called when an item may start because time has passed, with the `due` pools. */
+  /**
+   * `changed` is called when an item may start because time has passed, with the `due` semaphores.
+   */
   constructor(clock: Clock, changed: (due?: readonly string[]) => void) {
     this.#clock = clock;
     this.#changed = changed;
   }
 
-  /** Number of pools that may have a permit again. */
+  /** Number of semaphores that may have a permit again. */
   get freed(): number {
     return this.#freed.size;
   }
 
-  /** Items of a pool that are not idle, in order. The pool must not change during the iteration. */
+  /**
+   * Items of a semaphore that are not idle, in order. The semaphore must not change during the
+   * iteration.
+   */
   *ordinary(semaphore: string): Iterable<Waiting> {
     for (const [, waiting] of this.#itemsOf(semaphore)?.within(ORDINARY) ?? []) yield waiting;
   }
 
-  /** Whether items of this pool can start only when one of its permits is given back. */
+  /** Whether items of this semaphore can start only when one of its permits is given back. */
   waitsFor(semaphore: string): boolean {
     return (this.#lacking.get(semaphore)?.size ?? 0) > 0;
   }
 
-  /** The item that waits for this pool, if it is the only one. */
+  /** The item that waits for this semaphore, if it is the only one. */
   only(semaphore: string): Waiting | undefined {
     const items = this.#lacking.get(semaphore);
     return items?.size === 1 ? items.first?.[1] : undefined;
@@ -75,13 +80,13 @@ export class BlockedSubqueues<Waiting> {
   get isShort(): boolean {
     for (const [semaphore, { size }] of this.#lacking) {
       if (size > 0) return true;
-      // Nobody looks at an empty pool twice.
+      // Nobody looks at an empty semaphore twice.
       this.#lacking.delete(semaphore);
     }
     return false;
   }
 
-  /** Adds an item. All items of its pool wait until that may have a permit again. */
+  /** Adds an item. All items of its semaphore wait until that may have a permit again. */
   put(semaphore: string, order: string, waiting: Waiting): void {
     const items = this.#itemsOf(semaphore) ?? new OrderedMap<Waiting>();
     this.#close(semaphore);
@@ -95,7 +100,8 @@ export class BlockedSubqueues<Waiting> {
   }
 
   /**
-   * Notes that a pool may have a permit again; `undefined`: any pool. Returns whether items wait.
+   * Notes that a semaphore may have a permit again; `undefined`: any semaphore. Returns whether
+   * items wait.
    */
   unblock(semaphore: string | undefined): boolean {
     if (semaphore !== undefined) {
@@ -103,11 +109,13 @@ export class BlockedSubqueues<Waiting> {
       if (waits) this.#open(semaphore);
       return waits;
     }
-    // Pools are opened from the end, so the one that was put aside first comes first.
+    // Semaphores are opened from the end, so the one that was blocked first comes first.
     return this.#openAll([...this.#lacking.keys()].reverse());
   }
 
-  /** Opens these pools, the last one first, in as many turns of the event loop as that takes. */
+  /**
+   * Opens these semaphores, the last one first, in as many turns of the event loop as that takes.
+   */
   #openAll(semaphores: string[]): boolean {
     const isUnderWay = this.#toOpen.length > 0;
     this.#toOpen = semaphores;
@@ -135,7 +143,10 @@ export class BlockedSubqueues<Waiting> {
     return semaphore === undefined ? undefined : this.#itemsOf(semaphore)?.first;
   }
 
-  /** The items that may start again, pool by pool. Nothing must change during the iteration. */
+  /**
+   * The items that may start again, semaphore by semaphore. Nothing must change during the
+   * iteration.
+   */
   *upcoming(): Iterable<readonly [order: string, waiting: Waiting]> {
     for (const [, semaphore] of this.#freed.within(ALL_ORDERS)) {
       yield* this.#itemsOf(semaphore)?.within(ALL_ORDERS) ?? [];
@@ -146,7 +157,7 @@ export class BlockedSubqueues<Waiting> {
     return this.#lacking.get(semaphore) ?? this.#opened.get(semaphore)?.items;
   }
 
-  /** Files a pool under its first item. An empty one is forgotten. */
+  /** Files a semaphore under its first item. An empty one is forgotten. */
   #open(semaphore: string): void {
     const items = this.#itemsOf(semaphore);
     this.#close(semaphore);
@@ -164,7 +175,10 @@ export class BlockedSubqueues<Waiting> {
     this.#opened.delete(semaphore);
   }
 
-  /** Opens a pool at the time `until`, unless that is infinite or the pool is opened sooner. */
+  /**
+   * Opens a semaphore at the time `until`, unless that is infinite or the semaphore is opened
+   * sooner.
+   */
   wakeAt(semaphore: string, until: number): void {
     // An obstacle may end earlier than expected: a pause was ended, or a limit was raised.
     const known = this.#wakesAt.get(semaphore);

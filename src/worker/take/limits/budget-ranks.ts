@@ -1,14 +1,15 @@
 /**
- * The order in which tasks get room in a budget. Without it, cheap tasks would use all room as soon
- * as it appears, and an expensive one would wait forever.
+ * The order in which tasks get capacity in a budget. Without it, cheap tasks would use all capacity
+ * as soon as it appears, and an expensive one would wait forever.
  *
- * 1. When the first task of a line finds no room, it gets a rank: its priority, then that moment.
- *    It keeps the rank until it leaves its line. Ranks exist only in the worker's memory.
- * 2. The stored budget keeps room for the task with the best rank, so that other lines, queues and
- *    workers leave its cost unused (`broker/limits/budget.ts`).
- * 3. So a task waits either for room, or for its turn behind that task.
- * 4. A task with several budgets asks only the first one that is short to keep room. Those that
- *    keep room for it already go on doing so.
+ * 1. When the first task of a subqueue finds no capacity, it gets a rank: its priority, then that
+ *    moment. It keeps the rank until it leaves its subqueue. Ranks exist only in the worker's
+ *    memory.
+ * 2. The stored budget keeps capacity for the task with the best rank, so that other subqueues,
+ *    queues and workers leave its cost unused (`broker/limits/budget.ts`).
+ * 3. So a task waits either for capacity, or behind that task.
+ * 4. A task with several budgets asks only the first one that is short to keep capacity. Those that
+ *    keep capacity for it already go on doing so.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Budget, Waiter } from "../../../broker/limits/budget.ts";
@@ -21,14 +22,14 @@ import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 /** Most ranks that are remembered; the oldest is dropped first. */
 const RANKS_MAX = 100_000;
 
-/** The name under which lines wait until a budget has room for them. */
+/** The name under which subqueues wait until a budget has capacity for them. */
 export function waitForCapacity(semaphore: string): string {
   return `${semaphore}#room`;
 }
 
 /**
- * The name under which lines wait behind the task for which a budget keeps room. Only the first
- * line of a name is checked, so these must not share a name with that task's line.
+ * The name under which subqueues wait behind the task for which a budget keeps capacity. Only the
+ * first subqueue of a name is checked, so these must not share a name with that task's subqueue.
  */
 export function waitForRank(semaphore: string): string {
   return `${semaphore}#behind`;
@@ -48,12 +49,14 @@ export class BudgetRanks {
     this.#clock = clock;
   }
 
-  /** The position in taking order of a task that has found no room. */
+  /** The position in taking order of a task that has found no capacity. */
   rankOf({ key }: ReadyEntry): string | undefined {
     return this.#ranks.get(key);
   }
 
-  /** A task with its rank, which is the last of its priority unless it has found no room before. */
+  /**
+   * A task with its rank, which is the last of its priority unless it has found no capacity before.
+   */
   waiterOf(entry: ReadyEntry): Waiter {
     const waiter = waiterOf(entry, this.#clock.now(), this.#ranked);
     return { ...waiter, rank: this.rankOf(entry) ?? waiter.rank };
@@ -68,12 +71,12 @@ export class BudgetRanks {
     return undefined;
   }
 
-  /** Ranks a task that has this `lack`, and makes its budgets keep room for it. */
+  /** Ranks a task that has this `lack`, and makes its budgets keep capacity for it. */
   wait(limits: readonly BudgetLimit[], entry: ReadyEntry, lack: PermitLack): void {
     const waiter = this.#rank(entry);
     for (const limit of limits) {
       this.#change(limit, (budget) => {
-        // The task may have left its line while this change waited for an earlier write.
+        // The task may have left its subqueue while this change waited for an earlier write.
         if (!this.#ranks.has(entry.key)) return;
         if (limit.name === lack.budget?.name) keepCapacity(budget, waiter, limit.cost);
         else extendKeptCapacity(budget, waiter, limit.cost, lack.until);
@@ -86,7 +89,7 @@ export class BudgetRanks {
     this.#ranks.delete(key);
   }
 
-  /** Keeps no more room for a task that has left its line. */
+  /** Keeps no more capacity for a task that has left its subqueue. */
   left(limits: readonly BudgetLimit[], { record }: ReadyEntry): void {
     for (const limit of limits) this.#change(limit, (budget) => budget.forget(record.id));
   }
@@ -118,19 +121,19 @@ export class BudgetRanks {
     return waiter;
   }
 
-  /** A failure affects only the order, and the next look at the line makes up for it. */
+  /** A failure affects only the order, and the next look at the subqueue makes up for it. */
   #change(limit: BudgetLimit, change: BudgetChange<void>): void {
     this.#writer.change(limit, change).catch(() => {});
   }
 }
 
-/** Keeps room for a task until it fits, unless it does by now. */
+/** Keeps capacity for a task until it fits, unless it does by now. */
 function keepCapacity(budget: Budget, waiter: Waiter, cost: number): void {
   const fitsAt = budget.fitsAt(cost);
   if (fitsAt > budget.now) budget.keepFor(waiter, cost, fitsAt);
 }
 
-/** If the budget keeps room for a task, it goes on while the task waits for another budget. */
+/** If the budget keeps capacity for a task, it goes on while the task waits for another budget. */
 function extendKeptCapacity(budget: Budget, waiter: Waiter, cost: number, until: number): void {
   if (budget.next?.id === waiter.id) budget.keepFor(waiter, cost, until);
 }

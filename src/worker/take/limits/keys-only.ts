@@ -1,8 +1,8 @@
 /**
- * A stub stands for a waiting task of which only the key was read. The key has the task's position,
- * and the names and keys of its limits. Their kinds are those of the tasks that were read under the
- * same names. That is enough to give a line its turn, or to let it wait for a permit. A stub is
- * never taken: `subqueue-loader.ts` replaces it first.
+ * A keys-only entry stands for a waiting task of which only the key was read. The key has the
+ * task's position, and the names and keys of its limits. Their kinds are those of the tasks that
+ * were read under the same names. That is enough to order a subqueue in the round-robin, or to let
+ * it wait for a permit. A keys-only entry is never taken: `subqueue-loader.ts` replaces it first.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { afterKey } from "../../../store/range.ts";
@@ -15,7 +15,7 @@ import { readReady } from "../read-ready.ts";
 import type { PermitView } from "./permit-view.ts";
 import { limitsNeeded } from "./subqueue.ts";
 
-/** What stubs copy from a task whose limits have the same names. */
+/** What keys-only entries copy from a task whose limits have the same names. */
 export interface EntryTemplate {
   readonly name: string;
   readonly limits: readonly LimitRecord[];
@@ -40,7 +40,10 @@ export function templateOf(entries: readonly Entry[]): EntryTemplate | undefined
   return tasks.every(({ limits }) => limits.every(matches)) ? template : undefined;
 }
 
-/** The stubs for entries of one line; `undefined` if their keys do not fit the template. */
+/**
+ * The keys-only entries for entries of one subqueue; `undefined` if their keys do not fit the
+ * template.
+ */
 export function keysOnlyEntries(
   entries: readonly Entry[],
   template: EntryTemplate,
@@ -61,13 +64,13 @@ export function keysOnlyEntries(
   return result;
 }
 
-/** Only a stored number holds back a stub: without one, each task brings its own. */
+/** Only a stored number holds back a keys-only entry: without one, each task brings its own. */
 export function mayHavePermits(task: ReadyEntry, permits: PermitView): boolean {
   const stored = limitsNeeded(task).filter((limit) => permits.numberOf(limit) !== limit);
   return !permits.obstacle(stored, task);
 }
 
-/** Reads the entries of stubs that are in key order, and all between them. */
+/** Reads the entries of keys-only entries that are in key order, and all between them. */
 export async function readValues(
   store: Store,
   tasks: readonly ReadyEntry[],

@@ -89,7 +89,7 @@ export class LentPermits {
     this.#checkLater();
   }
 
-  /** Notes that fewer permits of a pool are free. */
+  /** Notes that fewer permits of a semaphore are free. */
   fills(semaphore: string): void {
     if (this.#cancelCrowded || this.#isClosed) return;
     const limit = this.#spare.get(semaphore)?.permits[0]?.limit;

@@ -1,24 +1,26 @@
 /**
- * If the next task of a line is not in memory, the tasks that it may have to precede wait for its
- * read. That read may fail, so they wait at most {@link WAIT_MS}. The time counts from the read,
- * which a full worker begins only when it has a free slot again.
+ * If the next task of a subqueue is not in memory, the tasks that it may have to precede wait for
+ * its read. That read may fail, so they wait at most {@link WAIT_MS}. The time counts from the
+ * read, which a full worker begins only when it has a free slot again.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
 import type { Arbiter } from "../arbiter/arbiter.ts";
 import type { CachedSubqueue } from "./subqueue.ts";
 
-/** Values are read for many lines at once, which takes longer. */
+/** Values are read for many subqueues at once, which takes longer. */
 const WAIT_MS = { refill: 100, values: 1_000 };
-/** Most keyed lines that are waited for after a take, because each pick looks at all of them. */
+/**
+ * Most keyed subqueues that are waited for after a take, because each pick looks at all of them.
+ */
 const EMPTIED_MAX = 64;
 const UNTIL_READ_BEGINS = Number.POSITIVE_INFINITY;
 
-/** The waits for the lines of one queue. */
+/** The waits for the subqueues of one queue. */
 export class LoadWaits {
   readonly #clock: Clock;
   readonly #alarm: Pick<Arbiter, "wakeAt">;
-  /** Lines whose cached tasks are all taken, and which may have more. */
+  /** Subqueues whose cached tasks are all taken, and which may have more. */
   readonly #emptied = new Set<CachedSubqueue>();
 
   constructor(clock: Clock, alarm: Pick<Arbiter, "wakeAt">) {
@@ -26,7 +28,7 @@ export class LoadWaits {
     this.#alarm = alarm;
   }
 
-  /** Notes that this worker or another has taken a cached task of a line. */
+  /** Notes that this worker or another has taken a cached task of a subqueue. */
   takenFrom(subqueue: CachedSubqueue): void {
     const { size, complete } = subqueue.feed.window;
     if (size > 0 || complete || (subqueue.isKeyed && this.#emptied.size >= EMPTIED_MAX)) return;
@@ -34,7 +36,7 @@ export class LoadWaits {
     subqueue.waitUntil = UNTIL_READ_BEGINS;
   }
 
-  /** Notes that a line is next, although only the keys of its tasks were read. */
+  /** Notes that a subqueue is next, although only the keys of its tasks were read. */
   reached(subqueue: CachedSubqueue): void {
     subqueue.waitUntil ??= UNTIL_READ_BEGINS;
     if (subqueue.keysOnly?.isReading) this.readBegins(subqueue);
@@ -52,14 +54,14 @@ export class LoadWaits {
     subqueue.waitUntil = undefined;
   }
 
-  /** Whether others wait for this line. If so, the worker is woken when that time runs out. */
+  /** Whether others wait for this subqueue. If so, the worker is woken when that time runs out. */
   isAwaited({ waitUntil }: CachedSubqueue): boolean {
     if (waitUntil === undefined || waitUntil <= this.#clock.monotonic()) return false;
     this.#alarm.wakeAt(waitUntil);
     return true;
   }
 
-  /** The position from which tasks wait for emptied lines. */
+  /** The position from which tasks wait for emptied subqueues. */
   get firstPosition(): string | undefined {
     let first: string | undefined;
     for (const subqueue of this.#emptied) {
@@ -68,7 +70,7 @@ export class LoadWaits {
         this.end(subqueue);
         continue;
       }
-      // A keyed line has just been served, so it precedes only lower priorities.
+      // A keyed subqueue has just been served, so it precedes only lower priorities.
       const position = subqueue.isKeyed ? `${readyLevel(knownBefore)}~` : knownBefore;
       if (first === undefined || position < first) first = position;
     }

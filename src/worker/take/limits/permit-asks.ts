@@ -11,9 +11,9 @@
  * A worker requests only as many permits as it has slots for, and only for tasks that could then
  * start under all their limits. Otherwise idle tasks would be stopped for nothing, again and again.
  * The need is computed afresh after every change. A request stays until the tasks that wait for its
- * pool are taken, or can no longer start here. So the permit remains free while a task waits for
- * other idle tasks, for this worker's turn or for a slow store. The request is withdrawn a moment
- * later, because another worker's take may be under way.
+ * semaphore are taken, or can no longer start here. So the permit remains free while a task waits
+ * for other idle tasks, for this worker to become eligible, or for a slow store. The request is
+ * withdrawn a moment later, because another worker's take may be under way.
  *
  * Correctness does not depend on requests: a permit moves from one task to the next in the commits
  * that end the one and take the other, as always. If two workers want the same permit, the guards
@@ -36,7 +36,7 @@ import { semaphoreIn } from "./permit-wants.ts";
 const LEAVE_MS = 100;
 /** Time after a request until the need is checked again. */
 const AGAIN_MS = 100;
-/** Most waiting tasks checked per pool. */
+/** Most waiting tasks checked per semaphore. */
 const SCANNED_MAX = 64;
 
 /** Context of {@link PermitAsks}. */
@@ -52,7 +52,7 @@ interface PermitAsksDeps {
   wake(): void;
 }
 
-/** What a pool has to offer, and the number of waiting tasks that would get a permit of it. */
+/** What a semaphore has to offer, and the number of waiting tasks that would get a permit of it. */
 interface Demand extends Supply {
   tasks: number;
 }
@@ -60,7 +60,7 @@ interface Demand extends Supply {
 /** The requests of one worker. */
 export class PermitAsks {
   readonly #deps: PermitAsksDeps;
-  /** The pools whose requests stay. */
+  /** The semaphores whose requests stay. */
   readonly #needed = new Set<string>();
   /** Permits requested a moment ago, whose request may not be in the view yet. */
   readonly #asking = new Set<string>();
@@ -102,7 +102,9 @@ export class PermitAsks {
     this.#leave();
   }
 
-  /** By pool. Only tasks count that could start once idle tasks have given their permits back. */
+  /**
+   * By semaphore. Only tasks count that could start once idle tasks have given their permits back.
+   */
   #demands(slots: number, windows: readonly TakingWindow[]): ReadonlyMap<string, Demand> {
     const { permits } = this.#deps;
     const supplies = new Map<string, Demand>();
@@ -127,7 +129,9 @@ export class PermitAsks {
     return supplies;
   }
 
-  /** The pools of tasks that wait for a requested permit, for their turn, or for their take. */
+  /**
+   * The semaphores of tasks that wait for a requested permit, for the arbiter, or for their take.
+   */
   *#awaited(windows: readonly TakingWindow[]): Iterable<string> {
     for (const semaphore of [...this.#own].map(semaphoreIn)) {
       const [first] = waitingFor(semaphore, windows);

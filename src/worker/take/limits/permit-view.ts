@@ -40,7 +40,7 @@ import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
 import { StartMargins } from "./start-margins.ts";
 
-/** Called when a pool may have a permit again; `undefined`: any pool. */
+/** Called when a semaphore may have a permit again; `undefined`: any semaphore. */
 export type PermitListener = (semaphore: string | undefined) => void;
 
 /** Knows the free permits, and reserves them for takes. */
@@ -85,7 +85,7 @@ export class PermitView {
     return this.#permitsSeen ?? 0;
   }
 
-  /** Calls `listener` when there may be room. Returns a function that ends this. */
+  /** Calls `listener` when a permit may be free. Returns a function that ends this. */
   listen(listener: PermitListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -148,14 +148,14 @@ export class PermitView {
     return follow(store, PERMITS_RANGE, sink, signal);
   }
 
-  /** How many tasks with such a limit may run now, start in a period, or start per turn. */
+  /** How many tasks with such a limit may run now, start in a period, or start per round. */
   numberOf(limit: LimitRecord): LimitNumber {
     return this.#cache.numberOf(limit);
   }
 
   /**
    * The lack of a permit that keeps a task with these limits from starting; `undefined`: none. An
-   * idle task gets no permit of a pool from which other tasks want one.
+   * idle task gets no permit of a semaphore from which other tasks want one.
    */
   obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitLack | undefined {
     const semaphore = entry.position.idle && this.wants.among(limits);
@@ -169,7 +169,7 @@ export class PermitView {
     return this.#cache.isOverBudget(limit);
   }
 
-  /** Notes that the first task of a line waits for a budget; see `budget-ranks.ts`. */
+  /** Notes that the first task of a subqueue waits for a budget; see `budget-ranks.ts`. */
   waits(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
     this.#ranks.wait(this.#cache.budgetsOf(limits), entry, lack);
   }
@@ -217,7 +217,7 @@ export class PermitView {
     return this.#cache.budgetsOf(ready.limits ?? []);
   }
 
-  /** The pools of which idle tasks have permits that they would give back. */
+  /** The semaphores of which idle tasks have permits that they would give back. */
   get preemptible(): ReadonlySet<string> {
     return this.#cache.preemptible;
   }
@@ -319,7 +319,7 @@ export class PermitView {
   #taken(permit: Entry): void {
     const semaphore = this.#cache.taken(permit) ?? "";
     this.#lent.fills(semaphore);
-    // A task that waits for the pool may request this permit, or no longer count on it.
+    // A task that waits for the semaphore may request this permit, or no longer count on it.
     if (this.preemptible.has(semaphore) || this.wants.any(semaphore)) this.#notify(semaphore);
   }
 

@@ -6,10 +6,10 @@ import type { LimitRecord } from "../../../task/records/limit-record.ts";
 
 /** The permits that idle tasks should give back, as requested in the store by `permit-asks.ts`. */
 export class PermitWants {
-  /** By pool: their keys, each with the worker that has requested it. */
+  /** By semaphore: their keys, each with the worker that has requested it. */
   readonly #wanted = new Map<string, Map<string, unknown>>();
 
-  /** Whether any permit is wanted, of one pool or of all. */
+  /** Whether any permit is wanted, of one semaphore or of all. */
   any(semaphore?: string): boolean {
     return semaphore === undefined ? this.#wanted.size > 0 : this.#wanted.has(semaphore);
   }
@@ -25,14 +25,19 @@ export class PermitWants {
     return all.filter(([, by]) => by === worker).map(([permit]) => permit);
   }
 
-  /** The first pool that a task with these limits needs and from which others want a permit. */
+  /**
+   * The first semaphore that a task with these limits needs and from which others want a permit.
+   */
   among(limits: readonly LimitRecord[]): string | undefined {
     return this.any()
       ? limits.map(semaphoreOf).find((semaphore) => this.any(semaphore))
       : undefined;
   }
 
-  /** Applies a change. Returns the pool of the request; `undefined` if the key is not a request. */
+  /**
+   * Applies a change. Returns the semaphore of the request; `undefined` if the key is not a
+   * request.
+   */
   note(event: WatchEvent): string | undefined {
     return this.#note(event.key, event.type === "put" ? event.entry : undefined);
   }
@@ -55,7 +60,7 @@ export class PermitWants {
   }
 }
 
-/** The pool of the permit with this key. */
+/** The semaphore of the permit with this key. */
 export function semaphoreIn(permit: string): string {
   return parsePermitKey(permit)?.semaphore ?? "";
 }

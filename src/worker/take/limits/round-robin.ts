@@ -1,60 +1,64 @@
 /**
- * The turns of keyed lines: a line that had its turn goes behind all that waited by then. Plain
- * lines have no turns.
+ * Serves keyed subqueues round-robin: one that was served goes behind all that waited by then.
+ * Plain subqueues are not affected.
  *
- * Turns are not stored, so a new worker cannot know which keys of a backlog were served last. By
- * age, each deploy would serve the same ones first. So keys with several waiting tasks draw lots
- * for their first turn. A key with a single task cannot be served twice, and keeps its place by
- * age. Each worker puts all lots either before or behind those, so neither kind always waits.
+ * The order is not stored, so a new worker cannot know which keys of a backlog were served last. By
+ * age, each deploy would serve the same ones first. So a key with several waiting tasks starts at a
+ * random position, its `lot`. A key with a single task cannot be served twice, and keeps its
+ * position by age. Each worker puts all lots either before or behind those, so neither kind always
+ * waits.
  *
- * Two workers may take from a line before either sees the other's take. The line then skips its
- * next turn, so that such leads do not add up.
+ * Two workers may take from a subqueue before either sees the other's take. The subqueue is then
+ * skipped once, so that it does not get more than its share.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 
-/** The turns of lines with the same first key. `after` is the position of the last one. */
+/** The round-robin state that all subqueues with the same first key share. */
 interface Rotation {
   readonly group: string;
+  /** The position that it got when it was last served. */
   after: string;
-  /** The position of the first one, if it was drawn. */
+  /** Its random position until it is first served, if one was drawn. */
   lot?: string;
-  /** The number of the last one among all turns, and its monotonic time. */
+  /** The serial number and the monotonic time of its last service. */
   last?: { readonly number: number; readonly at: number };
-  /** It has had two in this round. */
+  /** It was served twice in this round. */
   isAhead?: boolean;
   served: number;
   subqueues: number;
 }
 
-/** A line, and the turns that it shares with others. */
+/** A subqueue, and the rotation that it shares with others. */
 export interface SubqueueName {
   /** Prefix of the keys of all its tasks. */
   readonly key: string;
-  /** Distinguishes it from every other line. */
+  /** Distinguishes it from every other subqueue. */
   readonly tieBreak: string;
   readonly rotation: Rotation;
   /** See {@link areKeyed}. */
   readonly isKeyed: boolean;
 }
 
-/** Whether tasks with these limits take turns. A paid rate looks like `ready`, but has a cost. */
+/**
+ * Whether tasks with these limits go round-robin. A paid rate looks like `ready`, but has a cost.
+ */
 export function areKeyed(limits: readonly LimitRecord[]): boolean {
   return limits.some(
     ({ key, kind, cost }) => key !== undefined || (kind === "ready" && cost === undefined),
   );
 }
 
-/** First number of a turn: numbers have 16 digits, so they sort as text. */
+/** The first serial number: numbers have 16 digits, so they sort as text. */
 const SERIAL_MIN = 1_000_000_000_000_000;
-/** A task that is this much older than the worker's view of the lines is part of a backlog. */
+/** A task that is this much older than the worker's view of the subqueues is part of a backlog. */
 const BACKLOG_MS = 10_000;
 /** Takes within this time may have been chosen without knowledge of each other. */
 const AT_ONCE_MS = 1_000;
 
-/** The turns of one queue's lines, as one worker has seen them. */
+/** The round-robin of one queue's subqueues, as one worker has seen it. */
 export class RoundRobin {
   readonly #runtime: Runtime;
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
@@ -65,7 +69,7 @@ export class RoundRobin {
   #lotsAt: string | undefined;
   #named = 0;
   #serial = 0;
-  /** Time of the last turn, in the form that sequences have. */
+  /** The time of the last service, encoded as in sequences. */
   #time = { ms: -1, text: "" };
 
   constructor(runtime: Runtime, numberOf: (limit: LimitRecord) => LimitNumber) {
@@ -74,7 +78,7 @@ export class RoundRobin {
     this.#numberOf = numberOf;
   }
 
-  /** Adds a line to the turns; `undefined` if its tasks have no limits. */
+  /** Adds a subqueue to the round-robin; `undefined` if its tasks have no limits. */
   begin(key: string, limits: readonly LimitRecord[]): SubqueueName | undefined {
     const first =
       limits.find(({ kind }) => kind === "ready") ??
@@ -90,13 +94,15 @@ export class RoundRobin {
     return { key, tieBreak: this.#named.toString(36), rotation, isKeyed };
   }
 
-  /** Removes a line that is empty or forgotten. */
+  /** Removes a subqueue that is empty or forgotten. */
   end({ rotation }: SubqueueName): void {
     rotation.subqueues -= 1;
     if (rotation.subqueues === 0) this.#rotations.delete(rotation.group);
   }
 
-  /** Notes a line that was read with so many `tasks`, the first of which has this `sequence`. */
+  /**
+   * Notes a subqueue that was read with so many `tasks`, the first of which has this `sequence`.
+   */
   found({ rotation, isKeyed }: SubqueueName, sequence: string, tasks: number): void {
     const isSingle = tasks === 1 && rotation.subqueues === 1;
     if (!isKeyed || isSingle || sequence >= this.#backlogEnd) return;
@@ -120,7 +126,7 @@ export class RoundRobin {
     };
   }
 
-  /** Like {@link had}, for another worker's take while `others` lines could start a task. */
+  /** Like {@link had}, for another worker's take while `others` subqueues could start a task. */
   hadElsewhere(subqueue: SubqueueName, limits: readonly LimitRecord[], others: number): void {
     const { last } = subqueue.rotation;
     this.had(subqueue, limits);
@@ -130,7 +136,7 @@ export class RoundRobin {
     if (isSameRound && isAtOnce) subqueue.rotation.isAhead = true;
   }
 
-  /** Ends the turn of a line that has had it in advance. Returns whether it did. */
+  /** Skips a subqueue that was served twice in the last round. Returns whether it did. */
   skips(subqueue: SubqueueName): boolean {
     if (!subqueue.rotation.isAhead) return false;
     subqueue.rotation.isAhead = false;
@@ -139,7 +145,7 @@ export class RoundRobin {
     return true;
   }
 
-  /** Notes that a task with these limits has started from the line; without them, its turn ends. */
+  /** Notes a start from the subqueue. It goes to the back, unless its `ready` limit allows more. */
   had({ rotation, isKeyed }: SubqueueName, limits: readonly LimitRecord[] = []): void {
     if (!isKeyed) return;
     const fair = limits.find(({ kind }) => kind === "ready");
@@ -155,8 +161,8 @@ export class RoundRobin {
 }
 
 /**
- * The position of a line: `order`, that of its first task, or that of its last turn if later, or
- * its lot. Of lines that share their turns, the one with the oldest task is first.
+ * The position of a subqueue: that of its first task (`order`), or of its last service if later, or
+ * its lot. Within a rotation, the subqueue with the oldest task is first.
  */
 export function sortKeyOf(
   order: string,

@@ -10,7 +10,7 @@ function setUp() {
   return { clock, margins: new StartMargins(clock) };
 }
 
-test("start leads: a batch that began late gives its own type twice its time, not more", () => {
+test("start margins: a batch that began late gives its own type twice its time, not more", () => {
   const { margins } = setUp();
   for (let task = 0; task < 60; task += 1) {
     margins.measured(ROW, { marginMs: 25, takeMs: 2, setupMs: 298 });
@@ -18,13 +18,13 @@ test("start leads: a batch that began late gives its own type twice its time, no
   expect([margins.of(ROW), margins.of(MAIL)]).toEqual([600, 25]);
 });
 
-test("start leads: a take during an outage hardly lowers the rate", () => {
+test("start margins: a take during an outage hardly lowers the rate", () => {
   const { margins } = setUp();
   margins.measured(MAIL, { marginMs: 25, takeMs: 6_000, setupMs: 0 });
   expect(margins.of(MAIL)).toBe(100);
 });
 
-test("start leads: they grow to fit a slow store, and fall after one quick start", async () => {
+test("start margins: they grow to fit a slow store, and fall after one quick start", async () => {
   const { margins, clock } = setUp();
   const take = async (takeMs: number) => {
     await clock.advance(2_000);
@@ -36,7 +36,7 @@ test("start leads: they grow to fit a slow store, and fall after one quick start
   expect(learned).toEqual([100, 400, 1_600, 1_800, 135]);
 });
 
-test("start leads: a late task keeps its lead while quicker ones start, until it begins", async () => {
+test("start margins: a late task keeps its margin while quicker ones start, until it begins", async () => {
   const { margins, clock } = setUp();
   const slow = { ...MAIL, id: "slow" };
   const startQuickOnes = async () => {
@@ -53,7 +53,7 @@ test("start leads: a late task keeps its lead while quicker ones start, until it
   expect(margins.of(slow)).toBe(25);
 });
 
-test("start leads: after a full batch, the next one still has time to fill", async () => {
+test("start margins: after a full batch, the next one still has time to fill", async () => {
   const { margins, clock } = setUp();
   margins.measured(ROW, { marginMs: 2_000, takeMs: 0, setupMs: 1_000, batchMs: 1_000 });
   await clock.advance(5_000);

@@ -2,7 +2,7 @@
  * How far ahead a worker dates the starts under rate limits and budgets.
  *
  * A handler must begin by that time, or its task is given back. But the start counts until a period
- * after that time, so a lead that is too long lowers the rate. The lead is twice what the last
+ * after that time, so a margin that is too long lowers the rate. The margin is twice what the last
  * handlers of the same task type have needed: a batch or a slow schema delays no other type.
  */
 import { remember } from "../../../base/collections/remember.ts";
@@ -10,11 +10,11 @@ import type { Clock } from "../../../base/time/clock.ts";
 import type { ReadyRecord } from "../../../task/records/records.ts";
 
 const MARGIN_MS_MIN = 25;
-/** The longest lead. */
+/** The longest margin. */
 export const MARGIN_MS_MAX = 10_000;
 /** An earlier measurement loses half of its weight in this time. */
 const HALF_LIFE_MS = 200;
-/** Delays up to this time recur. A lead for them keeps this share after each quick start. */
+/** Delays up to this time recur. A margin for them keeps this share after each quick start. */
 const JITTER_MS = 75;
 const JITTER_KEPT = 0.9;
 const LATE_TASKS_MAX = 10_000;
@@ -23,7 +23,7 @@ type Task = Pick<ReadyRecord, "id" | "name">;
 
 /** The way of one task from its pick to its handler. */
 export interface StartTimes {
-  /** The lead that it was given. */
+  /** The margin that it was given. */
   readonly marginMs: number;
   /** Until the store had answered its take. */
   readonly takeMs: number;
@@ -33,11 +33,11 @@ export interface StartTimes {
   readonly batchMs?: number | undefined;
 }
 
-/** The leads of one worker, by task type. */
+/** The margins of one worker, by task type. */
 export class StartMargins {
   readonly #clock: Clock;
   readonly #margins = new Map<string, { readonly ms: number; readonly at: number }>();
-  /** By id. Otherwise quicker tasks of its type would make a late task late at each turn. */
+  /** By id. Otherwise quicker tasks of its type would make a late task late every time. */
   readonly #ofLateTasks = new Map<string, number>();
 
   constructor(clock: Clock) {

@@ -13,7 +13,7 @@ import { SubqueueFollower } from "./subqueue-follower.ts";
 
 const SUBQUEUES = 90;
 
-/** A clock on which time passes with each look at it, as if every line took a millisecond. */
+/** A clock on which time passes with each look at it, as if every subqueue took a millisecond. */
 function createBusyClock(): Clock {
   const clock = createVirtualClock();
   let looks = 0;
@@ -29,7 +29,7 @@ function createBusyClock(): Clock {
   };
 }
 
-test("line follower: other work has its turn after a few lines of a page", async () => {
+test("subqueue follower: other work runs after a few subqueues of a page", async () => {
   const clock = createBusyClock();
   const store = createMemoryStorage({ clock: createVirtualClock() }).open();
   const parts = Array.from({ length: SUBQUEUES }, (_, at) => {

@@ -1,9 +1,9 @@
 /**
- * Keeps the lines of one queue up to date: reads the head of each (`subqueue-heads.ts`), and
+ * Keeps the subqueues of one queue up to date: reads the head of each (`subqueue-heads.ts`), and
  * meanwhile watches all of them from the revision of the first page.
  *
- * The lines are read again only for a reason: the watch has failed, or skipped tasks may start now.
- * The worker goes on taking during that read, and the lines keep their turns.
+ * The subqueues are read again only for a reason: the watch has failed, or skipped tasks may start
+ * now. The worker goes on taking during that read, and the subqueues keep their order.
  */
 import { Breather } from "../../../base/async/breather.ts";
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
@@ -20,8 +20,8 @@ import type { SubqueuesDeps } from "./subqueue-table.ts";
 import { Subqueues } from "./subqueues.ts";
 
 /**
- * How long a piece of a page may block the event loop. What starts meanwhile needs about ten turns
- * of it, so it is hardly later.
+ * How long a part of a page may block the event loop. A task that starts meanwhile needs about ten
+ * turns of the event loop, so it is hardly delayed.
  */
 const HELD_MS = 3;
 
@@ -31,7 +31,7 @@ interface SubqueueFollowerDeps extends Omit<SubqueuesDeps, "clock"> {
   readonly runtime: Runtime;
 }
 
-/** Follows the lines of one queue. */
+/** Follows the subqueues of one queue. */
 export class SubqueueFollower implements TakingSource {
   readonly queue: string;
   readonly window: Subqueues;
@@ -53,10 +53,10 @@ export class SubqueueFollower implements TakingSource {
     this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }
 
-  /** Always false: there is something to take from while more of a line is read. */
+  /** Always false: there is something to take from while more of a subqueue is read. */
   readonly refilling = false;
 
-  /** Resolves once tasks can be taken from the first lines, or there are none. */
+  /** Resolves once tasks can be taken from the first subqueues, or there are none. */
   get firstRead(): Promise<unknown> {
     return Promise.all([this.#firstHeads.promise, this.#permitsKnown.promise]);
   }
@@ -91,7 +91,7 @@ export class SubqueueFollower implements TakingSource {
     return true;
   }
 
-  /** Reads all lines again. */
+  /** Reads all subqueues again. */
   rescan(): void {
     this.#follower.relist();
   }
@@ -101,7 +101,7 @@ export class SubqueueFollower implements TakingSource {
     for (const refill of this.window.refill()) refill.catch(this.#retrySoon);
   }
 
-  /** Reads and watches until the lines must be read again. */
+  /** Reads and watches until the subqueues must be read again. */
   async #readAndWatch(signal: AbortSignal): Promise<void> {
     const first = await this.#deps.store.range(this.#range, { limit: SUBQUEUES_PAGE });
     if (signal.aborted) return;
@@ -135,7 +135,7 @@ export class SubqueueFollower implements TakingSource {
       changed();
     }
     this.window.updates.endListing();
-    // Lines that got their first event meanwhile are unread. A full worker would read them only
+    // Subqueues that got their first event meanwhile are unread. A full worker would read them only
     // when it has a slot again, and give that slot to a less urgent task.
     this.refillSoon();
     this.#firstHeads.resolve();

@@ -1,14 +1,15 @@
 /**
- * Reads the first tasks of all lines of a queue.
+ * Reads the first tasks of all subqueues of a queue.
  *
- * The lines of a few keys fit into one page. Of a limit with more, each read covers only one of the
- * buckets over which lines are spread, because on etcd it costs all keys of its range. The next
- * read skips the rest of a long line, and is shorter if most of a page was not needed. Where
- * keys suffice (`keys-only.ts`), buckets are read without values.
+ * The subqueues of a few keys fit into one page. Of a limit with more, each read covers only one of
+ * the buckets over which subqueues are spread, because on etcd it costs all keys of its range. The
+ * next read skips the rest of a long subqueue, and is shorter if most of a page was not needed.
+ * Where keys suffice (`keys-only.ts`), buckets are read without values.
  *
- * A starting worker fills its slots from the lines that it reads first. So it begins at a random
- * bucket, and gets the lines of several buckets together. A long line without keys does not wait
- * for its bucket if a page has shown its head: newer tasks of other lines would pass it.
+ * A starting worker fills its slots from the subqueues that it reads first. So it begins at a
+ * random bucket, and gets the subqueues of several buckets together. A long subqueue without keys
+ * does not wait for its bucket if a page has shown its head: newer tasks of other subqueues would
+ * pass it.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
@@ -26,25 +27,31 @@ import {
 } from "../../../task/keys/limit-keys.ts";
 import { type EntryTemplate, keysOnlyEntries, templateOf } from "./keys-only.ts";
 
-/** Most entries in one read of lines. */
+/** Most entries in one read of subqueues. */
 export const SUBQUEUES_PAGE = 256;
-/** Tasks kept of each line at first. */
+/** Tasks kept of each subqueue at first. */
 const HEAD = 8;
 /**
- * Extra entries in a read of a bucket, so that it shows the end of a short line that begins within
- * its limit. A line of unknown length would be read in steps, as a long one (`ready-scan.ts`).
+ * Extra entries in a read of a bucket, so that it shows the end of a short subqueue that begins
+ * within its limit. A subqueue of unknown length would be read in steps, as a long one
+ * (`ready-scan.ts`).
  */
 const OVERLAP = 16;
 const READS_AT_ONCE = 16;
 
-/** The first tasks of a line. */
+/** The first tasks of a subqueue. */
 export interface SubqueueHead {
   readonly entries: readonly Entry[];
-  /** Number of further tasks in the line; `undefined` if the page ended before the line did. */
+  /**
+   * Number of further tasks in the subqueue; `undefined` if the page ended before the subqueue did.
+   */
   readonly rest: number | undefined;
   /** One for each entry, if these have no values. */
   readonly keysOnly?: readonly ReadyEntry[];
-  /** With stubs: the keys of all lines of its page, if they are short enough to read together. */
+  /**
+   * With keys-only entries: the keys of all subqueues of its page, if they are short enough to read
+   * together.
+   */
   readonly neighbours?: readonly string[] | undefined;
 }
 
@@ -54,13 +61,13 @@ interface Read {
   readonly template: EntryTemplate | undefined;
 }
 
-/** A page of a bucket; `more` says whether its last line may go on. */
+/** A page of a bucket; `more` says whether its last subqueue may go on. */
 interface BucketPage extends RangePage {
   /** Where the next page begins, if there is one. */
   readonly next?: string;
 }
 
-/** Yields the head of each line once, given the `first` page. Throws what the store throws. */
+/** Yields the head of each subqueue once, given the `first` page. Throws what the store throws. */
 export async function* readSubqueueHeads(
   source: RangeSource,
   runtime: Runtime,
@@ -91,7 +98,7 @@ export async function* readSubqueueHeads(
     { length: SUBQUEUE_BUCKETS },
     (_, at) => (offset + at) % SUBQUEUE_BUCKETS,
   );
-  // Buckets of all limits in turn, so that none waits for all lines of another one.
+  // Interleaves the buckets of all limits, so that none waits for all subqueues of another one.
   const reads = buckets.flatMap((bucket) =>
     large.map(({ names, ...read }) => ({ ...read, range: subqueuesOf(queue, names, bucket) })),
   );
@@ -100,7 +107,7 @@ export async function* readSubqueueHeads(
 
 /**
  * Heads that are known before their buckets are read. They go with the next other heads, because
- * alone they would fill all slots before any line of a higher priority is known.
+ * alone they would fill all slots before any subqueue of a higher priority is known.
  */
 class EarlyHeads {
   readonly #subqueues = new Set<string>();
@@ -150,7 +157,9 @@ async function* readBuckets(
   }
 }
 
-/** Reads a page of a bucket. A last line that begins in the overlap is left to the next page. */
+/**
+ * Reads a page of a bucket. A last subqueue that begins in the overlap is left to the next page.
+ */
 async function readPage(
   source: RangeSource,
   range: KeyRange,

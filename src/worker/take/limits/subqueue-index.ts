@@ -3,17 +3,17 @@ import type { ChosenTask } from "../arbiter/subqueue-choice.ts";
 import type { BlockedSubqueues } from "./blocked-subqueues.ts";
 import type { CachedSubqueue, Subqueue, SubqueueState } from "./subqueue.ts";
 
-/** The task to take next, with its line and the position of that. */
+/** The task to take next, with its subqueue and the position of that. */
 export interface NextChoice extends ChosenTask {
   readonly subqueue: CachedSubqueue;
   readonly position: string;
 }
 
-/** Lines by their state and position. */
+/** Subqueues by their state and position. */
 export class SubqueueIndex<Item extends Subqueue> {
   readonly ready: OrderedMap<Item> = new OrderedMap();
   readonly blocked: BlockedSubqueues<Item>;
-  /** Number of lines in the state `reloading`. */
+  /** Number of subqueues in the state `reloading`. */
   reloading = 0;
   /** The result of the last search for a task, until something changes. */
   next: NextChoice | "none" | undefined;
@@ -22,14 +22,14 @@ export class SubqueueIndex<Item extends Subqueue> {
     this.blocked = blocked;
   }
 
-  /** The first line that is ready, or whose pool may have a permit again. */
+  /** The first subqueue that is ready, or whose semaphore may have a permit again. */
   get first(): Item | undefined {
     const ready = this.ready.first;
     const unblocked = this.blocked.first;
     return (unblocked && !(ready && ready[0] <= unblocked[0]) ? unblocked : ready)?.[1];
   }
 
-  /** Changes the state of a line. */
+  /** Changes the state of a subqueue. */
   move(subqueue: Item, state: SubqueueState): void {
     const old = subqueue.state;
     if (old.name === "ready") this.ready.delete(old.position);

@@ -1,13 +1,13 @@
 /**
- * Reads the tasks of lines: more of a line whose cache runs low, and the values of a line of which
- * only the keys were listed (`keys-only.ts`), shortly before it is next.
+ * Reads the tasks of subqueues: more of a subqueue whose cache runs low, and the values of a
+ * subqueue of which only the keys were listed (`keys-only.ts`), shortly before it is next.
  *
- * Lines that start after each other are far apart in the store, so each costs a read. That would
- * slow down a worker that drains many short lines. Once it is so fast that it will soon need all of
- * them, it reads each together with its neighbours in the store.
+ * Subqueues that start after each other are far apart in the store, so each costs a read. That
+ * would slow down a worker that drains many short subqueues. Once it is so fast that it will soon
+ * need all of them, it reads each together with its neighbours in the store.
  *
- * While lines are being listed, new ones keep passing those that were read ahead. Reads then say
- * nothing about the worker's speed, so its takes are counted instead.
+ * While subqueues are being listed, new ones keep passing those that were read ahead. Reads then
+ * say nothing about the worker's speed, so its takes are counted instead.
  */
 import { type Clock, nextTurn } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -19,13 +19,13 @@ import type { PermitView } from "./permit-view.ts";
 import type { CachedSubqueue } from "./subqueue.ts";
 import type { SubqueueIndex } from "./subqueue-index.ts";
 
-/** Most tasks cached per line. */
+/** Most tasks cached per subqueue. */
 const CAPACITY_MAX = 512;
-/** Number of lines that are read before they are next. */
+/** Number of subqueues that are read before they are next. */
 const SUBQUEUES_AHEAD = 128;
-/** Most lines checked to find them. */
+/** Most subqueues checked to find them. */
 const CHECKED_MAX = 4 * SUBQUEUES_AHEAD;
-/** A worker is fast if it needs this share of the lines in one period, and at least so many. */
+/** A worker is fast if it needs this share of the subqueues in one period, and at least so many. */
 const FAST_SHARE = 0.05;
 const FAST_SUBQUEUES_MIN = 4 * SUBQUEUES_AHEAD;
 const PERIOD_MS = 3_000;
@@ -38,13 +38,13 @@ interface SubqueueLoaderDeps {
   readonly waits: LoadWaits;
   readonly cached: ReadonlyMap<string, CachedSubqueue>;
   readonly keyed: SubqueueIndex<CachedSubqueue>;
-  /** Called after the values of a line were read, with the tasks that were no longer stored. */
+  /** Called after the values of a subqueue were read, with the tasks that were no longer stored. */
   loaded(subqueue: CachedSubqueue, gone: readonly ReadyEntry[]): void;
 }
 
-/** The reads of one queue's lines. */
+/** The reads of one queue's subqueues. */
 export class SubqueueLoader {
-  /** Whether all lines are being listed, so that some may be unknown. */
+  /** Whether all subqueues are being listed, so that some may be unknown. */
   isListing = false;
   readonly #deps: SubqueueLoaderDeps;
   readonly #wanted = new Set<CachedSubqueue>();
@@ -56,20 +56,20 @@ export class SubqueueLoader {
     this.#deps = deps;
   }
 
-  /** Notes that only the keys of a new line were read; see `SubqueueHead.neighbours`. */
+  /** Notes that only the keys of a new subqueue were read; see `SubqueueHead.neighbours`. */
   setKeysOnly(subqueue: CachedSubqueue, neighbours: readonly string[] | undefined): void {
     subqueue.keysOnly = { neighbours, isReading: false };
     this.#keysOnlyCount += 1;
   }
 
-  /** Notes that a line needs none of the reads that were planned for it. */
+  /** Notes that a subqueue needs none of the reads that were planned for it. */
   reset(subqueue: CachedSubqueue): void {
     if (subqueue.keysOnly) this.#keysOnlyCount -= 1;
     subqueue.keysOnly = undefined;
     this.#wanted.delete(subqueue);
   }
 
-  /** Adds a line to the next {@link read}. Returns false if that is done or not needed. */
+  /** Adds a subqueue to the next {@link read}. Returns false if that is done or not needed. */
   want(subqueue: CachedSubqueue): boolean {
     if (this.#wanted.has(subqueue) || subqueue.keysOnly?.isReading) return false;
     if (subqueue.state.name === "removed") return false;
@@ -77,7 +77,7 @@ export class SubqueueLoader {
     return true;
   }
 
-  /** Wants the values of the first keyed lines that could start a task. */
+  /** Wants the values of the first keyed subqueues that could start a task. */
   readAhead(): void {
     if (this.#keysOnlyCount === 0) return;
     this.#wantFirst(this.#deps.keyed.ready.within(ALL_ORDERS));
@@ -97,7 +97,7 @@ export class SubqueueLoader {
     }
   }
 
-  /** Reads the wanted lines. If a read fails, all its lines are wanted again. */
+  /** Reads the wanted subqueues. If a read fails, all its subqueues are wanted again. */
   read(): Promise<void>[] {
     const wanted = [...this.#wanted];
     this.#wanted.clear();
@@ -116,14 +116,14 @@ export class SubqueueLoader {
     return reads;
   }
 
-  /** Notes that this worker takes a task from a keyed line. */
+  /** Notes that this worker takes a task from a keyed subqueue. */
   noteTake(): void {
     if (this.isListing) this.#count(1);
     this.#takes += 1;
     if (this.#takes % (SUBQUEUES_AHEAD / 4) === 0) this.readAhead();
   }
 
-  /** Counts needed lines, and returns their number in this period. */
+  /** Counts needed subqueues, and returns their number in this period. */
   #count(subqueues: number): number {
     const now = this.#deps.clock.monotonic();
     if (now >= this.#period.until) this.#period = { until: now + PERIOD_MS, subqueues: 0 };
@@ -131,7 +131,7 @@ export class SubqueueLoader {
     return this.#period.subqueues;
   }
 
-  /** Returns the lines that are read together with a needed one, in key order. */
+  /** Returns the subqueues that are read together with a needed one, in key order. */
   #readWith(subqueue: CachedSubqueue): readonly CachedSubqueue[] {
     const needed = this.#count(this.isListing ? 0 : 1);
     const isFast = needed > Math.max(FAST_SUBQUEUES_MIN, FAST_SHARE * this.#keysOnlyCount);

@@ -1,9 +1,9 @@
 /**
- * Finds the next task: that of the first line, by position, whose limits let it start here.
+ * Finds the next task: that of the first subqueue, by position, whose limits let it start here.
  *
- * Lines that cannot start a task are blocked on the way, and cost nothing until their pool may have
- * a permit again. A task that costs more than a whole budget is skipped, and listed again when the
- * budget is raised.
+ * Subqueues that cannot start a task are blocked on the way, and cost nothing until their semaphore
+ * may have a permit again. A task that costs more than a whole budget is skipped, and listed again
+ * when the budget is raised.
  */
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
@@ -15,14 +15,14 @@ import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
 import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
 
-/** Most lines checked at once, so that the process can do other work. */
+/** Most subqueues checked at once, so that the process can do other work. */
 const CHECKS_MAX = 256;
-/** Most pools whose skipped tasks are remembered. */
+/** Most semaphores whose skipped tasks are remembered. */
 const OVER_BUDGET_MAX = 20_000;
 
-/** Searches the lines of one queue. */
+/** Searches the subqueues of one queue. */
 export class SubqueueSelector {
-  /** By pool: the limit of the cheapest task that was skipped since the last listing. */
+  /** By semaphore: the limit of the cheapest task that was skipped since the last listing. */
   readonly overBudget: Map<string, LimitRecord> = new Map();
   readonly #deps: SubqueuesDeps;
   readonly #table: SubqueueTable;
@@ -37,7 +37,7 @@ export class SubqueueSelector {
     const plain = this.nextIn(this.#table.plain);
     const keyed = this.nextIn(this.#table.keyed);
     if (!plain) return keyed;
-    // A line that has yet to be checked may need the same permit more urgently.
+    // A subqueue that has yet to be checked may need the same permit more urgently.
     const position = keyed?.position ?? this.#table.keyed.first?.state.position;
     return position !== undefined && position < readyLevel(plain.position) ? keyed : plain;
   }
@@ -47,7 +47,7 @@ export class SubqueueSelector {
     return index.next === "none" ? undefined : index.next;
   }
 
-  /** The keyed line at which the search has stopped, because its values have yet to be read. */
+  /** The keyed subqueue at which the search has stopped, because its values have yet to be read. */
   get unloaded(): CachedSubqueue | undefined {
     const { keyed } = this.#table;
     const subqueue = typeof keyed.next === "object" ? undefined : keyed.first;
@@ -74,7 +74,7 @@ export class SubqueueSelector {
     return undefined;
   }
 
-  /** The task to take from the first line; `undefined` if the search must wait for its read. */
+  /** The task to take from the first subqueue; `undefined` if the search must wait for its read. */
   #check(subqueue: CachedSubqueue): NextChoice | "continue" | undefined {
     const { permits, clock } = this.#deps;
     const table = this.#table;
@@ -107,8 +107,8 @@ export class SubqueueSelector {
 
   #awaitValues(subqueue: CachedSubqueue, head: ReadyEntry): "continue" | undefined {
     const table = this.#table;
-    // If the lines that are left to other workers will use up a shared limit, this worker would
-    // read every line, only to leave it too.
+    // If the subqueues that are left to other workers will use up a shared limit, this worker would
+    // read every subqueue, only to leave it too.
     const semaphore = table.choice.usedUpByLeft(limitsNeeded(head));
     if (semaphore !== undefined) {
       table.block(subqueue, { semaphore, until: this.#deps.clock.now() + YIELD_MS });
@@ -121,7 +121,7 @@ export class SubqueueSelector {
     return undefined;
   }
 
-  /** The lines that wait behind it for the same permits are left with it, for a moment. */
+  /** The subqueues that wait behind it for the same permits are left with it, for a moment. */
   #leaveToOthers(subqueue: CachedSubqueue, position: string, head: ReadyEntry): void {
     const index = this.#table.indexOf(subqueue);
     const semaphore = this.#table.choice.contestedSemaphore(subqueue, head);

@@ -1,9 +1,9 @@
 /**
- * All lines of one queue that a worker knows, each in the state that its tasks call for.
+ * All subqueues of one queue that a worker knows, each in the state that its tasks call for.
  *
- * There may be any number of keyed lines. Beyond {@link CACHED_MAX}, those that are blocked or last
- * in order are evicted: only their state is kept, and they are read again when they are next. Their
- * tasks may be gone by then, so other lines do not wait for that read.
+ * There may be any number of keyed subqueues. Beyond {@link CACHED_MAX}, those that are blocked or
+ * last in order are evicted: only their state is kept, and they are read again when they are next.
+ * Their tasks may be gone by then, so other subqueues do not wait for that read.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -27,25 +27,25 @@ import {
 import { SubqueueIndex } from "./subqueue-index.ts";
 import { SubqueueLoader } from "./subqueue-loader.ts";
 
-/** Tasks cached per line at first. */
+/** Tasks cached per subqueue at first. */
 const CAPACITY_MIN = 8;
-/** Most lines with cached tasks. */
+/** Most subqueues with cached tasks. */
 const CACHED_MAX = 20_000;
 /** At least this many of them may be ready, even if all others are blocked. */
 const READY_MIN = 1_000;
-/** Most evicted lines that are read at the same time. */
+/** Most evicted subqueues that are read at the same time. */
 const RELOADING_MAX = 64;
 const LOADING: SubqueueState = { name: "loading" };
 
-/** Context of the lines of one queue. */
+/** Context of the subqueues of one queue. */
 export interface SubqueuesDeps extends FeedDeps, SubqueueChoiceDeps {
   readonly clock: Clock;
   readonly permits: PermitView;
 }
 
-/** The lines of one queue. */
+/** The subqueues of one queue. */
 export class SubqueueTable {
-  /** Each line is in one of these two, under the prefix of its tasks' keys. */
+  /** Each subqueue is in one of these two, under the prefix of its tasks' keys. */
   readonly cached: Map<string, CachedSubqueue> = new Map();
   readonly evicted: Map<string, Subqueue> = new Map();
   /** And in one of these three indexes. */
@@ -53,14 +53,14 @@ export class SubqueueTable {
   readonly keyed: SubqueueIndex<CachedSubqueue>;
   readonly evictedIndex: SubqueueIndex<Subqueue>;
   readonly indexes: readonly SubqueueIndex<Subqueue>[];
-  /** Kept here, because a line is removed with its cache when its last task is picked. */
+  /** Kept here, because a subqueue is removed with its cache when its last task is picked. */
   readonly picked: PickedEntries = new PickedEntries();
   readonly roundRobin: RoundRobin;
   readonly choice: SubqueueChoice;
   readonly waits: LoadWaits;
   readonly loader: SubqueueLoader;
   readonly #deps: SubqueuesDeps;
-  /** The {@link Subqueue.age} of all keyed lines. */
+  /** The {@link Subqueue.age} of all keyed subqueues. */
   readonly #ages = new OrderedMap<true>();
 
   constructor(deps: SubqueuesDeps) {
@@ -95,36 +95,40 @@ export class SubqueueTable {
     return isKeyed ? this.keyed : this.plain;
   }
 
-  /** The position of a line: that of its first task, unless a budget or round-robin moves it. */
+  /**
+   * The position of a subqueue: that of its first task, unless a budget or round-robin moves it.
+   */
   positionOf(subqueue: CachedSubqueue): string {
     const { head, headOrder = "" } = subqueue.feed.window;
     const rank = head && subqueue.isKeyed ? this.#deps.permits.rankOf(head) : undefined;
     return rank === undefined ? sortKeyOf(headOrder, subqueue) : `${rank}${subqueue.tieBreak}`;
   }
 
-  /** The position by age of the oldest keyed task of a priority, even if its line is blocked. */
+  /**
+   * The position by age of the oldest keyed task of a priority, even if its subqueue is blocked.
+   */
   oldestIn(level: string): string | undefined {
     const [first] = this.#ages.within(prefixRange(level));
     return first?.[0];
   }
 
-  /** Adds the line of a task, still without the task; `undefined` if the task is damaged. */
+  /** Adds the subqueue of a task, still without the task; `undefined` if the task is damaged. */
   add(task: ReadyEntry | undefined): CachedSubqueue | undefined {
     const name = task && this.roundRobin.begin(subqueueRange(task.key).start, limitsNeeded(task));
     if (!name) return undefined;
     const subqueue = this.#cache({ ...name, state: LOADING, age: undefined });
-    // An unknown line was empty, unless it has yet to be listed.
+    // An unknown subqueue was empty, unless it has yet to be listed.
     if (!this.loader.isListing) subqueue.feed.window.extend(subqueue.feed.window.range.end);
     return subqueue;
   }
 
-  /** Replaces a line with one that has an empty cache. */
+  /** Replaces a subqueue with one that has an empty cache. */
   clear(subqueue: CachedSubqueue): CachedSubqueue {
     this.#remove(subqueue);
     return this.#cache(subqueue);
   }
 
-  /** Gives a line its state after a change of its tasks: `ready`, `loading` or `removed`. */
+  /** Gives a subqueue its state after a change of its tasks: `ready`, `loading` or `removed`. */
   update(subqueue: CachedSubqueue): void {
     const { head, complete } = subqueue.feed.window;
     if (subqueue.isKeyed) this.#setAge(subqueue, head && readyOrder(head.key));
@@ -149,7 +153,9 @@ export class SubqueueTable {
     }
   }
 
-  /** Blocks a line until its pool may have a permit again, at the latest `until` this time. */
+  /**
+   * Blocks a subqueue until its semaphore may have a permit again, at the latest `until` this time.
+   */
   block(
     subqueue: CachedSubqueue,
     { semaphore, until }: { semaphore: string; until: number },
@@ -167,7 +173,7 @@ export class SubqueueTable {
     (evicts ? this.evictedIndex : this.indexOf(subqueue)).blocked.wakeAt(semaphore, until);
   }
 
-  /** Whether the line of a task is evicted. If so, the task may move it forward. */
+  /** Whether the subqueue of a task is evicted. If so, the task may move it forward. */
   noteIfEvicted(key: string): boolean {
     const subqueue = this.evicted.get(subqueueRange(key).start);
     if (!subqueue) return false;
@@ -183,7 +189,7 @@ export class SubqueueTable {
     return true;
   }
 
-  /** Reads the evicted lines before position `next`, and more if the cache is half empty. */
+  /** Reads the evicted subqueues before position `next`, and more if the cache is half empty. */
   reloadBefore(next: string | undefined): void {
     while (this.keyed.reloading < RELOADING_MAX) {
       const first = this.evictedIndex.first;

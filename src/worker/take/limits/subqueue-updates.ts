@@ -1,9 +1,9 @@
 /**
- * Applies a listing of all lines and the events of the watch to the table of lines.
+ * Applies a listing of all subqueues and the events of the watch to the table of subqueues.
  *
- * The watch runs during the listing, so an event may be newer than the page that comes after it.
- * A new line that gets an event first ignores its page, and is read separately. A line from an
- * earlier listing stays in use until its page replaces it, and then replays its events.
+ * The watch runs during the listing, so an event may be newer than the page that comes after it. A
+ * new subqueue that gets an event first ignores its page, and is read separately. A subqueue from
+ * an earlier listing stays in use until its page replaces it, and then replays its events.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { afterKey } from "../../../store/range.ts";
@@ -20,7 +20,7 @@ const SERVED_UNLISTED_MAX = 20_000;
 export class SubqueueUpdates {
   readonly #deps: SubqueuesDeps;
   readonly #table: SubqueueTable;
-  /** The keys of lines from which a task was taken before they were listed. */
+  /** The keys of subqueues from which a task was taken before they were listed. */
   readonly #servedUnlisted = new Set<string>();
 
   constructor(deps: SubqueuesDeps, table: SubqueueTable) {
@@ -28,7 +28,7 @@ export class SubqueueUpdates {
     this.#table = table;
   }
 
-  /** Notes that all lines are being listed, and watched after this revision. */
+  /** Notes that all subqueues are being listed, and watched after this revision. */
   beginListing(after: Revision): void {
     const { choice, loader, cached } = this.#table;
     choice.watchedFrom ||= after;
@@ -36,7 +36,7 @@ export class SubqueueUpdates {
     for (const subqueue of cached.values()) subqueue.eventsToReplay = [];
   }
 
-  /** Notes that the listing is complete. A line that it did not reach was empty. */
+  /** Notes that the listing is complete. A subqueue that it did not reach was empty. */
   endListing(): void {
     this.#table.loader.isListing = false;
     this.#servedUnlisted.clear();
@@ -46,7 +46,7 @@ export class SubqueueUpdates {
     this.#deps.changed();
   }
 
-  /** Adds the first tasks of a line. */
+  /** Adds the first tasks of a subqueue. */
   listed(page: SubqueueHead): void {
     const table = this.#table;
     const [first] = page.entries;
@@ -116,7 +116,7 @@ export class SubqueueUpdates {
     table.update(subqueue);
   }
 
-  /** Fills an empty line. `first` is the first entry, if that was decoded already. */
+  /** Fills an empty subqueue. `first` is the first entry, if that was decoded already. */
   #fill(
     subqueue: CachedSubqueue,
     { entries, rest, keysOnly, neighbours }: SubqueueHead,

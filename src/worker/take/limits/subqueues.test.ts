@@ -42,7 +42,7 @@ function entryOf(
   };
 }
 
-/** Lines that have permits, except of the pools in `taken`. */
+/** Subqueues that have permits, except of the semaphores in `taken`. */
 function createSubqueues() {
   const clock = createVirtualClock();
   const taken = new Set<string>();
@@ -83,7 +83,7 @@ function createSubqueues() {
   return { subqueues, store, taken, clock };
 }
 
-test("lines: a task whose permit somebody else has got holds up no other line", () => {
+test("subqueues: a task whose permit somebody else has got holds up no other subqueue", () => {
   const { subqueues, taken } = createSubqueues();
   for (const [at, key] of ["a", "b"].entries()) {
     const entry = waiting(key, 9 - at, at + 1);
@@ -95,7 +95,7 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
   expect(subqueues.takeHead()?.record.id).toBe("b");
 });
 
-test("lines: a refused take does not cost its line a turn", () => {
+test("subqueues: a refused take does not cost its subqueue its position", () => {
   const { subqueues } = createSubqueues();
   for (const [at, key] of ["a", "a", "b", "b", "c"].entries()) {
     const entry = waiting(key, 5, at + 1);
@@ -119,7 +119,7 @@ test.each([1, 2])("lines: a task deleted during its take stays out of a line of 
   expect(subqueues.head?.key).toBe(entries[1]?.key);
 });
 
-test("lines: other tasks wait a second for a line with stubs, counted from its read", async () => {
+test("subqueues: other tasks wait a second for a subqueue with keys-only entries, counted from its read", async () => {
   const { subqueues, store, clock } = createSubqueues();
   const entries = [waiting("a", 9, 1)];
   const keysOnly = keysOnlyEntries(entries, templateOf(entries) as EntryTemplate) as ReadyEntry[];
@@ -137,7 +137,7 @@ test("lines: other tasks wait a second for a line with stubs, counted from its r
   expect(subqueues.knownBefore).toBeUndefined();
 });
 
-/** The limits of each line of the property test. Some share the pool `api`. */
+/** The limits of each subqueue of the property test. Some share the semaphore `api`. */
 const API: LimitRecord = { name: "api", kind: "running", count: 1 };
 const LIMITS: LimitRecord[][] = [
   [API],
@@ -173,13 +173,13 @@ const STEPS = fc.array(
     act: fc.constantFrom("enqueue", "enqueue", "take", "take", "take elsewhere", "fill or free"),
     limits: fc.constantFrom(...LIMITS),
     priority: fc.integer({ min: 4, max: 6 }),
-    // More than a line caches at first.
+    // More than a subqueue caches at first.
     count: fc.constantFrom(1, 1, 2, 12),
   }),
   { maxLength: 80, size: "max" },
 );
 
-test("lines: the next task is the first with permits when all tasks are sorted", async () => {
+test("subqueues: the next task is the first with permits when all tasks are sorted", async () => {
   const property = fc.asyncProperty(STEPS, async (steps) => {
     const { subqueues, store, taken, clock } = createSubqueues();
     const servedAt = new Map<unknown, number>();
@@ -209,7 +209,7 @@ test("lines: the next task is the first with permits when all tasks are sorted",
           const first = sorted.find(
             (task) => !task.limits.some((it) => taken.has(semaphoreOf(it))),
           );
-          // The first try fails if its pool was filled since the last search.
+          // The first try fails if its semaphore was filled since the last search.
           expect((subqueues.takeHead() ?? subqueues.takeHead())?.key).toBe(first?.key);
           if (first) await start(first);
         } else if (act === "take elsewhere") {
@@ -226,7 +226,9 @@ test("lines: the next task is the first with permits when all tasks are sorted",
   await fc.assert(property, { numRuns: 40 });
 });
 
-test("lines: evicted lines have one turn in a round, whoever takes", { tags: "long" }, async () => {
+test("subqueues: evicted subqueues are served once in a round, whoever takes", {
+  tags: "long",
+}, async () => {
   const { subqueues, store } = createSubqueues();
   const keys = Array.from({ length: 20_300 }, (_, at) => `c${at}`);
   const heads: string[] = [];
@@ -243,7 +245,7 @@ test("lines: evicted lines have one turn in a round, whoever takes", { tags: "lo
     const [result] = await store.commit([{ guards: [], writes: [del(key)] }]);
     subqueues.updates.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
   };
-  // Another worker serves all lines but the last hundred.
+  // Another worker serves all subqueues but the last hundred.
   for (const key of heads.slice(0, -100)) await remove(key);
   const served: string[] = [];
   while (served.length < 101) {

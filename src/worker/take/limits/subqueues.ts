@@ -1,12 +1,12 @@
 /**
- * Offers a worker the tasks with limits of one queue, which wait in lines (`subqueue.ts`).
+ * Offers a worker the tasks with limits of one queue, which wait in subqueues (`subqueue.ts`).
  *
- * A line is keyed if its limits have a key or `ready`. Keyed lines of one priority are served
- * round-robin (`round-robin.ts`), so a customer with 100,000 tasks does not delay one with ten. The
- * other lines are plain, and start by priority and age. Each kind has its own next task, and
- * `alternation.ts` chooses between them.
+ * A subqueue is keyed if its limits have a key or `ready`. Keyed subqueues of one priority are
+ * served round-robin (`round-robin.ts`), so a customer with 100,000 tasks does not delay one with
+ * ten. The other subqueues are plain, and start by priority and age. Each kind has its own next
+ * task, and `alternation.ts` chooses between them.
  *
- * All workers of a queue see all lines; `arbiter/subqueue-choice.ts` decides which worker takes
+ * All workers of a queue see all subqueues; `arbiter/subqueue-choice.ts` decides which worker takes
  * what.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -21,7 +21,7 @@ import { SubqueueSelector } from "./subqueue-selector.ts";
 import { type SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
 import { SubqueueUpdates } from "./subqueue-updates.ts";
 
-/** The lines of one queue, as one window from which a worker takes. */
+/** The subqueues of one queue, as one window from which a worker takes. */
 export class Subqueues implements TakingWindow {
   readonly alternation: Alternation;
   readonly updates: SubqueueUpdates;
@@ -73,7 +73,7 @@ export class Subqueues implements TakingWindow {
     for (let subqueue = choice.claimAbove(level); subqueue; subqueue = choice.claimAbove(level)) {
       this.#table.update(subqueue);
       const next = this.selector.next();
-      // Otherwise the line has lost its permit meanwhile.
+      // Otherwise the subqueue has lost its permit meanwhile.
       if (next && (level === undefined || next.position < level)) return true;
     }
     return false;
@@ -128,14 +128,14 @@ export class Subqueues implements TakingWindow {
     };
   }
 
-  /** Puts back a task that was not taken. Its line gets its position back. */
+  /** Puts back a task that was not taken. Its subqueue gets its position back. */
   putBack({ permits, ...entry }: ReadyEntry): void {
     const table = this.#table;
     this.#deps.permits.release(permits);
     if (table.picked.wasDeleted(entry)) return;
     if (permits) this.#undo.get(permits)?.();
     if (table.noteIfEvicted(entry.key)) return;
-    // The line was removed if this was its last task.
+    // The subqueue was removed if this was its last task.
     const subqueue = table.cached.get(subqueueRange(entry.key).start) ?? table.add(entry);
     if (!subqueue) return;
     subqueue.feed.window.restore(entry);
@@ -163,21 +163,21 @@ export class Subqueues implements TakingWindow {
   }
 
   hasRivalOf({ key }: ReadyEntry, semaphore: string): boolean {
-    // This blocks new lines.
+    // This blocks new subqueues.
     this.selector.next();
     const own = this.#table.cached.get(subqueueRange(key).start);
     if ((own?.feed.window.head?.key ?? key) < key) return true;
     return this.waitsFor(semaphore) && !(own && this.#onlySubqueueFor(semaphore) === own);
   }
 
-  /** The cached line that waits for this pool, if it is the only one. */
+  /** The cached subqueue that waits for this semaphore, if it is the only one. */
   #onlySubqueueFor(semaphore: string): CachedSubqueue | undefined {
     const { plain, keyed } = this.#table;
     const [index, other] = [plain, keyed].filter(({ blocked }) => blocked.waitsFor(semaphore));
     return other ? undefined : index?.blocked.only(semaphore);
   }
 
-  /** Whether all lines have been listed and checked, and this worker can start none of them. */
+  /** Whether all subqueues have been listed and checked, and this worker can start none of them. */
   get #areAllBlocked(): boolean {
     return !this.#table.loader.isListing && !this.selector.next() && this.size === 0;
   }
@@ -186,7 +186,10 @@ export class Subqueues implements TakingWindow {
     return this.#table.plain.blocked.isShort || this.#table.keyed.blocked.isShort;
   }
 
-  /** The limits of tasks that are not idle and wait for a permit of this pool, plain ones first. */
+  /**
+   * The limits of tasks that are not idle and wait for a permit of this semaphore, plain ones
+   * first.
+   */
   *neededOf(semaphore: string): Iterable<readonly LimitRecord[]> {
     for (const { blocked } of [this.#table.plain, this.#table.keyed]) {
       for (const subqueue of blocked.ordinary(semaphore)) {
@@ -218,7 +221,7 @@ export class Subqueues implements TakingWindow {
     return table.loader.read();
   }
 
-  /** Notes that a pool may have a permit again; `undefined`: any pool. */
+  /** Notes that a semaphore may have a permit again; `undefined`: any semaphore. */
   unblock(semaphore: string | undefined): boolean {
     const waited = this.#table.indexes
       .map(({ blocked }) => blocked.unblock(semaphore))
@@ -227,7 +230,7 @@ export class Subqueues implements TakingWindow {
     return waited;
   }
 
-  /** Checks all blocked lines again, which sets their timers by the current time. */
+  /** Checks all blocked subqueues again, which sets their timers by the current time. */
   resetTimers(): void {
     this.end();
     if (this.unblock(undefined)) this.#deps.changed();

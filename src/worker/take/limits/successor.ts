@@ -2,8 +2,8 @@
  * Finds the task to which a success passes its permit, under a limit of `running: 1`.
  *
  * The permit is then never free, so no other task can compete for it. That is fair only if none
- * would: a single line waits for it, and no worker has tasks that this one does not see. In every
- * other case, the permit is freed and taken as usual.
+ * would: a single subqueue waits for it, and no worker has tasks that this one does not see. In
+ * every other case, the permit is freed and taken as usual.
  *
  * No guard can exclude a more urgent task that the worker has not heard of yet. But the watch
  * delivers it before the take, which arrives with the store's answer. So the successor waits for
@@ -27,7 +27,7 @@ export interface SuccessorDeps {
   followers(): readonly TakingSource[];
 }
 
-/** A task that stays in its line, which is blocked, until its take is applied. */
+/** A task that stays in its subqueue, which is blocked, until its take is applied. */
 export interface Successor {
   /** With the permit. */
   readonly entry: ReadyEntry;
