@@ -1,5 +1,6 @@
 /**
- * The last step of a worker's life: it gives back its permits and closes its session.
+ * The last step when a worker stops or has lost its lease: it gives back its permits and closes its
+ * session.
  *
  * Other workers free the permits of a worker whose session is gone. So while a handler with permits
  * is still running, because it outlasts the drain or its timeout, the session stays open. The
@@ -9,7 +10,7 @@
  * If the process exits at any time before that, its exit hook revokes the lease. To other
  * workers that is a crash like any other. If the process is killed, the lease expires.
  *
- * The lease also has to expire if the worker holds a task that has lost a worker before. Otherwise
+ * The lease also has to expire if the worker holds a task whose previous worker died. Otherwise
  * each restart of a crash loop would take that task again, and use up its losses within seconds.
  */
 
@@ -25,7 +26,6 @@ import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import type { PermitView } from "./take/limits/permit-view.ts";
 
-/** Dependencies of a {@link Departure}. */
 interface DepartureDeps {
   readonly store: Store;
   readonly clock: Clock;

@@ -7,8 +7,8 @@
  * under a new id. Ids are never reused, so records written under the old one cannot be mistaken for
  * new ones. Only handlers with `atMostOnce` go on, under the old id (`reclaim.ts`).
  *
- * A life also ends with its epoch (`store/epochs.ts`). Then it writes nothing any more, as if its
- * process had crashed, except for `survivors.ts`.
+ * A life also ends if the store has lost writes, which ends an *epoch* (`store/epochs.ts`). Then it
+ * writes nothing any more, as if its process had crashed, except for `survivors.ts`.
  *
  * The steps after `stop`: take no more tasks; end the running ones (`drain.ts`); end the loops;
  * close the session (`departure.ts`), which shows other workers that this one is gone.
@@ -82,7 +82,7 @@ import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts"
 
 const KINDS_REPORTED_MAX = 1_000;
 
-// A worker creates it at its start, when this module is loaded.
+// Exported here, so that `worker.ts` loads them on demand together with this module.
 export { HeadroomWatch } from "../host/headroom/headroom-watch.ts";
 export { Isolation };
 
@@ -484,7 +484,7 @@ export class Incarnation {
       runLoop("deferred runs", runtime, takingEnds, (signal) => this.#deferredRuns.run(signal)),
     ];
     const forgetStrays = witnessStrays((source) => this.#blame(source));
-    // Registered second, because the blame can be written only while the session exists.
+    // After `witnessStrays`, whose exit hook needs the session that this one ends.
     this.departure.leaveAtExit();
     this.wake();
     const following = this.#following.run();

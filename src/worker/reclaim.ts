@@ -25,7 +25,6 @@ import { encodeRecord } from "../task/records/records.ts";
 import type { AttemptRun } from "./run/attempt-run.ts";
 import type { Executor } from "./run/executor.ts";
 
-/** Dependencies of {@link reclaimTasks}. */
 interface ReclaimDeps {
   readonly store: Store;
   readonly runtime: Runtime;

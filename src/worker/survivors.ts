@@ -1,13 +1,14 @@
 /**
- * The one exception to the end of an epoch (`store/epoch-store.ts`): the writes of a handler with
- * `atMostOnce` that goes on through `reclaim.ts`.
+ * When the store has lost writes, as in a restore, an *epoch* ends, and the worker may write
+ * nothing more that it decided before (`store/epoch-store.ts`). This file is the one exception: the
+ * writes of a handler with `atMostOnce` that goes on through `reclaim.ts`.
  *
- * Such a handler has no steps, so it has decided nothing on the store's history except that it may
- * begin. Its writes pass to the next epoch once a read shows that its recorded start has survived,
- * and its streams without a gap. Otherwise it is aborted like all others.
+ * Such a handler has no steps, so all it relied on is that it may begin. Its writes pass to the
+ * next epoch once a read shows that its recorded start has survived, and its streams without a gap.
+ * Otherwise it is aborted like all others.
  *
- * Its outcome leaves the batch's entry under `hand/`, because the store may have lost the outcomes
- * of the batch's other tasks. The rescuer deletes that entry.
+ * Its outcome leaves the in-flight list (`hand/`), because the store may have lost the outcomes of
+ * the other tasks in that list. The rescuer deletes it.
  */
 import { type AfterEpoch, EpochStore } from "../store/epoch-store.ts";
 import type { Part } from "../store/part.ts";

@@ -3,7 +3,6 @@ export class IdleWork {
   #running = 0;
   #ran = false;
 
-  /** Number of running pieces of idle work. */
   get running(): number {
     return this.#running;
   }

@@ -119,15 +119,15 @@ function readQuotas(read: ReadText, { cpu, cpuacct }: Cgroups): CpuCounters["quo
   for (const [index, directory] of (cpu?.directories ?? []).entries()) {
     const quota =
       cpu?.version === 1
-        ? quotaOfFirst(read, directory, cpuacct?.directories[index])
-        : quotaOfSecond(read, directory);
+        ? quotaV1(read, directory, cpuacct?.directories[index])
+        : quotaV2(read, directory);
     if (quota) quotas.set(directory, quota);
   }
   return quotas;
 }
 
 /** Version 1: quota and usage (in nanoseconds) may be in different hierarchies. */
-function quotaOfFirst(read: ReadText, directory: string, usage: string | undefined) {
+function quotaV1(read: ReadText, directory: string, usage: string | undefined) {
   const quota = numberIn(read(`${directory}/cpu.cfs_quota_us`));
   const period = numberIn(read(`${directory}/cpu.cfs_period_us`));
   if (quota === undefined || quota <= 0 || !period || usage === undefined) return undefined;
@@ -136,7 +136,7 @@ function quotaOfFirst(read: ReadText, directory: string, usage: string | undefin
 }
 
 /** Version 2: `max 100000` means no quota, `150000 100000` one and a half processors. */
-function quotaOfSecond(read: ReadText, directory: string) {
+function quotaV2(read: ReadText, directory: string) {
   const [quota, period] = (read(`${directory}/cpu.max`) ?? "max").split(" ").map(Number);
   if (!quota || !period) return undefined;
   const used = numberNamed("usage_usec", read(`${directory}/cpu.stat`));

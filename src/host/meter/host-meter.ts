@@ -23,7 +23,7 @@ export interface HostSample {
   readonly diskWait?: number | undefined;
 }
 
-/** Measures the host from look to look. */
+/** Measures the host between samples. */
 export interface HostMeter {
   /** Measures the time since the last sample. */
   sample(exceptOwn: boolean): HostSample;

@@ -35,7 +35,7 @@ import { ChunkRelay } from "./runner-streams.ts";
 import { thrownThere } from "./thrown-elsewhere.ts";
 
 const OBEY_MS = 5_000;
-/** After a failed load, none is tried for a multiple of its time. Loads would fill all slots. */
+/** After a failed load, wait a multiple of its duration, or loads would fill all slots. */
 const LOAD_PAUSE = { factor: 10, msMax: 30_000 };
 
 /** An attempt whose handler can be killed while it runs isolated. */
@@ -57,7 +57,6 @@ export interface ReservedRunner extends Disposable {
   run(spec: KeySource, context: TaskContext, resultBytesMax: BytesMax): Promise<unknown>;
 }
 
-/** Dependencies of an {@link Isolation}. */
 interface IsolationDeps {
   readonly store: { readonly url: string | undefined };
   readonly runtime: Runtime;

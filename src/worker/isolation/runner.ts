@@ -1,11 +1,11 @@
 /**
  * A thread or process that runs isolated tasks, with one request at a time.
  *
- * Its states: starting, then idle or busy in turns, then ended. A request made during the start is
- * sent when the runner is ready. A runner may end in any state: because the worker kills it
- * (`kill`), because it dies by itself, or because user code threw where nothing could catch it,
- * after which it is killed. The current request then fails with the known cause. A runner that does
- * not start or load a task in time is killed.
+ * Its states: starting, then idle or busy, then ended. A request made during the start is sent when
+ * the runner is ready. A runner may end in any state: because the worker kills it (`kill`), because
+ * it dies by itself, or because user code threw where nothing could catch it, after which it is
+ * killed. The current request then fails with the known cause. A runner that does not start or load
+ * a task in time is killed.
  *
  * If the worker dies, its threads die with it, and the guard ends a process.
  */
@@ -44,7 +44,7 @@ export interface RunnerMake {
 /** Why the worker ended a runner. */
 export type KillReason = "recycled" | "idle" | "stopped" | "crashed" | "late" | "over";
 
-interface Asked {
+interface PendingRequest {
   readonly message: ToRunner;
   readonly answer: Deferred<RunnerAnswer>;
   readonly report: (report: Report) => void;
@@ -64,7 +64,7 @@ export class Runner {
   readonly #body: RunnerBody;
   readonly #ended: Deferred<void> = createDeferred<void>();
   #ready = false;
-  #asked: Asked | undefined;
+  #request: PendingRequest | undefined;
   #abort: AbortReason | undefined;
   #killed: KillReason | undefined;
   #crash: TaskFailure | undefined;
@@ -78,7 +78,7 @@ export class Runner {
     const start = make.kind === "thread" ? startThreadRunner : startProcessRunner;
     this.#body = start(make.memoryBytes, {
       message: (message) => this.#onMessage(message),
-      ended: (end) => this.#over(end),
+      ended: (end) => this.#onEnd(end),
     });
     this.#cancelTimer = clock.after(START_MS_MAX, () => this.kill("late"));
     publish("etask:runner:started", { kind: make.kind, runner: this.#body.id });
@@ -118,14 +118,14 @@ export class Runner {
 
   /** Tells the running handler to stop, if there is one. */
   abort(reason: AbortReason): void {
-    if (!this.#asked) return;
+    if (!this.#request) return;
     if (this.#ready) this.#body.send({ kind: "abort", reason });
     else this.#abort ??= reason;
   }
 
   /** Acknowledges the stream chunks of the running handler, if there is one. */
   confirm(receipt: ChunkReceipt): void {
-    if (this.#asked) this.#body.send(receipt);
+    if (this.#request) this.#body.send(receipt);
   }
 
   /** Kills the runner in any state; `ended` follows. Only the first reason is kept. */
@@ -137,7 +137,7 @@ export class Runner {
   #ask(message: ToRunner, report: (report: Report) => void): Promise<RunnerAnswer> {
     const answer = createDeferred<RunnerAnswer>();
     if (this.#end) return Promise.reject(this.#error(this.#end));
-    this.#asked = { message, answer, report };
+    this.#request = { message, answer, report };
     this.#body.hold(true);
     if (this.#ready) this.#body.send(message);
     return answer.promise;
@@ -153,7 +153,7 @@ export class Runner {
       case "progress":
       case "log":
       case "chunk":
-        this.#asked?.report(message);
+        this.#request?.report(message);
         break;
       case "getters-lost":
         warnOfLostGetters(message.warning);
@@ -172,7 +172,7 @@ export class Runner {
 
   #begin(): void {
     this.#cancelTimer();
-    if (this.#asked) this.#body.send(this.#asked.message);
+    if (this.#request) this.#body.send(this.#request.message);
     else this.#body.hold(false);
     if (this.#abort) this.abort(this.#abort);
   }
@@ -180,16 +180,16 @@ export class Runner {
   #answered(answer: RunnerAnswer): void {
     this.usedBytes = answer.usedBytes;
     this.#body.hold(false);
-    const asked = this.#asked;
-    this.#asked = undefined;
-    asked?.answer.resolve(answer);
+    const request = this.#request;
+    this.#request = undefined;
+    request?.answer.resolve(answer);
   }
 
-  #over(end: RunnerEnd): void {
+  #onEnd(end: RunnerEnd): void {
     this.#end = end;
     this.#cancelTimer();
-    this.#asked?.answer.reject(this.#error(end));
-    this.#asked = undefined;
+    this.#request?.answer.reject(this.#error(end));
+    this.#request = undefined;
     const { kind } = this.make;
     const why = this.#killed ?? (end.outOfMemory ? "memory" : "died");
     publish("etask:runner:ended", { kind, runner: this.#body.id, why, runs: this.runs });

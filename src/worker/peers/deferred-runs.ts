@@ -1,6 +1,7 @@
 /**
- * Starts deferred runs (`broker/retry/deferral.ts`) while no Beat leads. A worker learns
- * of such a run when it defers one, ends one of its old tasks, or is refused the take of one.
+ * A run is *deferred* while it waits for the tasks of its previous run to end, as after a manual
+ * retry (`broker/retry/deferral.ts`). The Beat normally starts it; this loop does while none leads.
+ * A worker learns of one when it defers it, ends one of its old tasks, or is refused their take.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -16,7 +17,6 @@ import { readLeader } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { isDeferred } from "../../task/records/current.ts";
 
-/** The pause between two iterations. */
 const PAUSE_MS = 250;
 
 /** The deferred runs that a worker has met. */

@@ -53,7 +53,6 @@ export class Presence {
     this.#write();
   }
 
-  /** Stops writing. */
   end(): void {
     this.#ended = true;
     this.#waiting?.();

@@ -15,7 +15,7 @@ const PERIOD_MS = 2_000;
 const PERIODS_MAX = 20;
 /** After this many periods without a failure, earlier failures no longer count. */
 const RECOVERED_PERIODS = 10;
-/** After this many, it is no longer blamed for an outage that the others may have forgotten. */
+/** After this many, no failed tasks are named: other workers may have forgotten the outage. */
 const RECOVERING_PERIODS = 5;
 const KEPT_MS = 600_000;
 const REPORT_MS = 10_000;
@@ -44,7 +44,6 @@ interface Subject {
   tasks: string[];
 }
 
-/** Dependencies of {@link RecentOutcomes}. */
 interface RecentOutcomesDeps {
   readonly clock: Clock;
   /** What the other workers report. */

@@ -11,8 +11,9 @@
  * rescuer died half-way. The leading Beat does the same, in case there is no worker at all. The
  * audit is skipped while neither the entries nor the workers change.
  *
- * If tasks were spared (`broker/moves/rescue-grace.ts`), the rescue is repeated when their grace
- * ends, and whenever their worker's key under `reclaimed/` changes.
+ * Tasks with `atMostOnce` may be *spared* for a grace period, in case their worker comes back
+ * (`broker/moves/rescue-grace.ts`). Their rescue is repeated when their grace ends, and whenever
+ * their worker's key under `reclaimed/` changes.
  */
 
 import { createDeferred } from "../../base/async/deferred.ts";
@@ -35,7 +36,6 @@ const AUDIT_MS = 10_000;
 /** When the other workers follow. The rest of the manual's 2 s is for the rescue itself. */
 const FOLLOW_MS = { min: 1_000, jitter: 500 };
 
-/** Dependencies of a {@link Rescuer}. */
 interface RescuerDeps {
   readonly store: Store;
   readonly runtime: Runtime;

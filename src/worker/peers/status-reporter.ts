@@ -12,7 +12,6 @@ import type { Presence } from "./presence.ts";
 
 const UNNEEDED_PAUSE_MS = 60_000;
 
-/** Dependencies of a {@link StatusReporter}. */
 interface StatusDeps {
   readonly clock: Clock;
   readonly worker: string;

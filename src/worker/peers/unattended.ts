@@ -1,9 +1,10 @@
 /**
  * Takes care of running tasks that no handler attends to.
  *
- * A task that a node has is adopted when its worker is gone: at once, and without a slot. And if a
- * take has failed although a copy of it was applied, the store lists tasks under this worker that
- * it does not run. These are adopted or put back like those of a lost worker, but without blame.
+ * If a worker dies while an agent runs its task's call, this worker *adopts* the attempt and
+ * continues it: at once, and without a slot. And if a take has failed although a copy of it was
+ * applied, the store lists tasks under this worker that it does not run. These are adopted or put
+ * back like those of a lost worker, but without blame.
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts";
@@ -20,7 +21,6 @@ import type { TakenBatches } from "../take/taken-batches.ts";
 
 const AUDIT_MS = 15_000;
 
-/** Dependencies of {@link Unattended}. */
 interface UnattendedDeps {
   readonly store: Store;
   readonly runtime: Runtime;

@@ -1,4 +1,7 @@
-/** Hosts the engine for a replay that only reads: it has no lease, no slot and no fence to hold. */
+/**
+ * What the workflow engine gets in place of a worker's attempt when a stored workflow is replayed
+ * to check a deploy. It only reads, and has no lease and no slot.
+ */
 import { onAbort } from "../../base/async/aborted.ts";
 import type { Revision } from "../../store/store.ts";
 import { InvalidCommitError } from "../../store/store-errors.ts";

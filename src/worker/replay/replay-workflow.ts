@@ -96,12 +96,12 @@ async function replayOnce(
     end({ problem: "unreadable", effect: "wait", message });
     return new Promise(() => {});
   });
-  const over = new AbortController();
+  const ended = new AbortController();
   let isUnchecked = false;
   const play = async () => {
     const decoded = await readTask(store, stored.id);
     if (!decoded) return end(undefined);
-    const giveUp = over.signal;
+    const giveUp = ended.signal;
     const onIdle = () => deps.onIdle?.(encodedStore.bytes);
     const run = { stored: decoded, store, encodedStore, ...mode, giveUp, end, onIdle };
     const host = new DryHost(deps, run);
@@ -118,6 +118,6 @@ async function replayOnce(
     return { problem, isUnchecked };
   } finally {
     forget();
-    over.abort("replayed");
+    ended.abort("replayed");
   }
 }

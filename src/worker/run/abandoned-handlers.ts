@@ -20,7 +20,7 @@ import { generationOf } from "../../task/records/current.ts";
 
 /** Pause while the task is awake for another reason. */
 const AGAIN_MS = 1_000;
-/** Then an attempt has been awake for a minute, and its own branch will ask. */
+/** After a minute of tries, the awake attempt's own branch requests the step. */
 const TRIES_MAX = 60;
 
 const RECENT_MS = 60_000;
@@ -64,10 +64,10 @@ export class AbandonedHandlers {
   async wake({ id, state }: Attempt, awakeMs: number): Promise<void> {
     const generation = generationOf(state);
     const { store, runtime, giveUp } = this.#deps;
-    const again = () => wake(store, runtime.clock, id, { generation, awakeMs });
+    const tryWake = () => wake(store, runtime.clock, id, { generation, awakeMs });
     try {
       for (let tries = 0; tries < TRIES_MAX && !giveUp.aborted; tries += 1) {
-        if ((await untilAnswered(again, runtime, giveUp)) !== "later") return;
+        if ((await untilAnswered(tryWake, runtime, giveUp)) !== "later") return;
         await pause(runtime, AGAIN_MS, giveUp);
       }
     } catch {

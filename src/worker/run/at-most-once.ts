@@ -94,8 +94,8 @@ export async function keepLateResult(
   const decide = (task: StoredTask) => {
     requireAttemptOver(run.attempt, task);
     const { state, worker, attempt } = task.state ?? {};
-    const isIts = worker === own.worker && attempt === own.attempt;
-    if (!isIts || (state !== "failed" && state !== "cancelled")) return { answer: undefined };
+    const isOwn = worker === own.worker && attempt === own.attempt;
+    if (!isOwn || (state !== "failed" && state !== "cancelled")) return { answer: undefined };
     const late = lateResultPart(task, { ...(agent && { agent }), result }, runtime.clock.now());
     return { part: { ...late, guards: [...taskAsRead(task), ...late.guards] }, answer: undefined };
   };

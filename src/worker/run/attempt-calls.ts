@@ -1,6 +1,7 @@
 /**
- * The calls of one attempt at agents that record them (`task/nodes/acceptances.ts`), and what they
- * mean for its outcome:
+ * Tracks the calls that one attempt makes to agents. An agent stores a record when it accepts a
+ * call (`task/nodes/acceptances.ts`), and the call may outlive the attempt. So its outcome must
+ * agree with these records:
  *
  * - A call that was offered may be accepted at any moment, so the outcome is guarded by its record.
  * - Once it is accepted, a worker that stops leaves the task running, for another one to adopt.
@@ -39,7 +40,7 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** How often the record of a call that outlives its attempt is read. */
 const POLL_MS = 500;
-/** Most calls whose lines are counted: a handler may call several agents at once. */
+/** Most calls whose log lines are counted: a handler may call several agents at once. */
 const RELAYED_MAX = 64;
 const COUNTED_MAX = 10_000;
 
@@ -53,7 +54,6 @@ export class RecordChanged extends Error {
   }
 }
 
-/** The attempt that makes the calls. */
 interface CallsRun extends OnceRun, DecodingRun, Pick<StepsRun, "slot" | "runs"> {
   readonly output: HandlerOutput;
   readonly isAtMostOnce: boolean;
@@ -288,12 +288,12 @@ export class AttemptCalls implements AgentCalls {
     const keepsResult = kind === "released" || (kind === "cancelled" && this.#hasRested);
     const used = this.#agents("stopped", keepsResult ? "stopped" : "returned");
     const own = part.otherwise ?? [];
-    const looks = offers.map(({ agent }) => acceptanceKey(agent, id));
+    const offerKeys = offers.map(({ agent }) => acceptanceKey(agent, id));
     const result = await commit({
       ...part,
       guards: [...part.guards, ...offers.map(acceptanceAsRead)],
       writes: [...part.writes, ...used.map((agent) => del(acceptanceKey(agent, id)))],
-      ...(looks.length > 0 && { otherwise: [...own, taskKey(id, "state"), ...looks] }),
+      ...(offerKeys.length > 0 && { otherwise: [...own, taskKey(id, "state"), ...offerKeys] }),
     });
     const [state, ...records] = result.reads.slice(own.length);
     const hasChanged = offers.some(

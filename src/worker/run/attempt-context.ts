@@ -58,8 +58,8 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   readonly #run: ContextRun;
   /** The names of its steps begin with this. */
   #prefix = "";
-  /** A later call of the handler has a context of its own. */
-  #isOver = false;
+  /** Set when the handler is called again in this attempt, with a new context. */
+  #isReplaced = false;
   #workflow: Workflow | undefined;
   #methods: TaskSteps | undefined;
 
@@ -87,7 +87,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.#deps);
     next.headers = this.headers;
     next.#prefix = prefix;
-    this.#isOver = true;
+    this.#isReplaced = true;
     this.#run.streams?.begin(prefix);
     return next;
   }
@@ -103,9 +103,9 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   }
 
   #begin(): Workflow {
-    const workflow = this.#run.beginWorkflow(this.#prefix, this.#isOver);
+    const workflow = this.#run.beginWorkflow(this.#prefix, this.#isReplaced);
     const { attempt } = this;
-    // Rule 5: inside a function, it grows with each try.
+    // Rule 5: inside a step's function, `ctx.attempt` grows with each try.
     const get = () => attempt + (workflow.call?.retries ?? 0);
     Object.defineProperty(this, "attempt", { get, enumerable: true });
     this.#workflow = workflow;
@@ -114,7 +114,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
 
   /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
   get #output(): ContextOutput | undefined {
-    return this.#isOver && this.#prefix === "" ? undefined : this.#run.output;
+    return this.#isReplaced && this.#prefix === "" ? undefined : this.#run.output;
   }
 
   get idempotencyKey(): string {
@@ -250,7 +250,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return (stream, ...extra: []) => {
       requireNoOptions("ctx.stream", extra);
       const name = requireStreamName(stream);
-      if (!this.#isOver) return this.#run.usesStreams(this.#prefix).writer(name);
+      if (!this.#isReplaced) return this.#run.usesStreams(this.#prefix).writer(name);
       const add = () => refuseLateWrite(name);
       return createStreamWriter(name, { add, pipes: () => this.#run.signal });
     };

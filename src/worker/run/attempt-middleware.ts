@@ -1,5 +1,3 @@
-/** Runs the stages of an attempt inside the app's middleware. */
-
 import { createDeferred } from "../../base/async/deferred.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { addedHeaders } from "../../task/define/headers.ts";

@@ -1,4 +1,7 @@
-/** The worker's side of permits that outlast an attempt (`broker/limits/held-permits.ts`). */
+/**
+ * A task's permits normally go with the outcome of its attempt. These functions keep them while an
+ * agent or a step still works under them (`broker/limits/held-permits.ts`).
+ */
 import { holdingPermits, releaseHolds } from "../../broker/limits/held-permits.ts";
 import type { EndingCommit } from "../../broker/moves/finish.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";

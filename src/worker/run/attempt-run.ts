@@ -58,7 +58,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** When the handler was last called, by the monotonic clock, and whether it has yet to yield. */
   handlerCalledAt = 0;
   isCalling = false;
-  /** The microtasks among which the handler was called. */
+  /** The run of microtasks in which the handler was called. */
   calledIn: MicrotaskRun | undefined;
   /** The time limits of the handler, and of each function of its steps. */
   timeout: TimeoutRecord | undefined;
@@ -105,7 +105,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   isAtRest = false;
   /** Resolves when no write of the task's state is under way; see {@link tracksWrite}. */
   stateWritten: Promise<void> | undefined;
-  /** Such a write has had no answer, so a refused outcome does not prove that the task is lost. */
+  /** A write of the state got no answer, so a refused outcome does not prove the task lost. */
   isWriteInDoubt = false;
   readonly #deps: AttemptRunDeps;
   readonly #events: AttemptRunEvents;
@@ -115,13 +115,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Whether all steps that are tasks have ended; known after {@link close}. */
   stepsEnded = false;
   /** Whether the outcome stores steps that the next attempt must read. */
-  #keeps = false;
+  #storesSteps = false;
   #closed = false;
   #isAbandoned = false;
   #timers: CancelTimer[] | undefined;
   #limits: readonly Limit[] = [];
   #handlerDone: Deferred<void> | undefined;
-  #cut: ((outcome: Outcome) => void) | undefined;
+  #resolveOutcome: ((outcome: Outcome) => void) | undefined;
 
   constructor(
     attempt: Attempt,
@@ -155,13 +155,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#output;
   }
 
-  /** Its calls of agents, from now on. */
+  /** Returns the tracker of its calls to agents, which is created at the first use. */
   callsAgents(): AttemptCalls {
     this.agentCalls ??= new AttemptCalls(this, this.#deps);
     return this.agentCalls;
   }
 
-  /** The definition counts, too: a task that was enqueued by its name lacks the option. */
+  /** Also asks the task's definition, because a task that was enqueued by name lacks the option. */
   get isAtMostOnce(): boolean {
     // An undo is repeated until it has succeeded.
     if (isUndoing(this.attempt.state)) return false;
@@ -192,7 +192,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.slot?.hang();
   }
 
-  /** Whether the handler must not be called. One that follows a call passes a cancel on to it. */
+  /**
+   * Whether the handler must not be called. If an agent has the call, it runs to relay a cancel.
+   */
   get isCalledOff(): boolean {
     const { aborted, attempt } = this;
     return aborted !== undefined && !(aborted === "cancelled" && attempt.accepted);
@@ -202,7 +204,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   async recall(): Promise<void> {
     const { journal } = this.steps;
     const { state } = this.attempt;
-    // A load changes what was read, so one that follows a failure must read again.
+    // A load modifies the result of the early read, so a second load must not reuse it.
     const begun = this.stepsRead;
     this.stepsRead = undefined;
     await Promise.all([
@@ -231,7 +233,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#storedStreams;
   }
 
-  /** Its streams, from now on; `prefix` is that of the current call of the handler. */
+  /** Returns its streams, created at the first use. `prefix` is that of the handler's call. */
   usesStreams(prefix: string): AttemptStreams {
     if (this.streams) return this.streams;
     this.streams = new AttemptStreams(this.#deps, this);
@@ -245,7 +247,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#steps?.journal;
   }
 
-  /** The steps of the attempt. */
   get steps(): AttemptSteps {
     // In a batch only chunks may have steps: their inputs are remembered like steps.
     if (this.batch && !this.spec?.chunk) throw stepInBatch();
@@ -308,7 +309,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Starts the time limits afresh, or stops them while the handler waits for steps. */
   runs(ownCode: boolean): void {
     for (const { cancel } of this.#limits) cancel();
-    if (ownCode) this.#limits = this.#limits.map(({ ms, action }) => this.#begin(ms, action));
+    if (ownCode) this.#limits = this.#limits.map(({ ms, action }) => this.#startLimit(ms, action));
   }
 
   /** A function has exceeded the task's time limit. It may know only the handler's signal. */
@@ -330,8 +331,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const facts = this.#output?.facts;
     const output = this.streams?.exist ? { ...facts, logged: 1 } : facts;
     const agent = this.agentCalls?.facts;
-    if (!output && !this.#keeps && !agent) return attempt;
-    const steps = this.#keeps ? withSteps(attempt) : undefined;
+    if (!output && !this.#storesSteps && !agent) return attempt;
+    const steps = this.#storesSteps ? withSteps(attempt) : undefined;
     return attemptWith(attempt, { ...output, ...agent, ...steps });
   }
 
@@ -364,7 +365,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const kept = await steps.close(outcome);
     await this.stateWritten;
     this.stepsEnded = steps.journal.areTasksOver;
-    this.#keeps = kept.length > 0;
+    this.#storesSteps = kept.length > 0;
     const hasFailed = !["asleep", "released", "succeeded"].includes(outcome.kind);
     return [...progress, ...((await this.#output?.closeLog(hasFailed)) ?? []), ...kept];
   }
@@ -372,9 +373,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** The handler counts as ended once it waits for a step, because that never continues. */
   #abandon(workflow: Workflow): void {
     workflow.loop.left.then(() => {
-      this.#ended();
+      this.#markEnded();
       // If its task was given back without it, the executor still waits for its outcome.
-      this.#cut?.({ kind: "released" });
+      this.#resolveOutcome?.({ kind: "released" });
     });
     workflow.close(false);
   }
@@ -405,9 +406,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** The outcome of `handler`, unless {@link end} decides it earlier. */
   decided(handler: () => Promise<Outcome>): Promise<Outcome> {
     return new Promise((resolve, reject) => {
-      this.#cut = resolve;
+      this.#resolveOutcome = resolve;
       const ended = () => {
-        this.#ended();
+        this.#markEnded();
         // If its task went to sleep meanwhile, the handler was left behind too early.
         if (this.workflow?.isClosed) this.workflow.loop.onHandlerActivity();
       };
@@ -440,22 +441,22 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Ends the attempt at a step. The handler never continues and is forgotten. */
   leave(outcome: Outcome): void {
-    this.#ended();
+    this.#markEnded();
     this.end(outcome);
   }
 
-  #ended(): void {
+  #markEnded(): void {
     // A function that continues after its timeout keeps the permits, like a handler that does.
     const zombies = this.workflow?.loop.zombies;
-    if (zombies) return void zombies.then(() => this.#ended());
+    if (zombies) return void zombies.then(() => this.#markEnded());
     this.handlerEnded = true;
     this.#handlerDone?.resolve();
   }
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
   end(outcome: Outcome): void {
-    if (this.workflow?.loop.rests) this.#ended();
-    this.#cut?.(this.#steps?.chunk?.cut(outcome) ?? outcome);
+    if (this.workflow?.loop.rests) this.#markEnded();
+    this.#resolveOutcome?.(this.#steps?.chunk?.cut(outcome) ?? outcome);
   }
 
   /** Calls `action` after `ms`, unless the outcome is decided first. */
@@ -466,14 +467,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Calls `action` when the handler has run its own code for `ms` without a step. */
   limit(ms: number, action: () => void): void {
-    this.#limits = [...this.#limits, this.#begin(ms, action)];
+    this.#limits = [...this.#limits, this.#startLimit(ms, action)];
   }
 
-  #begin(ms: number, action: () => void): Limit {
+  #startLimit(ms: number, action: () => void): Limit {
     return { ms, action, cancel: this.#deps.runtime.clock.after(ms, action) };
   }
 
-  /** Cancels all timers. */
   stopTimers(): void {
     for (const { cancel } of this.#limits) cancel();
     this.#limits = [];

@@ -141,7 +141,7 @@ function requireTask({ task }: AttemptRun, { name }: SpecRecord): RegisteredTask
   throw new RecordMalformedError(`This worker does not know the task type ${name}.`);
 }
 
-/** The store refuses to take any other task below one that has ended. */
+/** Whether a task above may have ended. Only the takes of hooks and undos do not check that. */
 function mayBeMarked({ attempt }: AttemptRun, spec: SpecRecord): boolean {
   const isUnguarded = spec.hookOf !== undefined || isUndoing(attempt.state);
   return isUnguarded && possibleMarkers(spec).length > 0;

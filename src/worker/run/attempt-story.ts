@@ -1,4 +1,4 @@
-/** The start and the end of an attempt, as parts of its task's story (`base/events/story.ts`). */
+/** Publishes the start and end of an attempt to followers of tasks (`base/events/story.ts`). */
 import { type Happening, tell } from "../../base/events/story.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";

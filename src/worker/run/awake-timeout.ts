@@ -1,5 +1,3 @@
-/** Decides how long a workflow waits for its steps in memory before it goes to sleep. */
-
 import { kindOf } from "../../base/values/canvas-names.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -7,12 +5,12 @@ import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
 /**
- * How long the handler of an attempt stays awake while it waits for steps and nothing moves.
+ * How long a workflow waits for its steps in memory before it goes to sleep.
  *
- * `awakeMs` by default, but not at all if others would wait for what it holds: a permit, one of the
- * few slots of a queue with a limit of its own, the slot of a batch, or a host that a suspect has
- * for itself. A canvas is code of our own that waits for nothing but steps. If a branch was left
- * behind before, its handler stays awake for long enough all the same.
+ * The default is `awakeMs`. It is 0 if others would wait for what the workflow holds: a permit, a
+ * slot of a queue with its own limit, the slot of a batch, or a worker that runs it alone as a
+ * crash suspect. It is also 0 for a canvas (`chain`, `group`), which waits for nothing but steps.
+ * If an earlier sleep cut off a branch, the state has a minimum (`abandoned-handlers.ts`).
  */
 export function awakeTimeoutOf(
   { attempt, batch, spec }: AttemptRun,
@@ -28,7 +26,7 @@ export function awakeTimeoutOf(
   return Math.max(state.awakeMs ?? 0, holdsUp ? 0 : awakeMs);
 }
 
-/** Whether the handler of an attempt is our own code, which plays a canvas. */
+/** Whether the handler of an attempt is our own code, which runs a canvas such as a `chain`. */
 export function playsCanvas({ ready }: Attempt): boolean {
   return kindOf(ready.name) !== ready.name;
 }

@@ -1,4 +1,7 @@
-/** Ends a run that may have unread signals; see `broker/enqueue/signal-or-start.ts`. */
+/**
+ * Ends a workflow that may have unread signals. If `signalOrStart` has sent one just before the
+ * end, the task starts again for it (`broker/enqueue/signal-or-start.ts`).
+ */
 
 import { hasListeners, publish } from "../../base/events/events.ts";
 import { restartFor } from "../../broker/enqueue/signal-or-start.ts";
@@ -25,7 +28,10 @@ export function endsWithSignals({ spec, workflow }: AttemptRun, { kind }: Outcom
   return workflow !== undefined && [...workflow.steps.values()].some((s) => s.kind === "signal");
 }
 
-/** Like `endAttempt`, but a success over a signal from `signalOrStart` starts the task again. */
+/**
+ * Like `endAttempt`, but a success with an unread signal from `signalOrStart` starts the task
+ * again.
+ */
 export async function endWithSignals(
   deps: StartOverDeps,
   commit: EndingCommit,
@@ -65,7 +71,9 @@ export async function endWithSignals(
   return endAttempt(commit, attempt, outcome, { ...facts, retention, also });
 }
 
-/** Publishes `etask:task:signals-unread` if a workflow has ended over signals. Never rejects. */
+/**
+ * Publishes `etask:task:signals-unread` if a workflow has ended with unread signals. Never rejects.
+ */
 export async function reportUnread(
   { store }: AttemptRunDeps,
   { attempt }: AttemptRun,

@@ -80,7 +80,6 @@ import { stepOutcome, unfinishedOutcome } from "./thrown-outcome.ts";
 import { needsResults } from "./undo-attempt.ts";
 import { awaitProgram, endIsolated, outlive } from "./zombies.ts";
 
-/** Dependencies of an {@link Executor}. */
 interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker, "leaseLost"> {
   /** The `replay` option of the app. */
   readonly replay?: ReplayMode | undefined;
@@ -115,12 +114,12 @@ export class Executor {
   readonly #running = new LinkedList<AttemptRun>();
   /** The attempts that have ended while their handlers go on. */
   readonly #outliving = new Set<AttemptRun>();
-  /** With a codec: the same by task, so that their writes need not read the task's tags. */
+  /** With a codec: the running attempts by task id, so that writes need not read a task's tags. */
   readonly #encoded = new Map<string, AttemptRun>();
   /** Source of the sequences of tasks that are steps. */
   #nextSequence: IdSource | undefined;
   /** Once set, no attempt starts any more. */
-  #ended: AbortReason | undefined;
+  #abortReason: AbortReason | undefined;
   #isStopping = false;
 
   constructor(given: ExecutorDeps) {
@@ -216,14 +215,14 @@ export class Executor {
 
   /** Tells all handlers to stop, with this reason. From now on no attempt starts. */
   abortAll(reason: AbortReason): void {
-    this.#ended ??= reason;
+    this.#abortReason ??= reason;
     this.#isStopping = true;
     for (const run of this.#running.items) run.abort(reason);
   }
 
   /** Tells all handlers but the {@link survivors} to stop. No more attempts or steps start. */
   loseLease(): void {
-    this.#ended ??= "lease-lost";
+    this.#abortReason ??= "lease-lost";
     this.#isStopping = true;
     for (const run of this.#running.items) if (!run.outlivesLease) run.loseLease();
     this.awake.end();
@@ -269,9 +268,9 @@ export class Executor {
       const decided = run.recorded !== undefined;
       if (!decided && run.task?.programStop) await awaitProgram(run, this.#deps.runtime.clock);
       if (!decided) await endIsolated(run, this.#deps.runtime.clock);
-      const landed = await (run.recorded ?? this.#record(run, { kind: "released" }));
+      const stored = await (run.recorded ?? this.#record(run, { kind: "released" }));
       const isDone = run.task?.programStop && run.handlerOutcome?.kind === "succeeded";
-      return landed && !decided && !isDone ? 1 : 0;
+      return stored && !decided && !isDone ? 1 : 0;
     });
     const counts = await Promise.allSettled(released);
     return counts.reduce((sum, count) => sum + (count.status === "fulfilled" ? count.value : 0), 0);
@@ -322,7 +321,7 @@ export class Executor {
     // A request about an earlier attempt may still be remembered.
     if (cancelRequest && cancelRequest.revision >= run.attempt.fence)
       this.#cancel(run, cancelRequest.cancel);
-    if (this.#ended) run.abort(this.#ended);
+    if (this.#abortReason) run.abort(this.#abortReason);
     if (run.isCalledOff) {
       run.handlerEnded = true;
       if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
@@ -372,25 +371,25 @@ export class Executor {
 
   async #commit(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     const { epoch, coder, lastingStore } = this.#deps;
-    let landed: boolean | Attempt = false;
+    let stored: boolean | Attempt = false;
     run.endsLate = !run.handlerEnded;
     try {
-      landed = await this.#outcomes.record(run, outcome, this.#isStopping);
-      if (!landed && run.cancelRequest?.undo !== false) this.#stale(run.attempt, "outcome");
+      stored = await this.#outcomes.record(run, outcome, this.#isStopping);
+      if (!stored && run.cancelRequest?.undo !== false) this.#stale(run.attempt, "outcome");
     } catch (error) {
       if (!epoch.isEnd(error)) throw error;
       run.loseLease();
     }
     // The result of a workflow rests on steps, which the store may have lost.
     const isSound = !epoch.ended.aborted || !run.workflow;
-    if (!landed && run.attempt.state.began && outcome.kind === "succeeded" && isSound) {
+    if (!stored && run.attempt.state.began && outcome.kind === "succeeded" && isSound) {
       const store = epoch.ended.aborted ? encodingStore(lastingStore, coder) : this.#deps.store;
       await keepLateResult(run, outcome.result, { ...this.#deps, store });
     }
-    if (!landed && run.exit) run.endsLate = true;
-    if (typeof landed === "boolean") return landed;
+    if (!stored && run.exit) run.endsLate = true;
+    if (typeof stored === "boolean") return stored;
     if (this.#isStopping) this.hasLeftTasks = true;
-    else void this.run(landed, NO_SLOT, run.reservation);
+    else void this.run(stored, NO_SLOT, run.reservation);
     return true;
   }
 

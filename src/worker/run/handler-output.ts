@@ -1,9 +1,9 @@
 /**
- * The log lines and reports of progress of a handler, without those that a replay repeats.
+ * Passes on the log lines and progress reports of a handler, except those that a replay repeats.
  *
- * The outputs are counted. The count is stored with the outcome of the attempt, and with each write
- * of the log, so that it also survives a crash. The next call skips as many outputs, as long as it
- * has received no new event.
+ * The outputs are counted (`told`). The count is stored with the outcome of the attempt, and with
+ * each write of the log, so that it also survives a crash. The next call of the handler skips as
+ * many outputs, as long as it has received no event after the revision `toldAt`.
  */
 
 import { publish } from "../../base/events/events.ts";
@@ -149,7 +149,7 @@ export class HandlerOutput {
   /** Counts an output, and returns whether an earlier call has written it. */
   #repeats(): boolean {
     const { workflow, spec } = this.#run;
-    // A function is called only when it has something new to do, and each input of a chunk once.
+    // Neither a step's function nor an input of a chunk is replayed, so their output is new.
     if (workflow?.call || spec?.chunk || this.#relays) return false;
     this.#count += 1;
     const { told, toldAt } = this.#before;

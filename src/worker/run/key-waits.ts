@@ -1,6 +1,7 @@
 /**
- * The attempts that cannot end, because the codec keeps failing for their data. Nothing can be
- * stored with such a task, so the worker's own record names them.
+ * Reports attempts that cannot end because the codec keeps failing for their data, as when an
+ * encryption key is missing. Nothing can be stored with such a task, so the worker's record names
+ * it.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyWaitsRecord } from "../../task/records/member-records.ts";

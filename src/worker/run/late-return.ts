@@ -1,4 +1,3 @@
-/** A child workflow with undos that returns after a cancel is cancelled all the same (rule 8). */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { orphaned } from "../../broker/moves/cancel.ts";
@@ -12,8 +11,9 @@ import { tasksAbove } from "../../task/steps/above.ts";
 import type { Engine } from "../steps/engine/step.ts";
 
 /**
- * The outcome of such a child; `undefined` if its result counts. It asks the store, because a
- * cancel takes time to come down to the child's worker.
+ * A child workflow with undos that returns after a cancel is cancelled all the same (rule 8).
+ * Returns that outcome; `undefined` if the result counts. It asks the store, because a cancel takes
+ * time to reach the child's worker.
  */
 export async function lateReturn(
   { host, journal }: Engine,

@@ -63,7 +63,7 @@ export class LogWriter {
   readonly #held: HeldAttempt;
   #pieces: Piece[] = [];
   /** The read, in flight, of earlier attempts' log; until it ends, lines are numbered from 0. */
-  #known: Promise<void> | undefined;
+  #reading: Promise<void> | undefined;
   #before: { readonly chunk: number; readonly line: number } | undefined;
   #writing = false;
   #cancelTimer: CancelTimer | undefined;
@@ -98,7 +98,7 @@ export class LogWriter {
     this.#closed = true;
     this.#cancelTimer?.();
     if (this.#pieces.every(isWritten)) return [];
-    await this.#find();
+    await this.#findEnd();
     return this.#pieces.filter((piece) => !isWritten(piece)).map((piece) => this.#write(piece));
   }
 
@@ -136,7 +136,7 @@ export class LogWriter {
   async #flush(): Promise<void> {
     this.#writing = true;
     try {
-      await this.#find();
+      await this.#findEnd();
       if (!this.#closed) await this.#commit();
     } catch {
       // The store is away: the pieces are kept and written after the next period.
@@ -174,12 +174,12 @@ export class LogWriter {
   }
 
   /** Finds out where the log of earlier attempts ends. */
-  #find(): Promise<void> {
+  #findEnd(): Promise<void> {
     if (this.#before) return Promise.resolve();
-    this.#known ??= this.#read().finally(() => {
-      this.#known = undefined;
+    this.#reading ??= this.#read().finally(() => {
+      this.#reading = undefined;
     });
-    return this.#known;
+    return this.#reading;
   }
 
   async #read(): Promise<void> {

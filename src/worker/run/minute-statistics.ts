@@ -66,10 +66,10 @@ export class MinuteStatistics {
 
   /** Writes all minutes but this one: later ones are from before the clock was set back. */
   async #write(current: number): Promise<void> {
-    const over = [...this.#minutes].filter(([minute]) => minute !== current);
-    if (over.length === 0) return;
-    await this.#store.commit(over.map(([minute, { kinds }]) => this.#part(minute, { kinds })));
-    for (const [minute] of over) this.#minutes.delete(minute);
+    const past = [...this.#minutes].filter(([minute]) => minute !== current);
+    if (past.length === 0) return;
+    await this.#store.commit(past.map(([minute, { kinds }]) => this.#part(minute, { kinds })));
+    for (const [minute] of past) this.#minutes.delete(minute);
   }
 
   #part(minute: number, record: object): Part {

@@ -1,5 +1,5 @@
 /**
- * An attempt that meets data which it cannot decode pauses its task, and counts for nothing.
+ * If the codec cannot decode a task's data, the task is paused, and the attempt does not count.
  *
  * The worker cannot tell a missing key from a key service that is down, or know what other workers
  * can decode. So the task is tried again, by another worker if there is one, for as long as it
@@ -34,7 +34,7 @@ export function waitForKey(run: DecodingRun, { runtime }: AttemptRunDeps, error:
   throw error;
 }
 
-/** The store of a workflow, whose reads never return an envelope. */
+/** The store of a workflow, whose reads never return encoded data. */
 export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps, waits: KeyWaits): PlainStore {
   return decodingStore(deps.store, deps.coder, async (error) => {
     if (run.aborted || !wouldRepeatStep(run)) waitForKey(run, deps, error);

@@ -156,7 +156,7 @@ export class OutcomeRecorder {
       if (ended && (run.workflow || run.spec?.signalsRead !== undefined)) {
         void reportUnread(this.#deps, run, ended);
       }
-      const unkept = ended && unkeptBy(attempt, ended, facts);
+      const unkept = ended && workflowToSweep(attempt, ended, facts);
       if (unkept) await this.#sweep(unkept);
       return ended !== undefined;
     }
@@ -236,7 +236,7 @@ export class OutcomeRecorder {
     if (ended && isDeferral) this.#deps.deferredRuns.note(attempt.id);
   }
 
-  /** A new run of the hook's task may wait for it, or after a resolve that of a workflow above. */
+  /** After an `onFailed` hook, a retry of its task or of a workflow above may be able to start. */
   #noteHooked(id: string): void {
     const names = id.split("/");
     for (const index of names.keys())
@@ -322,11 +322,11 @@ export class OutcomeRecorder {
   async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {
     const { attempt, handlerDone } = run;
     const { store, worker, takenBatches, runtime, giveUp } = this.#deps;
-    const its = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
+    const holder = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
     const isIdle = givesBack({ position: attempt.position, record: attempt.ready });
     try {
       if (isIdle && !run.handlerEnded) {
-        await untilAnswered(() => endPreemption(store, its, left), runtime, giveUp);
+        await untilAnswered(() => endPreemption(store, holder, left), runtime, giveUp);
       }
       await handlerDone;
       const marker = markerOf(run);
@@ -334,7 +334,7 @@ export class OutcomeRecorder {
         const part = { guards: [], writes: [del(marker)] };
         await untilAnswered(() => store.commit([part]), runtime, giveUp);
       }
-      await untilAnswered(() => freePermits(store, its, left), runtime, giveUp, mayPass);
+      await untilAnswered(() => freePermits(store, holder, left), runtime, giveUp, isTransient);
       this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, false));
       if (mayHoldPermits(run)) await releaseAfterCalls(run, this.#deps, attempt.fence);
     } catch {
@@ -381,8 +381,8 @@ function releaseReservation(run: AttemptRun, outcome: Outcome | undefined): void
   run.reservation?.release({ outcome, handlerDone });
 }
 
-/** The workflow that may have to go now: this one without retention, or a parent that has ended. */
-function unkeptBy(attempt: Attempt, { kind, parent }: Ended, { retention }: FinishFacts) {
+/** The id of a workflow to remove now: this one if its retention is 0, or an ended parent. */
+function workflowToSweep(attempt: Attempt, { kind, parent }: Ended, { retention }: FinishFacts) {
   if (parent) return parent.state && isFinal(parent.state.state) ? parent.id : undefined;
   if (!hasSteps(attempt.state)) return undefined;
   const hasFailed = kind === "failed" || kind === "cancelled";
@@ -390,7 +390,7 @@ function unkeptBy(attempt: Attempt, { kind, parent }: Ended, { retention }: Fini
   return keepMs === 0 ? attempt.id : undefined;
 }
 
-/** After another input a task keeps `steps`, but pays for each attempt until it has run one. */
+/** Whether the next attempt pays its budgets anew: it has a new input, and has run no step. */
 function paysAgain({ spec, journal }: AttemptRun, outcome: Outcome): boolean {
   if (spec?.firstRound === undefined || loopRound(spec) > 1) return false;
   return journal?.isEmpty === true && outcome.kind !== "asleep" && !("step" in outcome);
@@ -403,7 +403,7 @@ function asBegun({ agentCalls }: AttemptRun, outcome: Outcome): Outcome {
   return begun;
 }
 
-function mayPass(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return isUnavailable(error) || error instanceof StoreBusyError;
 }
 

@@ -1,7 +1,7 @@
 /**
- * An attempt that its worker cannot start pauses its task, and counts for nothing. Otherwise one
- * broken worker would fail a whole queue. The task is tried again, by another worker if there is
- * one, for as long as it takes.
+ * If a fault of the worker keeps a handler from starting, the task is paused, and the attempt does
+ * not count. Otherwise one broken worker would fail a whole queue. The task is tried again, by
+ * another worker if there is one, for as long as it takes.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";

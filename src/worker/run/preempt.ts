@@ -39,18 +39,18 @@ export function preempt(
   const hasWanted = ({ attempt }: AttemptRun) =>
     !permits || attempt.state.permits?.some((permit) => permits.has(permit)) === true;
   const candidates = [...slots.values()].filter((slot) => slot.some(hasWanted));
-  const isNotified = (slot: readonly AttemptRun[]) =>
+  const isAborted = (slot: readonly AttemptRun[]) =>
     slot.every(({ aborted }) => aborted !== undefined);
   // Tasks that were told before count, too: their slots may not have been reused yet.
-  let wanted = count - candidates.filter(isNotified).length;
+  let wanted = count - candidates.filter(isAborted).length;
   for (const slot of candidates.reverse()) {
     if (wanted <= 0) return;
-    const going = slot.filter((run) => run.aborted === undefined && !run.handlerEnded);
-    for (const run of going) {
+    const active = slot.filter((run) => run.aborted === undefined && !run.handlerEnded);
+    for (const run of active) {
       run.abort("preempted");
       const graceMs = Math.max(GRACE_MS, resultWaitMs(run));
       run.after(runtime, graceMs, () => run.end({ kind: "released" }));
     }
-    if (going.length > 0) wanted -= 1;
+    if (active.length > 0) wanted -= 1;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Records how a stopped program ended (`task/stopped-program.ts`): with the outcome of its
- * attempt, or afterwards if it has outlasted that.
+ * A command task runs a program, which may take a while to exit when it is told to stop
+ * (`task/stopped-program.ts`). This file records that exit: with the attempt's outcome, or later.
  */
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { lateExitPart } from "../../broker/moves/late-exit.ts";
@@ -81,6 +81,6 @@ function exitPart(
   }
   const { state } = task;
   const hasEnded = state?.state === "failed" || state?.state === "cancelled";
-  const isIts = state?.attempt === attempt && state.worker === worker && state.takenAt === takenAt;
-  return hasEnded && isIts ? lateExitPart(task, error, now) : undefined;
+  const isOwn = state?.attempt === attempt && state.worker === worker && state.takenAt === takenAt;
+  return hasEnded && isOwn ? lateExitPart(task, error, now) : undefined;
 }

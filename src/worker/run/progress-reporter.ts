@@ -47,9 +47,8 @@ export class ProgressReporter {
   readonly #held: HeldAttempt;
   readonly #onStale: () => void;
   #latest: ProgressRecord | undefined;
-  /** Whether the handler has reported progress itself. */
-  #own = false;
-  #isAnew = false;
+  #hasOwnReport = false;
+  #countsFromZero = false;
   /** The report that has yet to be stored. */
   #pending: ProgressRecord | undefined;
   /** How many new reports the handler has made, and how many of them the stored one covers. */
@@ -73,19 +72,19 @@ export class ProgressReporter {
     this.#onStale = onStale;
   }
 
-  /** Takes a report; see `TaskContext.progress`. `isNotified`: an earlier call has written it. */
-  set(percent: number | undefined, given: unknown, isNotified = false): void {
+  /** Takes a report; see `TaskContext.progress`. `isRepeat`: an earlier call has written it. */
+  set(percent: number | undefined, given: unknown, isRepeat = false): void {
     const detail = detailOf(given);
     if (this.#closed) return;
-    this.#own ||= percent !== undefined;
-    this.#isAnew &&= percent === undefined;
+    this.#hasOwnReport ||= percent !== undefined;
+    this.#countsFromZero &&= percent === undefined;
     const unstored = this.#storedReports < this.#reports ? this.#pending : undefined;
     this.#note({
       percent: clampPercent(percent ?? this.#latest?.percent ?? 0),
-      ...(!this.#own && { bySteps: 1 }),
+      ...(!this.#hasOwnReport && { bySteps: 1 }),
       ...(detail !== undefined && { detail }),
     });
-    if (isNotified) {
+    if (isRepeat) {
       this.#pending = unstored;
       return;
     }
@@ -98,7 +97,7 @@ export class ProgressReporter {
    * it is written now, otherwise with the outcome. Returns whether the value was used.
    */
   setBySteps(percent: number, goesOn: boolean): boolean {
-    if (this.#own || this.#closed) return false;
+    if (this.#hasOwnReport || this.#closed) return false;
     if (this.#latest?.bySteps && this.#latest.percent === clampPercent(percent)) return true;
     const { detail } = this.#latest ?? {};
     this.#note({
@@ -139,15 +138,15 @@ export class ProgressReporter {
   }
 
   /** Takes a report relative to the last one; see `TaskContext.advance`. */
-  advance(delta: number, detail: unknown, isNotified = false): void {
-    const own = this.#own && !this.#isAnew ? this.#latest : undefined;
+  advance(delta: number, detail: unknown, isRepeat = false): void {
+    const own = this.#hasOwnReport && !this.#countsFromZero ? this.#latest : undefined;
     const percent = (own?.percent ?? 0) + (percentIn(delta) ?? 0);
-    this.set(percent, detail ?? own?.detail, isNotified);
+    this.set(percent, detail ?? own?.detail, isRepeat);
   }
 
   /** The handler is called again, so {@link advance} counts from 0. */
   again(): void {
-    this.#isAnew = true;
+    this.#countsFromZero = true;
   }
 
   /**

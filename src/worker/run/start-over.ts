@@ -1,3 +1,7 @@
+/**
+ * A task starts over when its handler returns `again()`, or a signal restarts it. It keeps its id
+ * and begins a new *round*, without the steps of the last one.
+ */
 import { nextTurn } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -20,7 +24,7 @@ import { refuseAsks } from "../../task/steps/open-asks.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
-/** A loop looks for callers that hold it in every n-th round: well within their 200 tries. */
+/** A fast loop waits for callers that hold it in every n-th round: well within their 200 tries. */
 const HOLD_ROUNDS = 16;
 
 /** The outcome when a handler returns `again`. @throws like `delay` for a bad input. */

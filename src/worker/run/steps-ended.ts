@@ -67,10 +67,10 @@ export class StepsEnded {
     const counted = [...this.#counted];
     this.#counted = new Map();
     this.#isArmed = false;
-    await mapConcurrent(counted, ([id, each]) => this.#bringOn(id, each).catch(() => {}));
+    await mapConcurrent(counted, ([id, each]) => this.#advanceProgress(id, each).catch(() => {}));
   }
 
-  async #bringOn(id: string, counted: Counted): Promise<void> {
+  async #advanceProgress(id: string, counted: Counted): Promise<void> {
     const { revision, share, ended } = counted;
     const [stateKey, key] = [taskKey(id, "state"), taskKey(id, "progress")];
     const state = await this.#store.get(stateKey);

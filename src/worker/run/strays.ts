@@ -159,16 +159,16 @@ function judgeOf(listener: object): ((error: unknown) => boolean) | undefined {
  * else runs between the two turns of the event loop.
  */
 function raiseAgain(error: unknown): void {
-  let away: NodeJS.UnhandledRejectionListener[] = [];
+  let removed: NodeJS.UnhandledRejectionListener[] = [];
   systemClock.nextTurn(() => {
     raising = true;
-    away = process.listeners("unhandledRejection").filter(judgeOf);
-    for (const listener of away) process.off("unhandledRejection", listener);
+    removed = process.listeners("unhandledRejection").filter(judgeOf);
+    for (const listener of removed) process.off("unhandledRejection", listener);
     Promise.reject(error);
   });
   systemClock.nextTurn(() => {
     raising = false;
-    for (const listener of away) process.prependListener("unhandledRejection", listener);
+    for (const listener of removed) process.prependListener("unhandledRejection", listener);
   });
 }
 

@@ -1,7 +1,8 @@
 /**
- * The replay for the undos of a turn, which never pauses (`steps/kinds/turn-undos.ts`). If it
- * misses an undo, it is repeated for a short time. Then the saving of a partial answer is given up
- * with a warning. Any other undo stays open, and fails the turn with `UNDO_FAILED`.
+ * When a turn of a chat is stopped or fails, its handler is replayed to find the undos to run
+ * (`steps/kinds/turn-undos.ts`). Unlike other replays, this one never pauses. If it misses an undo,
+ * it is repeated for a short time. Then the saving of a partial answer is given up with a warning.
+ * Any other undo stays open, and fails the turn with `UNDO_FAILED`.
  */
 
 import { within } from "../../base/async/within.ts";

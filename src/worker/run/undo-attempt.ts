@@ -1,4 +1,7 @@
-/** An attempt of a workflow that only undoes its steps; see `broker/moves/begin-undo.ts`. */
+/**
+ * After a workflow with undos has failed or was cancelled, a further attempt replays its handler to
+ * collect the undos, runs them, and then ends the task (`broker/moves/begin-undo.ts`).
+ */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -75,7 +78,7 @@ async function replayOrPause(
   return undefined;
 }
 
-/** Replaces an error which says that an undo of this task or a child has failed: none has now. */
+/** Replaces an error about a failed undo of this task or a child, which has now succeeded. */
 function withoutUndoFailure(error: TaskFailure, id: string, journal: Journal): TaskFailure {
   let cause: TaskFailure | undefined = error;
   while (cause && cause.code !== "UNDO_FAILED") cause = cause.cause;

@@ -136,7 +136,7 @@ function judge(judged: Judged, thrown: unknown, error: TaskFailure, timedOut: bo
       return failed(mayHideFinal(error) ? { ...error, isFinal: false } : error, "no-retry");
     }
     if (judged.isSpent && !judged.step?.retry) return failed(error, timedOut ? "timeout" : "error");
-    const outcome = again(judged, error, timedOut, (failures) =>
+    const outcome = retryOrFail(judged, error, timedOut, (failures) =>
       pauseMs(policy, record, failures, thrown, judged),
     );
     return markExhausted(judged, outcome, thrown);
@@ -160,7 +160,7 @@ export function retryAtVerdict(judged: Judged, { when, reason }: RetryAt): Outco
     message: reason ?? "The handler requested a retry.",
   };
   const delayMs = "at" in when ? Math.max(0, when.at - judged.now) : when.delayMs;
-  const outcome = again(judged, error, false, (failures) =>
+  const outcome = retryOrFail(judged, error, false, (failures) =>
     failures >= record.attempts ? undefined : delayMs,
   );
   if (outcome.kind === "retry" && "at" in when) return { ...outcome, dated: true };
@@ -199,13 +199,13 @@ function isOverAfter({ spec, now, step }: Judged, delayMs: number): boolean {
   return !step?.isUndo && spec?.deadlineAt !== undefined && now + delayMs >= spec.deadlineAt;
 }
 
-function again(
+function retryOrFail(
   judged: Judged,
   error: TaskFailure,
   timedOut: boolean,
-  pauseAfter: (failures: number) => number | undefined,
+  delayAfter: (failures: number) => number | undefined,
 ): Outcome {
-  const delayMs = pauseAfter(judged.step?.tries ?? countedAttempts(judged.attempt.state));
+  const delayMs = delayAfter(judged.step?.tries ?? countedAttempts(judged.attempt.state));
   if (delayMs === undefined) return failed(error, timedOut ? "timeout" : "error");
   // No further attempt if the task's time would run out before it.
   if (isOverAfter(judged, delayMs)) return failed(error, "total-timeout");

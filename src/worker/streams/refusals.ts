@@ -1,18 +1,19 @@
 /**
- * Finds the refused writes that a handler has not handled (`docs/guides/streams.md`).
+ * Detects writes to a stream that were rejected, and whose rejection the handler has ignored. Such
+ * a write must fail its step or attempt (`docs/guides/streams.md`), and not crash the process.
  *
- * The promise of such a write, and those derived from it, are followed here and never reach Node as
- * unhandled. Any other promise that rejects with the error, such as that of an async listener, is
- * recognized once Node reports it (`loose-failures.ts`).
+ * So the write's promise, and each promise derived from it, gets a `then` that notes its use. Any
+ * other promise that rejects with the error, such as that of an async listener, is recognized once
+ * Node reports it (`loose-failures.ts`).
  */
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { givenTo, LooseFailures } from "../steps/engine/loose-failures.ts";
 
-/** What a followed promise does with one that is derived from it. */
+/** For each tracked promise, the function to call with the result of its `then`. */
 const onDerived = new WeakMap<object, (derived: Promise<unknown>) => Promise<unknown>>();
 
-/** The prototype of such promises. With another `constructor`, `await` calls `then`, too. */
+/** The prototype of tracked promises. With another `constructor`, `await` calls `then`, too. */
 const FOLLOWED: object = Object.create(Promise.prototype, {
   constructor: { value: Object },
   // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
@@ -64,15 +65,15 @@ export class Refusals {
   }
 
   #follow<Value>(promise: Promise<Value>, isRefusal: (error: unknown) => boolean): Promise<Value> {
-    let isHeard = false;
+    let hasHandler = false;
     promise.catch((error) => {
-      if (isHeard) return;
+      if (hasHandler) return;
       // An error of the user's own callback stays an unhandled one.
       if (!isRefusal(error)) throw error;
       this.#loose.forgotten(promise, error);
     });
     onDerived.set(promise, (derived) => {
-      isHeard = true;
+      hasHandler = true;
       this.#loose.markHandled(promise);
       return this.#follow(derived, isRefusal);
     });

@@ -1,4 +1,7 @@
-/** Keeps a link for each shown child whose output counts (`task/steps/shown-tasks.ts`). */
+/**
+ * A workflow can show the streams of a child task among its own (`task/steps/shown-tasks.ts`). It
+ * stores no copy of the chunks, only a *link*: a part of its streams that names the child.
+ */
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { LINKS } from "../../task/keys/stream-keys.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
@@ -6,7 +9,7 @@ import { type RetryingRead, ShownTask } from "../../task/steps/shown-tasks.ts";
 import type { StreamPartRecord } from "../../task/steps/stream-records.ts";
 import type { StreamLog, StreamLogDeps, StreamLogRun } from "./stream-log.ts";
 
-/** A link lists no more of a removed child. A reader that needs more gets `HISTORY_LOST`. */
+/** The largest list of a removed child's parts. A reader that needs more gets `HISTORY_LOST`. */
 const BELOW_BYTES_MAX = 65_536;
 
 type LinkFields = Pick<

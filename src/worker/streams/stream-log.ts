@@ -1,10 +1,16 @@
 /**
- * Stores the streams of one attempt (`task/steps/stream-records.ts`).
+ * Writes the streams of one attempt to the store, through a write-behind queue.
  *
- * Changes are queued and stored in order, so a crash loses only the end of the queue. One commit is
- * under way at a time, and the chunks that arrive meanwhile form the next batches. Each commit is
- * guarded by the fence and by the head. It either creates a batch or rewrites the head, so a late
- * copy of it changes nothing. Deletions need no guard, because no key is ever used again.
+ * Each stream is an append-only log of entries, ordered by offset. An entry is a batch of chunks,
+ * or a *reset*, which tells readers to drop earlier chunks. Each chunk belongs to a *part*: what
+ * one piece of work, such as a try of a step, has written to one stream. Each part has a record,
+ * and the task has one *head* record for all its streams (`task/steps/stream-records.ts`).
+ * `attempt-streams.ts` decides what to write and to reset.
+ *
+ * Changes are stored in order, one commit at a time, so a crash loses only the end of the queue.
+ * Each commit is guarded by the attempt's fence and by the head's revision. It either creates a
+ * batch or rewrites the head, so its guards fail if it arrives twice. Deletions need no guard,
+ * because no key is ever used again.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -43,10 +49,10 @@ import {
   type StreamPartRecord,
 } from "../../task/steps/stream-records.ts";
 
-/** A batch takes no more chunks from this size on, and a commit no more batches. */
+/** The sizes at which a batch and a commit are full. */
 const BATCH_BYTES = 32_768;
 const COMMIT_BYTES = 262_144;
-/** Leaves room for a change of two writes, the head and the cleanup entry. */
+/** Leaves four writes free: two for the last change, and one each for the head and the cleanup. */
 const WRITES_MAX = PART_OPS_MAX - 4;
 
 /** Dependencies of a {@link StreamLog}. */
@@ -61,10 +67,11 @@ export interface StreamLogRun extends HeldAttempt {
   lose(what: string): void;
 }
 
-/** A part. Its `record` follows the commits; the other fields include what is queued. */
+/** A part in memory. `record` has what was sent to the store; the rest includes queued changes. */
 export interface LoggedPart {
   readonly id: string;
   record: StreamPartRecord;
+  /** `counts`: readers get its chunks. `kept`: it is reset, but its batches stay stored. */
   state: "counts" | "kept" | "reset";
   count: number;
   bytes: number;
@@ -77,6 +84,10 @@ interface Batch {
   bytes: number;
 }
 
+/**
+ * An item of the queue. A `copy` is replaced by one `copied` for each batch of `from`, once those
+ * are read. `record` and `reset` change a part's record; `reset` also appends a reset entry.
+ */
 type Change =
   | Batch
   | { readonly is: "copy"; readonly part: LoggedPart; readonly from: LoggedPart }
@@ -90,27 +101,28 @@ type Fields = Partial<StreamPartRecord>;
 export class StreamLog {
   /** Oldest first. */
   readonly parts: Set<LoggedPart> = new Set();
-  /** Stored with the next commit after it was replaced. */
+  /** Assign a new object to have it stored with the next commit. */
   head: StreamHead;
   /** Set once nothing more can be stored. */
   failure: unknown;
   readonly #deps: StreamLogDeps;
   readonly #run: StreamLogRun;
-  readonly #base: Revision;
-  /** The count of its last offset. */
-  #count: number | undefined;
-  #created: Revision | undefined;
+  readonly #offsetRevision: Revision;
+  /** An offset consists of the revision at which the attempt holds its task, and this counter. */
+  #offsetCount: number | undefined;
+  /** The revision at which the task was created, which is part of the keys of its streams. */
+  #taskCreatedAt: Revision | undefined;
   #storedHead: StreamHead;
   #headRevision: Revision = 0;
   #lastWrite: { readonly key: string; readonly revision: Revision } | undefined;
   #queue: Change[] = [];
   #queuedBytes = 0;
-  /** The queued batches that take more chunks. */
+  /** The queued batch of each part to which chunks can still be added. */
   readonly #filling = new Map<LoggedPart, Batch>();
-  /** Parts whose stored records lag behind their chunks. */
+  /** Parts whose stored records do not count their latest chunks; a flush updates them. */
   readonly #lagging = new Set<LoggedPart>();
-  /** Parts of earlier attempts whose resets are queued, and still lack their `ends`. */
-  readonly #unmeasured: LoggedPart[] = [];
+  /** Parts of earlier attempts whose reset is queued, and needs {@link #findEnds} first. */
+  readonly #lackingEnds: LoggedPart[] = [];
   #isWriting = false;
   #writable: Promise<void> | undefined;
   #deleting: Promise<void> = Promise.resolve();
@@ -118,7 +130,7 @@ export class StreamLog {
   constructor(deps: StreamLogDeps, run: StreamLogRun) {
     this.#deps = deps;
     this.#run = run;
-    this.#base = run.attempt.heldAt ?? run.attempt.fence;
+    this.#offsetRevision = run.attempt.heldAt ?? run.attempt.fence;
     this.head = { floors: {}, firstRound: 1 };
     this.#storedHead = this.head;
   }
@@ -128,7 +140,7 @@ export class StreamLog {
     const range = streamsRange(this.#run.attempt.id);
     const { entries } = await this.#read((store) => store.range(range, { limit: 1 }));
     if (entries.length === 0) return false;
-    await this.#findTask();
+    await this.#readCreated();
     const stored = await this.#read((store) => readStreams(store, this.#prefix));
     if (!stored.head) return false;
     this.head = stored.head;
@@ -147,7 +159,7 @@ export class StreamLog {
   begin(fields: Omit<StreamPartRecord, "count" | "bytes">): LoggedPart {
     const size = { count: 0, bytes: 0 };
     const record = { ...fields, ...size };
-    const part: LoggedPart = { id: this.#advance(1), record, state: "counts", ...size };
+    const part: LoggedPart = { id: this.#nextOffset(1), record, state: "counts", ...size };
     this.parts.add(part);
     return part;
   }
@@ -164,13 +176,13 @@ export class StreamLog {
     batch.bytes += bytes;
     part.count += 1;
     part.bytes += bytes;
-    if (!isNumbered(part)) this.#lagging.add(part);
+    if (!isContinued(part)) this.#lagging.add(part);
     this.#queuedBytes += bytes;
     if (this.#queuedBytes < COMMIT_BYTES) return undefined;
     const free = () => {
       this.#writable = undefined;
     };
-    this.#writable ??= this.#stored().then(free, free);
+    this.#writable ??= this.#whenStored().then(free, free);
     return this.#writable;
   }
 
@@ -179,21 +191,23 @@ export class StreamLog {
     this.#enqueue({ is: "record", part, fields });
   }
 
-  /** Takes a part back. With `"kept"` its batches stay, for {@link restore}. */
+  /** Resets a part. With `"kept"` its batches stay, for {@link restore}. */
   reset(part: LoggedPart, state: "kept" | "reset" = "reset"): void {
     if (part.state === state || part.state === "reset") return;
     const is = part.state === "counts" ? "reset" : "record";
     part.state = state;
     this.#lagging.delete(part);
-    if (isNumbered(part) && part.record.count === 0) {
-      // Every replay writes the beginning of a branch before it learns that the branch has lost.
+    if (isContinued(part) && part.record.count === 0) {
+      // Nothing of the part is stored yet, so it is dropped from the queue. This is common: each
+      // replay writes the start of a branch before it learns that the branch has lost its race.
       this.#queue = this.#queue.filter((change) => !("part" in change) || change.part !== part);
       this.#queuedBytes -= part.bytes;
       this.#filling.delete(part);
       this.parts.delete(part);
       return;
     }
-    if (is === "reset" && revisionOfOffset(part.id) < this.#base) this.#unmeasured.push(part);
+    if (is === "reset" && revisionOfOffset(part.id) < this.#offsetRevision)
+      this.#lackingEnds.push(part);
     this.#enqueue({ is, part, fields: { kept: state === "kept" ? 1 : 0 } });
     if (state === "reset") this.#deleteBatches(part);
   }
@@ -221,10 +235,10 @@ export class StreamLog {
   flush(): Promise<void> {
     for (const part of this.#lagging) this.update(part, {});
     this.#lagging.clear();
-    return this.#stored();
+    return this.#whenStored();
   }
 
-  /** The same, and also waits for deletions. */
+  /** Like {@link flush}, but also waits for deletions. */
   async finish(): Promise<void> {
     await this.#deleting;
     await this.flush();
@@ -238,10 +252,10 @@ export class StreamLog {
   }
 
   get #prefix(): string {
-    return streamsPrefix(this.#run.attempt.id, this.#created ?? 0);
+    return streamsPrefix(this.#run.attempt.id, this.#taskCreatedAt ?? 0);
   }
 
-  #stored(): Promise<void> {
+  #whenStored(): Promise<void> {
     if (this.failure) return Promise.reject(this.failure);
     if (!this.#isWriting && this.head === this.#storedHead) return Promise.resolve();
     const done = createDeferred<void>();
@@ -261,11 +275,11 @@ export class StreamLog {
     const taken: Change[] = [];
     try {
       await nextTurn(this.#deps.runtime.clock);
-      if (this.#created === undefined) await this.#findTask();
+      if (this.#taskCreatedAt === undefined) await this.#readCreated();
       for (let [first] = this.#queue; first; [first] = this.#queue) {
         if (first.is === "copy") await this.#readCopy(first.part, first.from);
-        while (this.#unmeasured.length > 0) {
-          await mapConcurrent(this.#unmeasured.splice(0), (part) => this.#measure(part));
+        while (this.#lackingEnds.length > 0) {
+          await mapConcurrent(this.#lackingEnds.splice(0), (part) => this.#findEnds(part));
         }
         await this.#commit(this.#nextWrites(taken));
         for (const change of taken.splice(0)) if (change.is === "flush") change.done.resolve();
@@ -285,11 +299,15 @@ export class StreamLog {
     this.#queue = [...copied, ...this.#queue.slice(1)];
   }
 
-  /** Finds the `ends` of a part, which prove the cursors of readers once its batches are gone. */
-  async #measure(part: LoggedPart): Promise<void> {
+  /**
+   * Sets the `ends` of a part: the offset of its last chunk in each attempt. They let readers
+   * verify their cursors after the part's batches are deleted.
+   */
+  async #findEnds(part: LoggedPart): Promise<void> {
     const { last = part.id } = part.record;
-    // Only a numbered part has several attempts, and only the record of another one lags.
-    const [after, until] = isNumbered(part)
+    // A part that replays continue may span several attempts, and its `last` is exact. Any other
+    // part has one attempt, but may have batches after the `last` of its record.
+    const [after, until] = isContinued(part)
       ? [part.id, last]
       : [last, revisionText(revisionOfOffset(last) + 1)];
     const entries = await this.#entriesBetween(part, after, until);
@@ -315,7 +333,7 @@ export class StreamLog {
       const { part } = change;
       const { record } = part;
       if ("fields" in change) {
-        const reset = change.is === "reset" && this.#advance(1);
+        const reset = change.is === "reset" && this.#nextOffset(1);
         part.record = { ...record, ...change.fields, ...(reset && { reset }) };
         if (reset) add(part, reset, encodeRecord({ count: 0 }));
         if ("below" in change.fields) bytes += JSON.stringify(change.fields).length;
@@ -326,10 +344,10 @@ export class StreamLog {
         change.is === "batch"
           ? [this.#encode(change), change.chunks.length, change.bytes]
           : [change.value, decodeStreamEntry(change.value).count, 0];
-      const last = this.#advance(count);
+      const last = this.#nextOffset(count);
       part.record = { ...record, count: record.count + count, bytes: record.bytes + size, last };
       add(part, last, value);
-      if (record.count === 0 || isNumbered(part)) changed.add(part);
+      if (record.count === 0 || isContinued(part)) changed.add(part);
     }
     this.#queue.splice(0, taken.length);
     const key = streamHeadKey(this.#prefix);
@@ -354,8 +372,9 @@ export class StreamLog {
     const guards = [keyUnchanged(headKey, this.#headRevision)];
     const writes = [...entries, ...records];
     if (witness !== headKey) guards.push(keyAbsent(witness));
-    else writes.push(put(headKey, encodeRecord({ ...head, nonce: this.#advance(1) })));
-    if (!this.#headRevision) writes.push(cleanupWrite(id, `streams${this.#created}`, { prefix }));
+    else writes.push(put(headKey, encodeRecord({ ...head, nonce: this.#nextOffset(1) })));
+    if (!this.#headRevision)
+      writes.push(cleanupWrite(id, `streams${this.#taskCreatedAt}`, { prefix }));
     for (;;) {
       const { attempt } = this.#run;
       const part = { guards: [attemptHolds(attempt), ...guards], writes, witness };
@@ -379,9 +398,9 @@ export class StreamLog {
     });
   }
 
-  /** If a deletion fails, the next attempt repeats it, or the removal of the task. */
+  /** Runs a deletion after the queued changes. The next attempt or the task's removal redoes it. */
   #afterStored(action: () => Promise<void>): void {
-    const ready = Promise.all([this.#deleting, this.#stored()]);
+    const ready = Promise.all([this.#deleting, this.#whenStored()]);
     this.#deleting = outside(() => ready.then(action).catch(() => {}));
   }
 
@@ -409,10 +428,10 @@ export class StreamLog {
     });
   }
 
-  /** If the spec is missing or a later task's, the fence refuses every commit. */
-  async #findTask(): Promise<void> {
+  /** Reads `#taskCreatedAt`. If the spec is missing or a later task's, the fence refuses every commit. */
+  async #readCreated(): Promise<void> {
     const key = taskKey(this.#run.attempt.id, "spec");
-    this.#created = (await this.#read((store) => store.get(key)))?.createRevision ?? 0;
+    this.#taskCreatedAt = (await this.#read((store) => store.get(key)))?.createRevision ?? 0;
   }
 
   #read<T>(read: (store: Store) => Promise<T>): Promise<T> {
@@ -420,14 +439,15 @@ export class StreamLog {
     return untilAnswered(() => read(store), runtime, giveUp);
   }
 
-  #advance(count: number): string {
+  /** Moves the offset on by `count`, and returns it. */
+  #nextOffset(count: number): string {
     const { worker, at } = this.#run.attempt.state;
-    this.#count = (this.#count ?? startOfAttempt(worker, at)) + count;
-    return streamOffset(this.#base, this.#count);
+    this.#offsetCount = (this.#offsetCount ?? startOfAttempt(worker, at)) + count;
+    return streamOffset(this.#offsetRevision, this.#offsetCount);
   }
 }
 
-/** Whether a replay skips the part's chunks. Then its stored count must always be exact. */
-function isNumbered({ record }: LoggedPart): boolean {
+/** Whether a replay continues the part, by skipping as many chunks as its stored `count` says. */
+function isContinued({ record }: LoggedPart): boolean {
   return record.step === undefined && !record.once;
 }

@@ -1,4 +1,7 @@
-/** Bounds what a task keeps of earlier rounds and of parts that were reset. */
+/**
+ * Bounds what a task keeps of its streams: the parts that were reset, and the output of earlier
+ * rounds. A task begins a new round when it starts over, as with `again()`.
+ */
 import { shiftedOffset } from "../../task/keys/stream-keys.ts";
 import { streamFloor } from "../../task/steps/stream-records.ts";
 import type { LoggedPart, StreamLog } from "./stream-log.ts";
@@ -15,8 +18,8 @@ export function trimStreams(log: StreamLog, round: number, tailBytesMax: number)
   let bytes = 0;
   const excess = earlier.find((part, index) => {
     bytes += part.bytes;
-    const isOver = bytes > tailBytesMax || index >= TAIL_PARTS_MAX;
-    return isOver && part.record.round !== earlier[0]?.record.round;
+    const isTooMuch = bytes > tailBytesMax || index >= TAIL_PARTS_MAX;
+    return isTooMuch && part.record.round !== earlier[0]?.record.round;
   });
   const firstRound = Math.max(log.head.firstRound, (excess?.record.round ?? 0) + 1);
   const resets = newestFirst.filter(({ state, record }) => state === "reset" && record.reset);
@@ -27,7 +30,7 @@ export function trimStreams(log: StreamLog, round: number, tailBytesMax: number)
   for (const part of gone) log.remove(part);
 }
 
-/** A floor rises with every removal, because that is how a reader notices one. */
+/** A stream's floor is the offset below which entries may be gone. Every removal raises it. */
 function raisedFloors({ head }: StreamLog, gone: Iterable<LoggedPart>): Record<string, string> {
   const raised = new Map<string, string>();
   for (const { id, record } of gone) {

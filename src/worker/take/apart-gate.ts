@@ -1,11 +1,9 @@
 /**
- * Finds out which queues have tasks in rare shards (`task/apart.ts`) and which have subqueues of
- * tasks with limits, so that a worker follows these only where they exist. This costs one read and
- * one watch per queue instead of one per shard.
+ * Saves a worker from watching key ranges that most queues never use: the rare shards
+ * (`task/apart.ts`) and the subqueues of tasks with limits. One read and one watch per queue detect
+ * the first task in either range. From then on the range is *open*, and the worker follows it.
  *
  * The first read covers the whole queue. If that is empty, its shards need no reads of their own.
- *
- * What was found once stays known while the worker follows the queue.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
@@ -18,7 +16,6 @@ import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/re
 
 const FIRST_KEY = { limit: 1, keysOnly: true };
 
-/** Context of an {@link ApartGate}. */
 interface ApartGateDeps {
   readonly store: Store;
   readonly runtime: Runtime;
@@ -85,15 +82,15 @@ export class ApartGate {
     const emptyAt = entries.length === 0 ? revision : undefined;
     let readAt: Revision | undefined = emptyAt ?? (await this.#read(queue));
     firstRead.resolve(emptyAt);
-    const over = new AbortController();
-    const forget = onAbort(signal, () => over.abort());
+    const done = new AbortController();
+    const forget = onAbort(signal, () => done.abort());
     const readAndWatch = async (ends: AbortSignal) => {
       const after = readAt ?? (await this.#read(queue));
       readAt = undefined;
       await this.#watch(this.#closed(queue), after, ends);
-      if (this.#closed(queue).length === 0) over.abort();
+      if (this.#closed(queue).length === 0) done.abort();
     };
-    await new RangeFollower().run(rareRange(queue), over.signal, readAndWatch).finally(forget);
+    await new RangeFollower().run(rareRange(queue), done.signal, readAndWatch).finally(forget);
   }
 
   /** The ranges of a queue in which nothing was found yet. */

@@ -4,8 +4,8 @@
  *
  * The store refuses to take such a step, and the Beat will cancel it soon. Thousands of them may be
  * ahead of the next task, so after one refusal this worker skips the steps of the same tree that
- * were waiting by then. Later ones may belong to a new run. It watches the keys that say
- * whether the tree is still over.
+ * were waiting by then. Later ones may belong to a new run. A *tree* is a workflow with all tasks
+ * below it. This file watches the keys that say whether it is still ended or cancelled.
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -21,10 +21,8 @@ import { AwaitedKeys, awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { isDeferred } from "../../task/records/current.ts";
 import { idOfStopKey, stoppedBy } from "../../task/steps/above.ts";
 
-/** The pause between two checks. */
 const PAUSE_MS = 250;
 
-/** Context of {@link EndedTrees}. */
 interface EndedTreesDeps {
   readonly store: Store;
   readonly runtime: Runtime;
@@ -37,8 +35,7 @@ interface EndedTreesDeps {
 export class EndedTrees {
   readonly #deps: EndedTreesDeps;
   /** By the id of the task at its top, the last revision at which each tree was over. */
-  readonly #known = new Map<string, Revision>();
-  /** The known trees that need a check. */
+  readonly #endedAt = new Map<string, Revision>();
   readonly #due = new Set<string>();
   readonly #wakeup = new Wakeup();
 
@@ -48,8 +45,8 @@ export class EndedTrees {
 
   /** Whether a task above this one was over while it was waiting. */
   has({ record, modRevision }: Pick<ReadyEntry, "record" | "modRevision">): boolean {
-    if (this.#known.size === 0 || !record.parent) return false;
-    return stoppedBy(record, record).some((id) => modRevision <= (this.#known.get(id) ?? 0));
+    if (this.#endedAt.size === 0 || !record.parent) return false;
+    return stoppedBy(record, record).some((id) => modRevision <= (this.#endedAt.get(id) ?? 0));
   }
 
   /** Notes those refused takes whose reason was an ended task above. */
@@ -57,7 +54,7 @@ export class EndedTrees {
     for (const { over, revision } of heldBack) {
       if (!over) continue;
       const id = idOfStopKey(over.key);
-      this.#known.set(id, revision);
+      this.#endedAt.set(id, revision);
       this.#checkSoon(id);
     }
   }
@@ -66,15 +63,15 @@ export class EndedTrees {
   async run(signal: AbortSignal): Promise<void> {
     const { store, runtime, rescan } = this.#deps;
     await using awaited = new AwaitedKeys(store, runtime, (id) => this.#checkSoon(id));
-    for (const id of this.#known.keys()) this.#checkSoon(id);
+    for (const id of this.#endedAt.keys()) this.#checkSoon(id);
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
-      const ids = [...this.#due].filter((id) => this.#known.has(id));
+      const ids = [...this.#due].filter((id) => this.#endedAt.has(id));
       this.#due.clear();
       const over = await mapConcurrent(ids, (id) => this.#watchIfOver(id, awaited));
       const others = ids.filter((_, index) => !over[index]);
       for (const id of others) {
-        this.#known.delete(id);
+        this.#endedAt.delete(id);
         awaited.delete(id);
       }
       if (others.length > 0) rescan();

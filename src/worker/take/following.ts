@@ -35,7 +35,6 @@ const SUBQUEUES_WAIT_MS = 1_000;
 /** Busy queues are watched again only this often, because each watch receives a batch of tasks. */
 const WATCH_EVERY_MS = 10_000;
 
-/** Context of {@link Followers}. */
 interface FollowersDeps {
   readonly store: Store;
   readonly runtime: Runtime;

@@ -43,7 +43,7 @@ function workerWith({ slotsMax = 4, queue, hasHeadroom = true, running = [] }: C
   };
   for (const its of running) slots.occupy(its);
   const batches = new TaskBatches(here);
-  return { here, fit: () => batches.fit(slots.free) };
+  return { here, newFit: () => batches.fit(slots.free) };
 }
 
 function taskOf(
@@ -101,23 +101,26 @@ test.each<readonly [string, ReadyEntry, Case, string | undefined]>([
   ["idle work that cannot give back the only slot", taskOf({}, IDLE), { slotsMax: 1 }, "elsewhere"],
   ["idle work that can", taskOf({ preempt: true }, IDLE), { slotsMax: 1 }, undefined],
 ])("may start: %s", (_what, task, given, code) => {
-  const { here, fit } = workerWith(given);
-  expect(obstacleTo(task, here, fit())?.code).toBe(code);
+  const { here, newFit } = workerWith(given);
+  expect(obstacleTo(task, here, newFit())?.code).toBe(code);
 });
 
 test("may start: nothing beside a task that was lost with two workers, until it has ended", () => {
-  const { here, fit } = workerWith();
+  const { here, newFit } = workerWith();
   here.probation.begin({ id: "killer", name: "t", lost: 2 });
-  const obstacle = obstacleTo(taskOf(), here, fit());
+  const obstacle = obstacleTo(taskOf(), here, newFit());
   expect(obstacle?.text("q")).toMatch(
     /^starts no other task alongside task killer, which was lost with 2/,
   );
   here.probation.ended("killer");
-  expect(obstacleTo(taskOf(), here, fit())).toBeUndefined();
+  expect(obstacleTo(taskOf(), here, newFit())).toBeUndefined();
 });
 
 test("may start: of idle tasks so many that one slot of their queue stays free", () => {
-  const { here, fit } = workerWith({ slotsMax: 10, queue: { concurrency: 3 } });
+  const { here, newFit } = workerWith({ slotsMax: 10, queue: { concurrency: 3 } });
   const idle = Array.from({ length: 5 }, (_, n) => taskOf({ id: `t${n}` }, IDLE));
-  expect(startable(idle, here, fit())).toMatchObject({ count: 2, next: { code: "queue-limit" } });
+  expect(startable(idle, here, newFit())).toMatchObject({
+    count: 2,
+    next: { code: "queue-limit" },
+  });
 });

@@ -27,7 +27,7 @@ import type { Fit } from "./task-batches.ts";
 
 /** Why a task does not start. */
 export interface StartObstacle {
-  /** Only an {@link ObstacleCode} is reported. `over`: the Beat ends the task. */
+  /** Only an {@link ObstacleCode} is reported. `over`: the Beat will end the task. */
   readonly code: ObstacleCode | "over" | "elsewhere" | "kind-unknown" | "places-taken" | "taking";
   /** Completes the sentence "worker X …" while a task of `queue` waits. */
   text(queue: string): string;
@@ -121,8 +121,8 @@ export function obstacleTo(task: ReadyEntry, here: Here, fit: Fit): StartObstacl
   const found = foreign(task, here) ?? obstacleIn(task.position.queue, here);
   if (found) return found;
   for (const rule of OF_TASK) {
-    const its = rule(task, here, fit);
-    if (its) return its;
+    const blocked = rule(task, here, fit);
+    if (blocked) return blocked;
   }
   return undefined;
 }
@@ -130,8 +130,8 @@ export function obstacleTo(task: ReadyEntry, here: Here, fit: Fit): StartObstacl
 /** The obstacle that keeps a task from this worker for good. Windows skip such tasks. */
 export function foreign(task: ReadyEntry, facts: WorkerFacts): StartObstacle | undefined {
   for (const rule of OF_WORKER) {
-    const its = rule(task, facts);
-    if (its) return its;
+    const blocked = rule(task, facts);
+    if (blocked) return blocked;
   }
   return undefined;
 }
@@ -139,8 +139,8 @@ export function foreign(task: ReadyEntry, facts: WorkerFacts): StartObstacle | u
 /** The obstacle that keeps all tasks of a queue from starting now; `undefined`: none. */
 export function obstacleIn(queue: string, here: Here): StartObstacle | undefined {
   for (const rule of OF_QUEUE) {
-    const its = rule(queue, here);
-    if (its) return its;
+    const blocked = rule(queue, here);
+    if (blocked) return blocked;
   }
   return undefined;
 }

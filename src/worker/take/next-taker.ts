@@ -10,14 +10,15 @@
  *    search of the other workers' shards saw none. Once the next search is due, tasks go through
  *    the queue until it is done, so a chain never keeps a slot from a task that waits elsewhere.
  * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
- *    tasks and fan-outs are spread over the workers by their shards, and so are chains that wait
- *    for each other on the event loop. Each end takes only one task.
+ *    tasks and fan-outs are spread over the workers by their shards, and so are chains while the
+ *    event loop is busy. Each end takes only one task.
  * 3. The task needs only a slot: no other permits, batch, idle host or strict order. It is no
  *    suspect, and no retry that this worker leaves to others.
  * 4. The worker is recording few outcomes; see {@link RECORDING_MAX}.
  *
  * If an answer was lost, a copy of the commit may have been applied, or may be yet. Nobody would
- * run that task. So all copies are made void, and then its state tells whether it was taken.
+ * run that task. So the worker makes the store refuse all further copies, and then reads from the
+ * task's state whether it was taken.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -51,7 +52,6 @@ const RECORDING_MAX = 2;
 /** From this delay of the event loop on, another worker starts a step sooner than this one. */
 const DELAY_MS_MAX = 10;
 
-/** Context of a {@link NextTaker}. */
 interface NextTakerDeps extends PickerDeps, ReservationDeps {
   readonly store: Store;
   readonly runtime: Runtime;
@@ -210,19 +210,19 @@ export class NextTaker {
       result = await commit(tiedTo(store.epochs?.current, take.end.part));
     } catch (error) {
       answered();
-      if (mayBeApplied(error)) this.#track(this.#findOut(take));
+      if (mayBeApplied(error)) this.#track(this.#resolveDoubt(take));
       else this.#notTaken(take);
       throw error;
     }
     answered();
-    if (result.resent) this.#track(this.#findOut(take));
+    if (result.resent) this.#track(this.#resolveDoubt(take));
     else if (result.applied) begin(take.end.attempt(result.revision) as Attempt);
     else this.#notTaken(take);
     return result.applied ? result : commit(part);
   }
 
   /** Runs the task if any copy of the commit has taken it, and otherwise frees its slot. */
-  async #findOut(take: Take): Promise<void> {
+  async #resolveDoubt(take: Take): Promise<void> {
     // This fails only if the session is lost, and then a rescuer finds the task.
     const attempt = await this.#takenBy(take).catch(() => undefined);
     // A successor may no longer be the first of its subqueue.

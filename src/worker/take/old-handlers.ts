@@ -1,8 +1,7 @@
 /**
- * The tasks whose handlers still run in this worker although their epoch has ended.
- *
- * The store may have lost that such a task was taken, together with its permits, and show it as
- * waiting. Its handler was told to stop, but until it has, the worker leaves the task to others.
+ * The tasks whose handlers still run in this worker from before the store lost writes, as in a
+ * restore. The store may have forgotten their takes and permits, and show them as waiting. Each
+ * handler was told to stop, but until it has, the worker leaves its task to others.
  */
 export class OldHandlers {
   readonly #handlers = new Map<string, number>();

@@ -2,13 +2,16 @@ import type { Revision } from "../../store/store.ts";
 
 const PICKED_MAX = 4_096;
 
-/** One stay of a task at a key. If the task returns to that key, it has a later revision. */
+/** Identifies a ready entry. If a task returns to the same key, its entry has a later revision. */
 export interface EntryVersion {
   readonly key: string;
   readonly modRevision: Revision;
 }
 
-/** The ready entries that this worker has picked, until it sees their deletion. */
+/**
+ * The ready entries that this worker has picked for a take, until the watch reports their deletion.
+ * This keeps a late event or read from offering the same task again.
+ */
 export class PickedEntries {
   readonly #revisions = new Map<string, Revision>();
   /** Entries up to this revision may have been dropped because the map was full. */

@@ -33,7 +33,7 @@ export interface Picked {
   putBack(): void;
 }
 
-/** Context of a {@link Picker}. */
+/** Dependencies of a {@link Picker}. */
 export interface PickerDeps extends Here {
   readonly store: Store;
   readonly batches: TaskBatches;
@@ -43,7 +43,7 @@ export interface PickerDeps extends Here {
   followers(): readonly TakingSource[];
 }
 
-/** A worker of all queues meets any number of them. */
+/** Bounds `#lastPicks`, because a worker with `queues: "*"` may see any number of queues. */
 const QUEUES_MAX = 10_000;
 const IDLE_LEVEL = idlePrefix("");
 
@@ -104,15 +104,15 @@ export class Picker {
       const { window, alternation } = next;
       const { queue, idle } = head.position;
       const obstacle = obstacleTo(head, this.#deps, fit);
-      const isOver = obstacle?.code === "over";
-      if (idle && !withIdle && !isOver) break;
-      if (obstacle && !isOver) {
+      const isObsolete = obstacle?.code === "over";
+      if (idle && !withIdle && !isObsolete) break;
+      if (obstacle && !isObsolete) {
         if (obstacle.code !== "queue-limit" && obstacle.code !== "elsewhere") fit.close();
         passed.add(queue);
         queues = open();
         continue;
       }
-      if (!isOver && !this.#isEligible(window, head, fit)) {
+      if (!isObsolete && !this.#isEligible(window, head, fit)) {
         passed.add(queue);
         queues = open();
         continue;
@@ -120,7 +120,7 @@ export class Picker {
       if (this.#deps.helping.mayFindBefore(queue, next.order)) break;
       const entry = window.takeHead();
       if (!entry) continue;
-      if (isOver) {
+      if (isObsolete) {
         window.pass(entry);
         hasSkipped = true;
         continue;

@@ -3,20 +3,20 @@ import { aloneMs, isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 
 /**
- * Suspects that have just been taken: tasks that were lost with several workers. Nothing else is
- * taken until they have ended, or for a while. If the worker dies in that time, they are known to
- * be the last tasks that it started.
+ * Isolates *suspects*: tasks that were running on several workers when those died, and may be the
+ * cause. After a worker takes one, it takes nothing else until the suspect has ended, or for a
+ * while. If the worker dies in that time, the suspect is known to be the last task that it started.
  */
 export class Probation {
   readonly #clock: Clock;
-  readonly #over: () => void;
+  readonly #onEnd: () => void;
   readonly #suspects = new Map<string, ReadyRecord>();
   #cancelTimer: CancelTimer = () => {};
 
   /** `over` is called when other tasks may be taken again. */
   constructor(clock: Clock, over: () => void) {
     this.#clock = clock;
-    this.#over = over;
+    this.#onEnd = over;
   }
 
   /** The suspect beside which nothing else may be taken; the first one of several. */
@@ -41,6 +41,6 @@ export class Probation {
   end(): void {
     this.#cancelTimer();
     this.#suspects.clear();
-    this.#over();
+    this.#onEnd();
   }
 }

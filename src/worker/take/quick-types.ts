@@ -1,10 +1,10 @@
 import type { ReadyRecord } from "../../task/records/records.ts";
 
-/** A handler is quick if it ends within the shortest time by which a start is dated ahead. */
+/** Equals the shortest margin by which a start is dated ahead (`limits/start-margins.ts`). */
 const QUICK_MS_MAX = 25;
 
 /**
- * Decides which tasks with a rate limit or a budget may be taken ahead.
+ * Decides which tasks with a rate limit or a budget may be taken before a slot is free.
  *
  * Such a task counts from its take, and is given back unless it begins soon. The estimate of
  * `take-ahead.ts` may stem from other types, so it is taken ahead only if the last handler of its

@@ -1,8 +1,8 @@
 /**
  * Keeps the window of a range of the ready index filled: applies the events of a watch, and reads
- * on when the window runs low and there is more beyond its horizon. Tasks of kinds that this worker
- * does not know are skipped and left to other workers. Foreign and damaged entries are reported and
- * skipped. The more is skipped, the further a read goes.
+ * more when the window runs low. The window's *horizon* is the key up to which the range was read.
+ * Tasks of kinds that this worker does not know are skipped and left to other workers. Foreign and
+ * damaged entries are reported and skipped. The more is skipped, the further a read goes.
  *
  * Reads and the watch overtake each other. A task that is put beyond the horizon during a read may
  * be missing from its pages, so the horizon moves no further than that task. If the watch reports a
@@ -17,12 +17,12 @@ import { readReady } from "./read-ready.ts";
 import { ReadyScan } from "./ready-scan.ts";
 import { ReadyWindow } from "./ready-window.ts";
 
-/** Context of a {@link ReadyFeed}. */
+/** Dependencies of a {@link ReadyFeed}. */
 export interface FeedDeps {
   readonly store: Store;
   /** Whether this worker can run tasks of that kind. */
   knows(entry: ReadyEntry): boolean;
-  /** Called after it has read on. */
+  /** Called after each refill. */
   changed(): void;
 }
 
@@ -34,9 +34,9 @@ export class ReadyFeed {
   #scan: ReadyScan | undefined;
   #scanning: Promise<void> | undefined;
   /** Least size of the next read; it grows while reads find only entries to skip. */
-  #reach = 0;
-  /** Incremented by each restart; a scan from an earlier round is void. */
-  #round = 0;
+  #readSizeMin = 0;
+  /** The result of a scan that began before the last restart is dropped. */
+  #restarts = 0;
   /** The smallest key put beyond the horizon since the current scan started. */
   #putBeyond: string | undefined;
 
@@ -45,29 +45,28 @@ export class ReadyFeed {
     this.window = new ReadyWindow(range, capacity);
   }
 
-  /** Whether it is reading on; `changed` is called afterwards. */
   get refilling(): boolean {
     return this.#scanning !== undefined;
   }
 
-  /** Whether it should read on. */
+  /** Whether the window needs a refill. */
   get isLow(): boolean {
     return !this.window.complete && this.window.size * 2 < this.window.capacity;
   }
 
   /** Starts afresh, once the revision is known after which the watch begins. */
   restart(): void {
-    this.#round += 1;
+    this.#restarts += 1;
     this.#scanning = undefined;
     this.window.restart();
   }
 
-  /** Reads on beyond the horizon, unless the window is complete or well filled. */
+  /** Reads beyond the horizon, unless the window is complete or well filled. */
   refill(): Promise<void> {
     // Before the watch has a start revision, everything read would have to be read again.
-    if (this.#round === 0 || !this.isLow) return Promise.resolve();
+    if (this.#restarts === 0 || !this.isLow) return Promise.resolve();
     if (this.#scanning) return this.#scanning;
-    const scanning = this.#readOn(this.#round).finally(() => {
+    const scanning = this.#readMore(this.#restarts).finally(() => {
       if (this.#scanning === scanning) this.#scanning = undefined;
     });
     this.#scanning = scanning;
@@ -94,20 +93,20 @@ export class ReadyFeed {
     if (ready && this.#deps.knows(ready)) this.window.insert(ready);
   }
 
-  async #readOn(round: number): Promise<void> {
+  async #readMore(restarts: number): Promise<void> {
     const { horizon, capacity, size } = this.window;
     this.#putBeyond = undefined;
-    const wanted = Math.max(capacity - size, this.#reach);
+    const wanted = Math.max(capacity - size, this.#readSizeMin);
     this.#scan ??= new ReadyScan(this.#deps.store, this.window.range);
     const page = await this.#scan.next(horizon, wanted, this.window.beyond);
     // The page is useless if the window was restarted or had to drop its end meanwhile.
-    if (this.#round === round && this.window.horizon === horizon) {
+    if (this.#restarts === restarts && this.window.horizon === horizon) {
       const left = (this.window.beyond ?? 0) - page.entries.length;
       // An estimate that is used up before the end was wrong.
       this.window.extend(firstOf(page.horizon, this.#putBeyond), left > 0 ? left : undefined);
       for (const entry of page.entries) this.insert(entry);
       const passedAll = page.entries.length > 0 && this.window.size === size;
-      this.#reach = passedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
+      this.#readSizeMin = passedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
     }
     this.#deps.changed();
   }

@@ -23,7 +23,7 @@ export function windowSize(concurrency: number, tasks: readonly RegisteredTask[]
  * with the backlog, and a change beyond the horizon costs nothing.
  *
  * A stale entry starts nothing, because the guard of its take fails. If a task returns to the key
- * from which it was taken, its revision distinguishes it from a late event of its earlier stay.
+ * from which it was taken, its revision distinguishes it from a late event about the earlier entry.
  */
 export class ReadyWindow implements TakingWindow {
   readonly range: KeyRange;
@@ -31,7 +31,7 @@ export class ReadyWindow implements TakingWindow {
   #entries: ReadyEntry[] = [];
   #horizon = "";
   #beyond: number | undefined;
-  /** Both orders are kept, because each pick compares those of all windows. */
+  /** The `readyOrder` of the horizon and the head are cached, because each pick compares them. */
   #horizonOrder = "";
   #headOrder: string | undefined;
   /** The entry that `#headOrder` belongs to. */
@@ -56,7 +56,6 @@ export class ReadyWindow implements TakingWindow {
     return this.#capacity;
   }
 
-  /** Raises the capacity. */
   grow(capacity: number): void {
     this.#capacity = Math.max(this.#capacity, capacity);
   }
@@ -130,7 +129,7 @@ export class ReadyWindow implements TakingWindow {
     if (this.wants(entry)) this.insert(entry);
   }
 
-  /** The entry may return when the shard is read afresh: its obstacle may be gone by then. */
+  /** Forgets that an entry was picked, so that it may return when the shard is read afresh. */
   pass(entry: ReadyEntry): void {
     this.#picked?.forget(entry);
   }

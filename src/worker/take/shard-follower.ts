@@ -18,7 +18,6 @@ import { type FeedDeps, ReadyFeed } from "./ready-feed.ts";
 import type { ReadyWindow } from "./ready-window.ts";
 import { retrySoon } from "./retry-soon.ts";
 
-/** Context of a {@link ShardFollower}. */
 interface ShardDeps extends FeedDeps {
   readonly runtime: Runtime;
   readonly capacity: number;
@@ -155,12 +154,11 @@ export class ShardFollower {
     this.#hidden.delete(key);
   }
 
-  /** Reads on beyond the horizon, unless the window is complete or well filled. */
+  /** Reads beyond the horizon, unless the window is complete or well filled. */
   refill(): Promise<void> {
     return this.#feed.refill();
   }
 
-  /** Whether it is reading on; `changed` is called afterwards. */
   get refilling(): boolean {
     return this.#feed.refilling;
   }

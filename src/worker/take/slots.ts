@@ -41,7 +41,7 @@ export interface SlotWaiter {
   missedSlot(): void;
 }
 
-interface Held {
+interface Waiting {
   readonly waiter: SlotWaiter;
   readonly since: number;
 }
@@ -52,7 +52,7 @@ export class Slots {
   readonly #clock: Clock;
   readonly #onFree: () => void;
   readonly #ahead: TakeAhead;
-  readonly #held: Held[] = [];
+  readonly #waiting: Waiting[] = [];
   /** Handlers that wait for a slot to continue. */
   readonly #returning = new Set<() => void>();
   #cancelTimer: CancelTimer | undefined;
@@ -141,16 +141,16 @@ export class Slots {
 
   /** Gives a taken task a slot as soon as one is free. */
   assign(waiter: SlotWaiter): void {
-    this.#held.push({ waiter, since: this.#clock.monotonic() });
-    this.#assignHeld();
-    if (this.#held.length > 0) this.#giveBackInTime();
+    this.#waiting.push({ waiter, since: this.#clock.monotonic() });
+    this.#assignWaiting();
+    if (this.#waiting.length > 0) this.#giveBackInTime();
   }
 
   /** Gives back all tasks that wait for a slot. */
   clear(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    for (const { waiter } of this.#held.splice(0)) waiter.missedSlot();
+    for (const { waiter } of this.#waiting.splice(0)) waiter.missedSlot();
   }
 
   /**
@@ -190,7 +190,7 @@ export class Slots {
         resolve(false);
       });
       this.#returning.add(returning);
-      this.#assignHeld();
+      this.#assignWaiting();
     });
   }
 
@@ -254,11 +254,11 @@ export class Slots {
   }
 
   #freed(): void {
-    this.#assignHeld();
+    this.#assignWaiting();
     this.#onFree();
   }
 
-  #assignHeld(): void {
+  #assignWaiting(): void {
     while (this.#running < this.#capacity) {
       const returning = this.#returning.size > 0 && this.#returning.values().next().value;
       if (returning) {
@@ -266,7 +266,7 @@ export class Slots {
         returning();
         continue;
       }
-      const next = this.#held.shift();
+      const next = this.#waiting.shift();
       if (!next) return;
       this.#begins();
       next.waiter.gotSlot();
@@ -282,11 +282,11 @@ export class Slots {
     this.#cancelTimer ??= this.#clock.after(HELD_MS_MAX, () => {
       this.#cancelTimer = undefined;
       const until = this.#clock.monotonic() - HELD_MS_MAX;
-      while (this.#held[0] && this.#held[0].since <= until) {
+      while (this.#waiting[0] && this.#waiting[0].since <= until) {
         this.#ahead.reset();
-        this.#held.shift()?.waiter.missedSlot();
+        this.#waiting.shift()?.waiter.missedSlot();
       }
-      if (this.#held.length > 0) this.#giveBackInTime();
+      if (this.#waiting.length > 0) this.#giveBackInTime();
     });
   }
 }

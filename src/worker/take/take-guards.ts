@@ -12,8 +12,9 @@ export interface TakeGuardsDeps {
 }
 
 /**
- * Knows what guards the takes of a worker: its session, the settings of the queues, and the key
- * that makes late copies of earlier takes void (`broker/moves/refused-takes.ts`).
+ * The guards of a worker's takes: its session, the settings of the queues, and a key that the
+ * worker rewrites to *void* its earlier takes, so that a delayed duplicate of a refused take cannot
+ * apply (`broker/moves/refused-takes.ts`).
  */
 export class TakeGuards {
   readonly #deps: TakeGuardsDeps;

@@ -4,19 +4,18 @@ import { inFlightKey } from "../../task/keys/keyspace.ts";
 const NOTHING: readonly never[] = [];
 
 /**
- * Knows the remaining tasks of each batch that this worker took, so that the batch's `hand/` entry
- * is deleted when none of them runs any more.
+ * Each take stores an in-flight list (`hand/`) of its tasks, its *batch*, so that other workers
+ * find them if this one dies. This class tracks which of them still run, to delete the list.
  *
- * The entry must not be deleted before the batch's last outcome has landed, or a rescuer would not
- * find the task. So the last outcome deletes the entry in its own commit. If the last outcomes are
- * under way in parallel, another commit deletes it after them. An entry that lists too much is
- * harmless.
+ * The list must outlast the batch's last outcome, so that outcome deletes it in its own commit. If
+ * the last outcomes are in flight together, another commit deletes it after them. A list that names
+ * too many tasks is harmless.
  */
 export class TakenBatches {
   readonly #worker: string;
   /** The batches whose take has no answer yet. */
   readonly #taking = new Set<number>();
-  readonly #open = new Map<number, { readonly left: Set<string>; going: boolean }>();
+  readonly #open = new Map<number, { readonly left: Set<string>; isDeleting: boolean }>();
   #next = 1;
 
   constructor(worker: string) {
@@ -37,7 +36,7 @@ export class TakenBatches {
   /** Notes which tasks of a batch were taken; if none, returns the part that deletes its entry. */
   taken(batch: number, ids: readonly string[]): readonly Part[] {
     this.#taking.delete(batch);
-    if (ids.length > 0) this.#open.set(batch, { left: new Set(ids), going: false });
+    if (ids.length > 0) this.#open.set(batch, { left: new Set(ids), isDeleting: false });
     return this.leftOver(batch);
   }
 
@@ -55,7 +54,7 @@ export class TakenBatches {
   ending(batch: number): readonly Write[] {
     const open = this.#open.get(batch);
     if (open?.left.size !== 1) return NOTHING;
-    open.going = true;
+    open.isDeleting = true;
     return [del(inFlightKey(this.#worker, batch))];
   }
 
@@ -65,7 +64,7 @@ export class TakenBatches {
     open?.left.delete(id);
     if (open?.left.size !== 0) return NOTHING;
     this.#open.delete(batch);
-    return open.going && recorded ? NOTHING : this.leftOver(batch);
+    return open.isDeleting && recorded ? NOTHING : this.leftOver(batch);
   }
 
   /** The part that deletes the entry of a batch, unless the batch has tasks left. */

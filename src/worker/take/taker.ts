@@ -1,18 +1,16 @@
 /**
- * The loop that decides when a worker takes tasks, and how many. Each time it is woken, it
+ * The loop that decides when a worker takes tasks, and how many. A *take* is one commit that moves
+ * some waiting tasks to this worker. Each time the loop is woken, it
  *
- * 1. picks tasks for the free slots (`picker.ts`), idle ones last, reserves what they need
- *    (`reservation.ts`) and sends their takes (`take-commit.ts`);
- * 2. helps other workers, and tells them whether this one has capacity (`arbiter/`);
- * 3. makes idle tasks give back the slots and permits that other tasks wait for;
+ * 1. picks tasks for the free slots from the *windows*, the heads of the queues that it has in
+ *    memory (`picker.ts`), reserves what they need (`reservation.ts`) and commits
+ *    (`take-commit.ts`);
+ * 2. looks for tasks that other workers leave waiting, and tells them if it is full (`arbiter/`);
+ * 3. preempts idle tasks (`when: "idle"`) whose slots or permits other tasks wait for;
  * 4. reports why a slot stays free (`unused-slots.ts`).
  *
- * A few takes are under way at a time. A queue with strict order has only one, because takes can
+ * A few takes are in flight at a time. A queue with strict order has only one, because takes can
  * overtake each other.
- *
- * While idle tasks run that can be given back, searches continue even if all slots are in use, and
- * nothing is taken ahead (`take-ahead.ts`), because they are preempted only for tasks that wait in
- * queues.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -33,10 +31,10 @@ import { TakeGuards, type TakeGuardsDeps } from "./take-guards.ts";
 import { TaskBatches } from "./task-batches.ts";
 import { UnusedSlots, type UnusedSlotsDeps } from "./unused-slots.ts";
 
-/** Quick handlers have few, large takes. After a slow one, the slot stays empty until its take. */
+/** Quick handlers are served by a few large takes; slow ones free their slots one by one. */
 const TAKES_IN_FLIGHT = { quick: 3, slow: 8 };
 
-/** What the parts of a taker need, and those members of it that the taker creates itself. */
+/** What the taker's components need. It creates the `Created` ones itself. */
 type PartsDeps = HelpingDeps & TakeCommitDeps & TakeGuardsDeps & UnusedSlotsDeps;
 type Created = "batches" | "guards" | "helping" | "probation" | "strictTakes";
 
@@ -53,7 +51,7 @@ export interface TakerDeps extends Omit<PartsDeps, Created> {
 
 /** The loop that takes tasks for a worker. */
 export class Taker {
-  /** Ends tasks, and takes those that become ready by that. */
+  /** Takes a task in the same commit that makes it ready, bypassing this loop. */
   readonly next: NextTaker;
   readonly #deps: TakerDeps & PartsDeps;
   readonly #wakeup = new Wakeup();
@@ -111,14 +109,14 @@ export class Taker {
     const stop = () => {
       this.#isTaking = false;
     };
-    // Each wait below shares this listener, instead of adding and removing one.
+    // Registered before the loop, so that each wait below need not add and remove a listener.
     const forget = onAbort(signal, stop);
     this.#isTaking = !signal.aborted;
     try {
       while (!signal.aborted) {
-        this.#act(signal);
+        this.#iterate(signal);
         await this.#wakeup.wait(signal);
-        // Under load, the loop is woken many times in one turn of the event loop.
+        // Under load there are many wake-ups in one turn of the event loop. Handle them together.
         if (this.#takes.size > 0) await nextTurn(this.#deps.runtime.clock);
       }
     } finally {
@@ -128,20 +126,21 @@ export class Taker {
       this.#asks.end();
       this.#unusedSlots.end();
       await Promise.all(this.#takes.keys());
-      // After an error, this loop begins again.
+      // After an error the caller restarts this loop, so `next` stays open.
       if (signal.aborted) await this.next.close();
       this.#deps.slots.clear();
       this.#deps.batches.clear();
     }
   }
 
-  /** Does the four things that the top of this file lists. */
-  #act(signal: AbortSignal): void {
+  /** One iteration: the four steps at the top of this file. */
+  #iterate(signal: AbortSignal): void {
     const { settings, canPreempt } = this.#deps;
     const takesBefore = this.#takes.size;
+    // A full worker keeps looking for tasks while it could preempt an idle one for them.
     const hasCapacity = this.#isWorthTaking() || canPreempt();
     const mayTake = settings.known && hasCapacity && takesBefore < this.#takesMax;
-    if (mayTake) this.#fill(signal);
+    if (mayTake) this.#fillSlots(signal);
 
     this.#helping.update(mayTake);
     this.#updateBusyFlag(this.#takes.size > takesBefore);
@@ -157,7 +156,7 @@ export class Taker {
     return this.#deps.slots.hasSlowHandlers ? TAKES_IN_FLIGHT.slow : TAKES_IN_FLIGHT.quick;
   }
 
-  /** With quick handlers, a few slots can wait: a small take costs like a large one. */
+  /** A small take costs as much as a large one, so with quick handlers, free slots may add up. */
   #isWorthTaking(): boolean {
     const wanted = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
     const takeable = this.#takeable + this.#deps.batches.remaining;
@@ -165,15 +164,19 @@ export class Taker {
     return takeable > 0 && (!mayWait || takeable >= wanted);
   }
 
+  /**
+   * How many tasks to take now. Quick handlers allow more than there are free slots
+   * (`take-ahead.ts`), but not beside idle tasks, which are preempted only for tasks in queues.
+   */
   get #takeable(): number {
     const { slots, canPreempt } = this.#deps;
     return canPreempt() || this.#strictTakes.size > 0 ? slots.free : slots.takeable;
   }
 
   /** Starts as many takes as slots and windows allow. */
-  #fill(signal: AbortSignal): void {
+  #fillSlots(signal: AbortSignal): void {
     for (const follower of this.#deps.followers()) {
-      // It wakes the loop when it has read on, or when a failed read should be repeated.
+      // The follower wakes this loop when the read has ended, or should be retried.
       follower.refillSoon();
     }
     this.#takeFromWindows(false, signal);
@@ -191,7 +194,7 @@ export class Taker {
     }
   }
 
-  /** Reserves slots for those tasks that may start together: suspects start apart from others. */
+  /** Reserves slots for the picked tasks. Tasks suspected of crashing workers start separately. */
   #reserve(picked: readonly Picked[]): readonly Reservation[] {
     const { slots, batches, probation } = this.#deps;
     const records = picked.map(({ entry }) => entry.record);
@@ -220,7 +223,7 @@ export class Taker {
     this.#takes.set(take, reservations);
   }
 
-  /** Tells the other workers whether this one has capacity. `isTaking`: a take has just begun. */
+  /** Tells the other workers whether this one is full. `isTaking`: a take has just begun. */
   #updateBusyFlag(isTaking: boolean): void {
     const { busyFlag, slots, hasHeadroom } = this.#deps;
     if (!busyFlag.isShared || this.#helping.delaysTake) return;

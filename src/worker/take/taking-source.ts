@@ -1,9 +1,13 @@
-/** What a worker takes from: its own shards, shards of other workers, and subqueues. */
+/**
+ * The common interface of all that a worker takes tasks from: its own shards, shards of other
+ * workers, and subqueues. Each source has a *window*, its first tasks in memory. A task's *order*
+ * is text that sorts by priority and then by age; its *level* is the priority part of that text.
+ */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 
-/** The next tasks to take from one source, in taking order. */
+/** The next tasks of one source, in order. */
 export interface TakingWindow {
   /** Approximate number of tasks in it. */
   readonly size: number;
@@ -25,7 +29,7 @@ export interface TakingWindow {
   pass(entry: ReadyEntry): void;
   /** Only subqueues have this. Without it, their keyed tasks come last in their priority. */
   readonly alternation?: KindAlternation;
-  /** Whether another worker was to take {@link head}. */
+  /** Whether {@link head} has another worker as its first candidate. */
   readonly isHeadOfOthers?: boolean;
   /**
    * Only windows that leave tasks to other workers have this. It is called before the worker takes
@@ -44,9 +48,9 @@ export interface TakingWindow {
   hasRivalOf?(entry: ReadyEntry, semaphore: string): boolean;
   /** Whether tasks in it wait for a permit of any semaphore. */
   readonly lacksPermit?: boolean;
-  /** The limits of those tasks that are not idle, in order. */
+  /** The limits of the tasks that wait for this semaphore and are not idle, in order. */
   neededOf?(semaphore: string): Iterable<readonly LimitRecord[]>;
-  /** The limits of such tasks whose permits are free by now, but that are left to other workers. */
+  /** The limits of tasks whose permits are free by now, but that are left to other workers. */
   leftToOthers?(): Iterable<readonly LimitRecord[]>;
 }
 
@@ -79,8 +83,7 @@ export interface TakingSource {
   readonly revision: Revision;
   /** Resolves to whether it has reached `revision` within `ms`. */
   reaches?(revision: Revision, ms: number): Promise<boolean>;
-  /** Whether more is being read; the worker is notified when that is done. */
   readonly refilling: boolean;
-  /** Reads on in the background if few tasks are left. */
+  /** Reads more in the background if few tasks are left. */
   refillSoon(): void;
 }

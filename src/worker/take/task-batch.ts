@@ -78,14 +78,12 @@ export class TaskBatch implements BatchMeeting {
   readonly #events: BatchEvents;
   readonly #members = new Map<string, Member>();
   #stage: "gathers" | "meets" | "over" = "gathers";
-  /** Number of tasks that are being taken for it. */
-  #coming = 0;
-  /** Number of tasks whose outcome is not recorded. */
-  #open = 0;
+  #beingTaken = 0;
+  #unrecorded = 0;
   /** Number of members on their way to the handler. */
   #expected = 0;
-  /** Number of calls that members have ready for the next one. */
-  #there = 0;
+  /** Number of members' calls that wait for the next call of the handler. */
+  #readyCalls = 0;
   #callTogether: CallTogether | undefined;
   #work: Work | undefined;
   /** Why a member was last told to stop. */
@@ -105,7 +103,7 @@ export class TaskBatch implements BatchMeeting {
   /** How many more tasks may be taken for it. */
   get remaining(): number {
     if (this.#stage !== "gathers" || this.#timeUp) return 0;
-    return this.#limits.size - this.#coming - this.#members.size;
+    return this.#limits.size - this.#beingTaken - this.#members.size;
   }
 
   /** The longest time for which it gathers. */
@@ -130,7 +128,7 @@ export class TaskBatch implements BatchMeeting {
 
   /** Notes that a task is being taken for it. */
   expect(): void {
-    this.#coming += 1;
+    this.#beingTaken += 1;
   }
 
   /** Shortens its `wait`, unless it has begun to wait already. */
@@ -140,14 +138,14 @@ export class TaskBatch implements BatchMeeting {
 
   /** Notes that another worker got one of these tasks. */
   missed(): void {
-    this.#coming -= 1;
+    this.#beingTaken -= 1;
     this.#check();
   }
 
   /** Notes that one of these tasks was taken. */
   enter(id: string): void {
-    this.#coming -= 1;
-    this.#open += 1;
+    this.#beingTaken -= 1;
+    this.#unrecorded += 1;
     this.#expected += 1;
     this.#members.set(id, { expected: true, isAborted: false, calls: [] });
     this.#cancelTimer ??= this.#clock.after(this.#limits.waitMs, () => this.hurry());
@@ -199,7 +197,7 @@ export class TaskBatch implements BatchMeeting {
     }
     this.#callTogether = callTogether;
     member.calls.push(call);
-    this.#there += 1;
+    this.#readyCalls += 1;
     this.#arrived(member);
     this.#check();
   }
@@ -210,7 +208,7 @@ export class TaskBatch implements BatchMeeting {
     if (!member || member.isAborted) return;
     member.isAborted = true;
     member.begin?.(true);
-    this.#there -= member.calls.length;
+    this.#readyCalls -= member.calls.length;
     for (const { context, reject } of member.calls.splice(0)) reject(context.signal.reason);
     if (this.#work?.going.delete(id)) this.#work.stopping.add(id);
     this.#reason = reason;
@@ -236,8 +234,8 @@ export class TaskBatch implements BatchMeeting {
 
   /** Notes that the outcome of a task was recorded, or given up. */
   recorded(): void {
-    this.#open -= 1;
-    if (this.#stage === "over" && this.#open === 0) this.#events.recorded();
+    this.#unrecorded -= 1;
+    if (this.#stage === "over" && this.#unrecorded === 0) this.#events.recorded();
   }
 
   #arrived(member: Member): void {
@@ -249,14 +247,14 @@ export class TaskBatch implements BatchMeeting {
   #check(): void {
     if (this.#stage === "over") return;
     const { size } = this.#members;
-    if (size + this.#coming === 0) {
+    if (size + this.#beingTaken === 0) {
       this.#end();
       return;
     }
     if (this.#stage === "gathers") {
       const isFull = size === this.#limits.size;
-      if (isFull || (this.#timeUp && this.#coming === 0)) this.#begin(true);
-    } else if (this.#there > 0 && !this.#work && (this.#timeUp || this.#expected === 0)) {
+      if (isFull || (this.#timeUp && this.#beingTaken === 0)) this.#begin(true);
+    } else if (this.#readyCalls > 0 && !this.#work && (this.#timeUp || this.#expected === 0)) {
       this.#call();
     }
   }
@@ -272,7 +270,7 @@ export class TaskBatch implements BatchMeeting {
   /** Calls the handler for all tasks that have arrived, and checks for others afterwards. */
   #call(): void {
     const calls = [...this.#members.values()].flatMap((member) => member.calls.splice(0));
-    this.#there = 0;
+    this.#readyCalls = 0;
     const going = new Set(calls.map(({ context }) => context.id));
     const work: Work = { going, stopping: new Set(), abort: new AttemptAbort() };
     this.#work = work;
@@ -293,6 +291,6 @@ export class TaskBatch implements BatchMeeting {
     this.#stage = "over";
     this.#cancelTimer?.();
     this.#events.handlersEnded();
-    if (this.#open === 0) this.#events.recorded();
+    if (this.#unrecorded === 0) this.#events.recorded();
   }
 }

@@ -17,7 +17,6 @@ import { TaskBatch } from "./task-batch.ts";
 /** A batch that waited for longer than a start can be dated ahead would be late every time. */
 const DATED_WAIT_MS_MAX = MARGIN_MS_MAX / 2;
 
-/** Context of {@link TaskBatches}. */
 interface TaskBatchesDeps {
   readonly slots: Slots;
   readonly runtime: { readonly clock: Clock };

@@ -2,21 +2,21 @@
  * Reports why a worker leaves a slot free while a task waits, once that has lasted for a second.
  *
  * It checks whenever the worker has taken all it can and no take is under way. An obstacle is
- * reported once, and withdrawn after there was none for {@link OVER_MS}: at a limit that is just
+ * reported once, and withdrawn after there was none for {@link WITHDRAW_AFTER_MS}: at a limit that is just
  * reached, obstacles come and go all the time, and each change is written to the store.
  *
- * Beside a suspect, a worker does not even follow the shards of others. So this obstacle is
- * reported even if no waiting task is known.
+ * While it runs a suspect (`probation.ts`), a worker does not even follow the shards of others. So
+ * this obstacle is reported even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/member-records.ts";
 import { NO_PERMIT, obstacleIn, obstacleTo, type StartObstacle } from "./may-start.ts";
 import type { PickerDeps } from "./picker.ts";
 
-const STOOD_MS = 1_000;
-const OVER_MS = 5_000;
+const REPORT_AFTER_MS = 1_000;
+const WITHDRAW_AFTER_MS = 5_000;
 
-/** Context of {@link UnusedSlots}. */
+/** Dependencies of {@link UnusedSlots}. */
 export interface UnusedSlotsDeps extends PickerDeps {
   /** Called when the obstacle has changed; `undefined`: there is none any more. */
   obstacle(reported: ObstacleRecord | undefined): void;
@@ -28,7 +28,7 @@ type SlotObstacle = Omit<ObstacleRecord, "at">;
 export class UnusedSlots {
   readonly #deps: UnusedSlotsDeps;
   #cancelTimer: CancelTimer | undefined;
-  #now: SlotObstacle | undefined;
+  #current: SlotObstacle | undefined;
   #since = 0;
   /** Text of the last report. */
   #reported: string | undefined;
@@ -37,30 +37,28 @@ export class UnusedSlots {
     this.#deps = deps;
   }
 
-  /** Checks for an obstacle. */
   look(): void {
     const { clock } = this.#deps.runtime;
     const found = this.#check();
-    if (found?.text !== this.#now?.text) {
-      this.#now = found;
+    if (found?.text !== this.#current?.text) {
+      this.#current = found;
       this.#since = clock.monotonic();
     }
     if (found?.text === this.#reported || this.#cancelTimer) return;
-    const stoodMs = clock.monotonic() - this.#since;
-    const leftMs = (found ? STOOD_MS : OVER_MS) - stoodMs;
+    const lastedMs = clock.monotonic() - this.#since;
+    const leftMs = (found ? REPORT_AFTER_MS : WITHDRAW_AFTER_MS) - lastedMs;
     if (leftMs <= 0) {
       this.#reported = found?.text;
-      this.#deps.obstacle(found && { ...found, at: clock.now() - Math.round(stoodMs) });
+      this.#deps.obstacle(found && { ...found, at: clock.now() - Math.round(lastedMs) });
       return;
     }
     // A new obstacle may appear while the old one is about to be withdrawn.
-    this.#cancelTimer = clock.after(Math.min(leftMs, STOOD_MS), () => {
+    this.#cancelTimer = clock.after(Math.min(leftMs, REPORT_AFTER_MS), () => {
       this.#cancelTimer = undefined;
       this.look();
     });
   }
 
-  /** Stops reporting. */
   end(): void {
     this.#cancelTimer?.();
   }

@@ -22,11 +22,11 @@ export const YIELD_MS = 25;
 const TAKES_AWAITED = 5;
 /** Most candidates for which a worker waits that has no free slot itself. */
 const FULL_AWAITED_MAX = 10;
-/** For this many takes' time after another worker's take, one more may be under way. */
+/** Another worker counts as still taking for this many times the duration of a take. */
 const TAKES_CONTESTED = 20;
 /** From this age on, a task is taken by an ineligible worker before any lower priority. */
 const OVERDUE_MS = 1_500;
-/** A worker announces the retries that it leaves to others only every few seconds. */
+/** How long a worker is assumed to leave retries to others after it has announced one. */
 const LEAVES_RETRIES_MS = 7_000;
 
 /** When a worker may take one task. */
@@ -46,7 +46,6 @@ export interface StartableSince {
   readonly revision: Revision;
 }
 
-/** Dependencies of {@link Arbiter}. */
 interface ArbiterDeps {
   readonly runtime: Runtime;
   readonly worker: string;
@@ -96,19 +95,19 @@ export class Arbiter {
       hasCapacity(worker) && this.busyFlags.of(worker).revision < revision;
 
     // A worker that gets capacity later does not pass those that may be taking the task already.
-    const isLate = !hadCapacity(self);
+    const wasFull = !hadCapacity(self);
     const mayBeTaking = (worker: string) =>
       hadCapacity(worker) && this.candidates.canRun(worker, task);
     const isOfEarlierTeam = (worker: string) =>
       hadCapacity(worker) && this.candidates.isTeamBefore(worker, task);
-    const yields = isLate ? peers.all.some(mayBeTaking) : peers.ofOtherTeams.some(isOfEarlierTeam);
+    const yields = wasFull ? peers.all.some(mayBeTaking) : peers.ofOtherTeams.some(isOfEarlierTeam);
 
     // A full worker may still fill a batch, or stop an idle task. So may the full ones before it.
     const earlier = candidates.slice(0, candidates.indexOf(self));
     const before = hasFreeSlot()
-      ? earlier.filter(isLate ? hasCapacity : hadCapacity).length
+      ? earlier.filter(wasFull ? hasCapacity : hadCapacity).length
       : Math.min(earlier.length, FULL_AWAITED_MAX);
-    const isFirst = isLate ? earlier.length === 0 : before === 0;
+    const isFirst = wasFull ? earlier.length === 0 : before === 0;
     if (isFirst && !yields) return AT_ONCE;
 
     // The worker on which a task has failed leaves its retry to the next one, but not for long.
@@ -137,7 +136,9 @@ export class Arbiter {
       const [owner = self] = list;
       if (owner === self) return false;
       const firstWithCapacity = (idle: boolean, except?: string) =>
-        list.find((it) => it === self || (it !== except && this.#hasCapacity(it, queue, idle)));
+        list.find(
+          (peer) => peer === self || (peer !== except && this.#hasCapacity(peer, queue, idle)),
+        );
       const first = firstWithCapacity(false) ?? self;
       if (first === self) return true;
       if (this.#leavingRetries.has(first) && firstWithCapacity(false, first) === self) return true;
@@ -155,7 +156,9 @@ export class Arbiter {
   hasPeerWithCapacity(task: ReadyEntry): boolean {
     const { queue, idle = false } = task.position;
     const { all } = this.candidates.peersIn(queue);
-    return all.some((it) => this.#hasCapacity(it, queue, idle) && this.candidates.canRun(it, task));
+    return all.some(
+      (peer) => this.#hasCapacity(peer, queue, idle) && this.candidates.canRun(peer, task),
+    );
   }
 
   /** Whether a task may have waited too long to be passed. Before `watchedFrom`, any may have. */

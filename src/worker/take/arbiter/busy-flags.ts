@@ -33,8 +33,7 @@ export class BusyFlags implements FollowerSink {
   readonly #flags = new Map<string, BusyFlag>();
   readonly #needed = new Wakeup();
   #range: KeyRange | undefined;
-  /** Aborts when the range is replaced. */
-  #covered = new AbortController();
+  #rangeReplaced = new AbortController();
 
   constructor(runtime: Runtime, changed: () => void) {
     this.#runtime = runtime;
@@ -59,8 +58,8 @@ export class BusyFlags implements FollowerSink {
   cover(range: KeyRange | undefined): void {
     if (range?.start === this.#range?.start) return;
     this.#range = range;
-    this.#covered.abort();
-    this.#covered = new AbortController();
+    this.#rangeReplaced.abort();
+    this.#rangeReplaced = new AbortController();
     this.#needed.wake();
   }
 
@@ -68,7 +67,8 @@ export class BusyFlags implements FollowerSink {
   async follow(store: Store, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const range = this.#range;
-      if (range) await follow(store, range, this, AbortSignal.any([signal, this.#covered.signal]));
+      if (range)
+        await follow(store, range, this, AbortSignal.any([signal, this.#rangeReplaced.signal]));
       else await this.#needed.wait(signal);
     }
   }

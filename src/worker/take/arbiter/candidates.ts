@@ -15,7 +15,7 @@ import { firstShardLike } from "../../../task/keys/ready-keys.ts";
 import type { WorkerRecord } from "../../../task/records/member-records.ts";
 import { ownersOf, partOf, type Share, weigh } from "./shares.ts";
 
-/** A worker of all queues meets any number of them. */
+/** Bounds the caches, because a worker with `queues: "*"` may see any number of queues. */
 const CACHED_MAX = 10_000;
 
 /** A live worker. */

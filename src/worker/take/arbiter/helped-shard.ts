@@ -17,7 +17,6 @@ import type { ShardToRead } from "./shard-search.ts";
 
 const KNOWN_MAX = 512;
 
-/** Dependencies of a {@link HelpedShard}. */
 interface HelpedDeps {
   readonly runtime: Runtime;
   readonly arbiter: Arbiter;
@@ -35,7 +34,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
   readonly queue: string;
   readonly window: TakingWindow = this;
   readonly isHeadOfOthers = true;
-  /** The worker's own enqueues may have gone to other shards. */
+  /** Always 0, since this shard cannot show that the worker has seen its own latest enqueue. */
   readonly revision = 0;
   /** When this worker last had a reason to follow the shard. */
   neededAt: number;
@@ -72,7 +71,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
     return this.#find()?.order;
   }
 
-  /** What is unread delays only lower priorities. */
+  /** Tasks that are not read yet hold back only those of lower priorities. */
   get knownBefore(): string | undefined {
     const { knownBefore } = this.follower.window;
     return knownBefore === undefined ? undefined : `${readyLevel(knownBefore) || "0"}~`;
@@ -147,7 +146,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
     window.grow(Math.min(KNOWN_MAX, 8 * takenByOthers.count));
     const last = amongOwn(readyOrder(first.key));
     const end = window.entries.findLastIndex(({ key }) => readyOrder(key) <= last) + 1;
-    // If the first task stays, its owner is not among those that take.
+    // If the first task has stayed for long, its owner is not taking, so the front is free too.
     const start = now - this.#first.since < arbiter.staggerMs ? Math.floor(end / 2) : 0;
     const entry = window.entries[start + Math.floor(runtime.random.next() * (end - start))];
     return entry && this.#eligibility(entry).at <= now ? entry : first;

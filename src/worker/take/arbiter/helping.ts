@@ -1,16 +1,16 @@
 /**
- * Decides which shards of other workers this one follows, so that it sees the tasks that it may
- * have to take. It begins to follow a shard after a search has read its head, if
+ * Work stealing: decides which shards of other workers this one follows besides its own. A *search*
+ * reads the heads of those shards. After it, the worker begins to follow a shard if
  *
- * - it stands in for the owner, which is full (`arbiter.ts`), or
+ * - the owner is full, and this worker is the next candidate, its *stand-in* (`arbiter.ts`), or
  * - a task has waited there that goes before this worker's own (`own-first.ts`).
  *
  * It stops when neither has been so for a few seconds, unless tasks wait there that it cannot run:
  * it would only have to read them again.
  *
- * A worker that takes tasks or has capacity searches every {@link SEARCH_MS}. A full worker does
+ * A worker that takes tasks or has a free slot searches every {@link SEARCH_MS}. A full worker does
  * not, so it searches before its next take. What a search finds and does not follow is remembered
- * as a hint, which causes another search once it goes before the worker's own tasks. A search is
+ * as a *hint*, which causes another search once it goes before the worker's own tasks. A search is
  * skipped if the queues are known not to have changed since the last one.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
@@ -27,7 +27,7 @@ import { aheadOfOwn, amongOwn } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
 
-/** With the stagger for a frozen owner and a take, this stays below 2 s. */
+/** Keeps a task of a frozen owner from waiting 2 s, including `STAGGER_MS` and the take. */
 const SEARCH_MS = 1_600;
 /** Spreads the searches of workers that have started together. */
 const JITTER_MS = 40;
@@ -36,7 +36,7 @@ const GRACE_MS = 100;
 const FAILED_PAUSE_MS = 1_000;
 /** A shard is followed for this long after it was needed: a worker that was full soon is again. */
 const LINGER_MS = 3_000;
-/** The same while it does not change. */
+/** The same for a shard that does not change, and so is cheap to follow. */
 const LONG_LINGER_MS = 30_000;
 /** The position of the first task in a queue without any. */
 const NO_TASK = "~";
@@ -162,7 +162,7 @@ export class Helping {
   /** Whether this worker may have more tasks in a queue than it has read. */
   #isLong(queue: string): boolean {
     const { followers } = this.#deps.following;
-    return followers.some((it) => it.queue === queue && it.window.knownBefore);
+    return followers.some((source) => source.queue === queue && source.window.knownBefore);
   }
 
   /** The position of the first task that this worker has, or may have, in each queue. */

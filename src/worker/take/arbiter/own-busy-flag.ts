@@ -22,7 +22,6 @@ const FAILED_PAUSE_MS = 1_000;
 /** By then the searches of the others have found the task, so they no longer need the busy flag. */
 const IDLE_SEEN_MS = 120_000;
 
-/** Dependencies of an {@link OwnBusyFlag}. */
 interface OwnBusyFlagDeps {
   readonly store: Store;
   readonly clock: Clock;
@@ -64,10 +63,7 @@ export class OwnBusyFlag {
     if (isRefused) this.#idleRefusedAt = this.#idleSeenAt;
   }
 
-  /**
-   * Whether others should take this worker's idle tasks. Without any, the busy flag need not say
-   * so.
-   */
+  /** Whether the flag should ask others to take its idle tasks. False unless it saw one lately. */
   leavesIdleTasks(couldRunOne: boolean): boolean {
     const seenAt = couldRunOne ? this.#idleRefusedAt : this.#idleSeenAt;
     return this.#deps.clock.monotonic() - seenAt < IDLE_SEEN_MS;

@@ -34,10 +34,9 @@ const ASK_AGAIN_MS = 50;
 /** The others watch for further retries for longer than this after an announcement. */
 const ANNOUNCED_MS = 3_500;
 /** If nobody took the head, the others count as full for this long, so that waits do not add up. */
-const FULL_MS = 3_000;
+const ASSUME_FULL_MS = 3_000;
 const FAILURES_MAX = 50_000;
 
-/** Dependencies of a {@link RetryHandoff}. */
 interface RetryHandoffDeps {
   readonly clock: Clock;
   /** How long a workflow that waits stays in this worker's memory. */
@@ -116,7 +115,7 @@ export class RetryHandoff {
       return ms;
     }
     if (!failure.wait.repeats) this.#failures.delete(id);
-    if (where === "head") this.#peersFullUntil = now + FULL_MS;
+    if (where === "head") this.#peersFullUntil = now + ASSUME_FULL_MS;
     return 0;
   }
 

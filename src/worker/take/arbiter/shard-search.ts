@@ -14,7 +14,7 @@ const PAGES_MAX = 256;
 /** A slower read may have passed many keys of other queues in between. */
 const SLOW_MS = 50;
 /** How long reads cover only one queue each after that. */
-const NEAR_MS = 60_000;
+const PER_QUEUE_MS = 60_000;
 
 /** A shard with tasks of other workers. */
 export interface ShardToRead extends KeyRange {
@@ -30,10 +30,9 @@ export interface SearchedShard extends ShardHead {
 }
 
 /**
- * Reads the heads of shards. One read covers as many shards as contain little, so a single read
- * shows that nothing waits, however many shards there are. A read of several queues passes queues
- * and subqueues that are not searched, so it asks only for keys. So does one whose tasks stay the
- * same.
+ * Reads the first tasks of many shards in few reads. One read spans adjacent shards, so a single
+ * read shows that all are empty. A read that spans queues also passes keys that are not wanted, so
+ * it asks only for keys. So does the read of a range whose tasks were the same twice in a row.
  *
  * On etcd, a read costs all keys of its range, including those of queues that are not the worker's.
  * So after two slow searches in a row, each read covers only one queue for a while, if that helps.
@@ -48,7 +47,7 @@ export class ShardSearch {
   /** The longest read of the current search. */
   #slowestMs = 0;
   #wasSlow = false;
-  #nearUntil = Number.NEGATIVE_INFINITY;
+  #perQueueUntil = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
@@ -59,14 +58,14 @@ export class ShardSearch {
   async heads(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
     if (shards.length === 0) return [];
     const sorted = shards.toSorted((one, other) => (one.start < other.start ? -1 : 1));
-    const isNear = this.#clock.monotonic() < this.#nearUntil;
+    const isPerQueue = this.#clock.monotonic() < this.#perQueueUntil;
     this.#slowestMs = 0;
-    const found = await this.#readEach(isNear ? byQueue(sorted) : [sorted]);
+    const found = await this.#readEach(isPerQueue ? byQueue(sorted) : [sorted]);
     const now = this.#clock.monotonic();
     const isSlow = this.#slowestMs > SLOW_MS;
-    if (isSlow && isNear) this.#nearUntil = now;
-    else if (isSlow && this.#wasSlow) this.#nearUntil = now + NEAR_MS;
-    this.#wasSlow = isSlow && !isNear;
+    if (isSlow && isPerQueue) this.#perQueueUntil = now;
+    else if (isSlow && this.#wasSlow) this.#perQueueUntil = now + PER_QUEUE_MS;
+    this.#wasSlow = isSlow && !isPerQueue;
     return found;
   }
 

@@ -1,15 +1,15 @@
 /**
- * Applies the arbiter's rule to subqueues of tasks with limits, which all workers of a queue
- * follow.
+ * Decides which worker takes from a subqueue of tasks with limits. All workers of a queue follow
+ * all its subqueues, so they use the candidate lists of `arbiter.ts` to avoid racing.
  *
  * While a limit has permits for all known tasks of a subqueue, each task has its own candidates.
- * Otherwise only the head may start, and the subqueue has one list, so that workers do not race for
- * the same permits. So do all subqueues that wait for the last permits of a limit that they share.
+ * Otherwise permits are *scarce*: only the head may start, and the whole subqueue has one list. So
+ * do all subqueues that wait for the last permits of a limit that they share.
  *
- * A subqueue without a task for this worker is left to the others until this one is eligible, or
+ * A subqueue without a task for this worker is *left* to the others, until this one is eligible or
  * the busy flags change. In a backlog, all workers are full and any may take any task. While others
  * are taking, the worker then prefers subqueues with a task that it owns, for a short time. It
- * passes no plain subqueue that has permits, because such tasks start by age.
+ * skips no subqueue without keys that has permits, because such tasks start by age.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
@@ -166,7 +166,7 @@ export class SubqueueChoice {
     return subqueues;
   }
 
-  /** Chooses a left subqueue that is not left after all; see `TakingWindow.claimAbove`. */
+  /** Picks a left subqueue to take from after all; see `TakingWindow.claimAbove`. */
   claimAbove(level: string | undefined): CachedSubqueue | undefined {
     const { arbiter, runtime } = this.#deps;
     if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;

@@ -25,8 +25,9 @@ interface Freed<Waiting> {
 }
 
 /**
- * Items that wait for a permit, in order, by the semaphore that has none left. However many of them
- * cannot start, they cost nothing when something else is taken.
+ * Subqueues (the items) that wait for a permit, in order, grouped by the semaphore that has none
+ * left. A semaphore is *opened* when it may have a permit again, and only then are its items
+ * offered. So blocked items cost nothing when other tasks are taken, however many there are.
  */
 export class BlockedSubqueues<Waiting> {
   readonly #clock: Clock;
@@ -80,7 +81,7 @@ export class BlockedSubqueues<Waiting> {
   get isShort(): boolean {
     for (const [semaphore, { size }] of this.#lacking) {
       if (size > 0) return true;
-      // Nobody looks at an empty semaphore twice.
+      // Dropped, so that the next call need not pass it again.
       this.#lacking.delete(semaphore);
     }
     return false;
@@ -183,7 +184,7 @@ export class BlockedSubqueues<Waiting> {
     // An obstacle may end earlier than expected: a pause was ended, or a limit was raised.
     const known = this.#wakesAt.get(semaphore);
     if ((known ?? Number.POSITIVE_INFINITY) <= until) return;
-    if (known !== undefined) this.#sleepOn(semaphore, known);
+    if (known !== undefined) this.#cancelWake(semaphore, known);
     this.#wakesAt.set(semaphore, until);
     const alarm = this.#alarms.get(until);
     if (alarm) {
@@ -205,7 +206,7 @@ export class BlockedSubqueues<Waiting> {
     this.#changed(waiting);
   }
 
-  #sleepOn(semaphore: string, until: number): void {
+  #cancelWake(semaphore: string, until: number): void {
     const alarm = this.#alarms.get(until);
     alarm?.semaphores.delete(semaphore);
     if (alarm?.semaphores.size !== 0) return;

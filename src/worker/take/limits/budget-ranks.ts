@@ -42,7 +42,7 @@ export class BudgetRanks {
   /** By the key of the ready entry. */
   readonly #ranks = new Map<string, string>();
   /** Orders the ranks that are given within one millisecond. */
-  #ranked = 0;
+  #rankCount = 0;
 
   constructor(writer: BudgetWriter, clock: Clock) {
     this.#writer = writer;
@@ -58,7 +58,7 @@ export class BudgetRanks {
    * A task with its rank, which is the last of its priority unless it has found no capacity before.
    */
   waiterOf(entry: ReadyEntry): Waiter {
-    const waiter = waiterOf(entry, this.#clock.now(), this.#ranked);
+    const waiter = waiterOf(entry, this.#clock.now(), this.#rankCount);
     return { ...waiter, rank: this.rankOf(entry) ?? waiter.rank };
   }
 
@@ -112,7 +112,7 @@ export class BudgetRanks {
   /** Gives a task a rank, unless it has one. */
   #rank(entry: ReadyEntry): Waiter {
     const waiter = this.waiterOf(entry);
-    this.#ranked += 1;
+    this.#rankCount += 1;
     this.#ranks.set(entry.key, waiter.rank);
     if (this.#ranks.size > RANKS_MAX) {
       const [oldest] = this.#ranks.keys();

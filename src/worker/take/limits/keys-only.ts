@@ -64,7 +64,10 @@ export function keysOnlyEntries(
   return result;
 }
 
-/** Only a stored number holds back a keys-only entry: without one, each task brings its own. */
+/**
+ * Whether a keys-only entry may have permits. Only limits whose number is stored can say no:
+ * otherwise the number is in the task's value, which is unread.
+ */
 export function mayHavePermits(task: ReadyEntry, permits: PermitView): boolean {
   const stored = limitsNeeded(task).filter((limit) => permits.numberOf(limit) !== limit);
   return !permits.obstacle(stored, task);

@@ -96,22 +96,22 @@ export class LentPermits {
     if (!limit || !this.#isCrowded(limit)) return;
     this.#cancelCrowded = this.#clock.after(CROWDED_MS, () => {
       this.#cancelCrowded = undefined;
-      this.#leave(this.#isCrowded);
+      this.#giveBackWhere(this.#isCrowded);
     });
   }
 
-  #leave(isLeft: (limit: LimitRecord) => boolean): void {
+  #giveBackWhere(isUnwanted: (limit: LimitRecord) => boolean): void {
     for (const [semaphore, { permits }] of [...this.#spare]) {
-      if (!isLeft((permits[0] as LentPermit).limit)) continue;
+      if (!isUnwanted((permits[0] as LentPermit).limit)) continue;
       for (const permit of permits) this.#leaving.add(permit);
       this.#spare.delete(semaphore);
     }
-    this.#give();
+    this.#flush();
   }
 
   /**
-   * Gives back what it can, unless the worker is `lost`. Returns whether there were permits and all
-   * of them are given back, so that no rescuer has to look for them.
+   * Gives back what it can, unless the worker has `lost` its lease. Returns whether there were
+   * permits and all are given back, so that no rescuer has to look for them.
    */
   async close(lost: boolean): Promise<boolean> {
     this.#cancelTimer?.();
@@ -119,7 +119,7 @@ export class LentPermits {
     this.#isClosed = true;
     if (lost) return false;
     await this.#giving;
-    this.#leave(() => true);
+    this.#giveBackWhere(() => true);
     await this.#giving;
     return this.#wasLent && this.#count === 0;
   }
@@ -133,12 +133,12 @@ export class LentPermits {
         spare.unused = spare.permits.length;
         if (spare.unused === 0) this.#spare.delete(semaphore);
       }
-      this.#give();
+      this.#flush();
       if (this.#spare.size > 0 || this.#leaving.size > 0) this.#checkLater();
     });
   }
 
-  #give(): void {
+  #flush(): void {
     if (this.#leaving.size === 0 || this.#giving) return;
     this.#giving = this.#commit([...this.#leaving]).finally(() => {
       this.#giving = undefined;

@@ -1,7 +1,7 @@
 /**
- * If the next task of a subqueue is not in memory, the tasks that it may have to precede wait for
- * its read. That read may fail, so they wait at most {@link WAIT_MS}. The time counts from the
- * read, which a full worker begins only when it has a free slot again.
+ * Keeps the order of starts while a subqueue's next task is being read: tasks that it may have to
+ * precede wait for that read. The read may fail, so they wait at most {@link WAIT_MS}. The time
+ * counts from the start of the read, which a full worker begins only when it has a free slot.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";

@@ -33,13 +33,12 @@ import type { PermitView } from "./permit-view.ts";
 import { semaphoreIn } from "./permit-wants.ts";
 
 /** Time until a request that is no longer needed is withdrawn. */
-const LEAVE_MS = 100;
+const WITHDRAW_MS = 100;
 /** Time after a request until the need is checked again. */
 const AGAIN_MS = 100;
 /** Most waiting tasks checked per semaphore. */
 const SCANNED_MAX = 64;
 
-/** Context of {@link PermitAsks}. */
 interface PermitAsksDeps {
   readonly store: Store;
   readonly clock: Clock;
@@ -74,7 +73,7 @@ export class PermitAsks {
     deps.permits.listen(() => {
       if (!deps.permits.wants.any()) return;
       for (const permit of deps.permits.wants.of(deps.worker)) this.#own.add(permit);
-      this.#leaveLater();
+      this.#withdrawLater();
     });
   }
 
@@ -93,13 +92,13 @@ export class PermitAsks {
     }
     if (this.#own.size > 0)
       for (const semaphore of this.#awaited(windows)) this.#needed.add(semaphore);
-    this.#leaveLater();
+    this.#withdrawLater();
   }
 
   /** Withdraws all requests. */
   end(): void {
     this.#needed.clear();
-    this.#leave();
+    this.#withdraw();
   }
 
   /**
@@ -120,9 +119,9 @@ export class PermitAsks {
       for (const limits of waitingFor(semaphore, windows)) {
         if (left === 0 || looked === SCANNED_MAX) break;
         looked += 1;
-        const its = limits.map(supplyOf);
-        if (its.some(({ free, givenBack, tasks }) => tasks >= free + givenBack.length)) continue;
-        for (const supply of its) supply.tasks += 1;
+        const needed = limits.map(supplyOf);
+        if (needed.some(({ free, givenBack, tasks }) => tasks >= free + givenBack.length)) continue;
+        for (const supply of needed) supply.tasks += 1;
         left -= 1;
       }
     }
@@ -174,25 +173,25 @@ export class PermitAsks {
     });
   }
 
-  #leaveLater(): void {
-    if (this.#left().length === 0) return;
-    this.#cancelTimer ??= this.#deps.clock.after(LEAVE_MS, () => this.#leave());
+  #withdrawLater(): void {
+    if (this.#unneeded().length === 0) return;
+    this.#cancelTimer ??= this.#deps.clock.after(WITHDRAW_MS, () => this.#withdraw());
   }
 
-  #left(): string[] {
+  #unneeded(): string[] {
     return [...this.#own].filter((permit) => !this.#needed.has(semaphoreIn(permit)));
   }
 
-  #leave(): void {
+  #withdraw(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    for (const permit of this.#left()) {
+    for (const permit of this.#unneeded()) {
       // Removed before the answer, because the permit may be requested again meanwhile.
       this.#own.delete(permit);
       const part = { guards: [], writes: [del(wantKey(permit))] };
       this.#deps.store.commit([part]).catch(() => {
         this.#own.add(permit);
-        this.#leaveLater();
+        this.#withdrawLater();
       });
     }
   }

@@ -1,5 +1,6 @@
 /**
- * How far ahead a worker dates the starts under rate limits and budgets.
+ * A start under a rate limit or a budget is recorded with the take, before the handler begins. So
+ * it is dated ahead by a *margin*, which this file estimates.
  *
  * A handler must begin by that time, or its task is given back. But the start counts until a period
  * after that time, so a margin that is too long lowers the rate. The margin is twice what the last

@@ -25,7 +25,6 @@ import { Subqueues } from "./subqueues.ts";
  */
 const HELD_MS = 3;
 
-/** Context of a {@link SubqueueFollower}. */
 interface SubqueueFollowerDeps extends Omit<SubqueuesDeps, "clock"> {
   readonly store: Store;
   readonly runtime: Runtime;

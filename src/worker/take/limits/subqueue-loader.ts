@@ -2,9 +2,9 @@
  * Reads the tasks of subqueues: more of a subqueue whose cache runs low, and the values of a
  * subqueue of which only the keys were listed (`keys-only.ts`), shortly before it is next.
  *
- * Subqueues that start after each other are far apart in the store, so each costs a read. That
- * would slow down a worker that drains many short subqueues. Once it is so fast that it will soon
- * need all of them, it reads each together with its neighbours in the store.
+ * Subqueues that are served one after the other are far apart in the store, so each costs a read.
+ * That would slow down a worker that drains many short subqueues. Once it is so fast that it will
+ * soon need all of them, it reads each together with its neighbours in the store.
  *
  * While subqueues are being listed, new ones keep passing those that were read ahead. Reads then
  * say nothing about the worker's speed, so its takes are counted instead.
@@ -30,7 +30,6 @@ const FAST_SHARE = 0.05;
 const FAST_SUBQUEUES_MIN = 4 * SUBQUEUES_AHEAD;
 const PERIOD_MS = 3_000;
 
-/** Context of a {@link SubqueueLoader}. */
 interface SubqueueLoaderDeps {
   readonly store: Store;
   readonly clock: Clock;

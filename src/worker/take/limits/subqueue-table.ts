@@ -37,7 +37,7 @@ const READY_MIN = 1_000;
 const RELOADING_MAX = 64;
 const LOADING: SubqueueState = { name: "loading" };
 
-/** Context of the subqueues of one queue. */
+/** Dependencies of the subqueues of one queue. */
 export interface SubqueuesDeps extends FeedDeps, SubqueueChoiceDeps {
   readonly clock: Clock;
   readonly permits: PermitView;

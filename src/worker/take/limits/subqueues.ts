@@ -163,7 +163,7 @@ export class Subqueues implements TakingWindow {
   }
 
   hasRivalOf({ key }: ReadyEntry, semaphore: string): boolean {
-    // This blocks new subqueues.
+    // Called for its side effect: the search moves new subqueues without a permit to `blocked`.
     this.selector.next();
     const own = this.#table.cached.get(subqueueRange(key).start);
     if ((own?.feed.window.head?.key ?? key) < key) return true;

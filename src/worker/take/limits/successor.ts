@@ -27,7 +27,7 @@ export interface SuccessorDeps {
   followers(): readonly TakingSource[];
 }
 
-/** A task that stays in its subqueue, which is blocked, until its take is applied. */
+/** The next task for a permit. It stays in its blocked subqueue until its take is applied. */
 export interface Successor {
   /** With the permit. */
   readonly entry: ReadyEntry;
