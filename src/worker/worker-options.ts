@@ -145,9 +145,8 @@ function resolveConcurrency(given: WorkerOptions["concurrency"] = 3) {
 }
 
 /** The most tasks that a worker with these options may run at once. */
-export function concurrencyMax({
-  concurrency,
-  scale,
-}: Pick<ResolvedWorkerOptions, "concurrency" | "scale">): number {
-  return scale?.max ?? concurrency;
+export function concurrencyMax(
+  options: Pick<ResolvedWorkerOptions, "concurrency" | "scale">,
+): number {
+  return options.scale?.max ?? options.concurrency;
 }

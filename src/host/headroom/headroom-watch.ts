@@ -42,7 +42,6 @@ export interface HeadroomWatchOptions {
   readonly limits: ResolvedIdleOptions | undefined;
   /** The idle work of this process. */
   readonly work: IdleWork;
-  /** Called after each sample. */
   sampled(): void;
   /** Opens the meter; by default that of the real host. */
   readonly openMeter?: (() => HostMeter) | undefined;
@@ -73,7 +72,6 @@ export class HeadroomWatch {
     return this.#state ? obstaclesOf(this.#state) : [];
   }
 
-  /** The last sample. */
   get sample(): HostSample | undefined {
     return this.#sample;
   }

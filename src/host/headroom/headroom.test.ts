@@ -43,7 +43,7 @@ test("headroom: the first sample decides alone", () => {
   expect(after(CPU).map(({ idle }) => idle)).toEqual([false]);
 });
 
-test("headroom: it ends with the second sample in a row over a limit, and not with one alone", () => {
+test("headroom: it ends with the second sample in a row over a limit, not the first", () => {
   const states = after(NOTHING, CPU, NOTHING, CPU, NEARLY, CPU, CPU);
   expect(states.map(({ idle }) => idle)).toEqual([true, true, true, true, true, true, false]);
 });

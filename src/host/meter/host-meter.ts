@@ -27,7 +27,6 @@ export interface HostSample {
 export interface HostMeter {
   /** Measures the time since the last sample. */
   sample(exceptOwn: boolean): HostSample;
-  /** Stops measuring. */
   close(): void;
 }
 
@@ -37,7 +36,6 @@ const QUIET_SAMPLES = 10;
 /** The event loop is quiet if it was busy for less than this between two samples. */
 const BUSY_MS = 25;
 
-/** An unused host. */
 const AT_REST: HostSample = {
   cpuUsed: 0,
   cpuOthers: 0,

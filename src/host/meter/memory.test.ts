@@ -102,7 +102,7 @@ test("memory: without /proc, Node's own figures are used", () => {
   expect(free).toBeLessThanOrEqual(1);
 });
 
-test("memory: a Mac has headroom for idle tasks, because its own figure counts cached files as used", () => {
+test("memory: a Mac has headroom, because its own figure counts cached files as used", () => {
   vi.stubGlobal("process", Object.create(process, { platform: { value: "darwin" } }));
   expect(memoryFree(() => undefined, NONE)).toBe(1);
 });

@@ -61,9 +61,7 @@ function freeIn(read: ReadText, directory: string, files: MemoryFiles, total: nu
   const used = bound < total ? numberIn(read(`${directory}/${files.used}`)) : undefined;
   if (used === undefined || bound <= 0) return 1;
   const stat = read(`${directory}/memory.stat`);
-  const reclaimable = files.reclaimable.reduce(
-    (sum, name) => sum + (numberNamed(name, stat) ?? 0),
-    0,
-  );
+  const sizes = files.reclaimable.map((name) => numberNamed(name, stat) ?? 0);
+  const reclaimable = sizes.reduce((sum, size) => sum + size, 0);
   return (bound - Math.max(0, used - reclaimable)) / bound;
 }

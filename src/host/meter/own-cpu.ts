@@ -18,12 +18,8 @@ export interface ProcessTimes {
  * Parses `/proc/{pid}/stat`. A program's name may contain anything, even spaces and parentheses.
  */
 export function parseProcess(stat: string | undefined): ProcessTimes | undefined {
-  const fields =
-    stat
-      ?.slice(stat.lastIndexOf(")") + 2)
-      .split(" ")
-      .map(Number) ?? [];
-  const [, parent, ...rest] = fields;
+  const afterName = stat?.slice(stat.lastIndexOf(")") + 2);
+  const [, parent, ...rest] = afterName?.split(" ").map(Number) ?? [];
   const [user, system, childrenUser, childrenSystem] = rest.slice(9, 13);
   if (parent === undefined || childrenSystem === undefined) return undefined;
   const ticks = (user ?? 0) + (system ?? 0);

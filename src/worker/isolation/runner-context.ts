@@ -68,7 +68,6 @@ export class RunnerContext {
     this.#clock = clock;
   }
 
-  /** The context for the handler. */
   of(call: RunCall, abort: AttemptAbort): TaskContext & MayBeKeyed {
     const { id, name, queue, priority, headers, tags, attempt, fence, isKeyedStep } = call;
     const missing = (member: string, what: string): never => {
@@ -123,11 +122,8 @@ export class RunnerContext {
 
   #progress(percent: number, given: unknown): void {
     const detail = detailOf(given);
-    this.#latest = {
-      kind: "progress",
-      percent: clampPercent(percent),
-      ...(detail === undefined ? undefined : { detail }),
-    };
+    const report: Progress = { kind: "progress", percent: clampPercent(percent) };
+    this.#latest = detail === undefined ? report : { ...report, detail };
     this.#progressUnsent = true;
     this.#flushSoon();
   }

@@ -66,7 +66,6 @@ export class RunnerPool {
     }
   }
 
-  /** Ends all idle runners. */
   endIdle(): void {
     for (const runner of this.#idle.keys()) this.#end(runner, "stopped");
   }

@@ -54,7 +54,6 @@ interface PendingRequest {
 export class Runner {
   readonly make: RunnerMake;
   readonly ended: Promise<void>;
-  /** The names of the loaded tasks. */
   readonly loaded: Set<string> = new Set();
   /** Number of attempts that it has run. */
   runs = 0;
@@ -202,9 +201,7 @@ export class Runner {
     if (this.#crash) {
       const { message } = this.#crash;
       const cause = rebuildError(this.#crash);
-      return new RunnerDiedError(`${name} threw an uncaught error: ${message}`, {
-        cause,
-      });
+      return new RunnerDiedError(`${name} threw an uncaught error: ${message}`, { cause });
     }
     if (this.#killed === "late") return new RunnerDiedError(`${name} was not ready in time.`);
     if (this.#killed) return new RunnerDiedError(`${name} was killed by its worker.`);

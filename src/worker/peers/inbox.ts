@@ -42,7 +42,6 @@ export interface PendingCancel {
 export interface InboxEvents {
   /** Called with each cancel request. Returns whether the task runs here. */
   cancelWanted(id: string, cancelRequest: PendingCancel): boolean;
-  /** Whether the task runs here. */
   runs(id: string): boolean;
 }
 

@@ -23,6 +23,8 @@ const SUBJECTS_MAX = 2_000;
 const ROWS_MAX = 30;
 const EXAMPLES = 3;
 
+type TaggedTask = { readonly id: string; readonly name: string; readonly tags?: readonly string[] };
+
 interface Tally {
   succeeded: number;
   failed: number;
@@ -67,11 +69,7 @@ export class RecentOutcomes {
 
   /** Counts an attempt that has ended. */
   note(
-    {
-      id,
-      name,
-      tags,
-    }: { readonly id: string; readonly name: string; readonly tags?: readonly string[] },
+    { id, name, tags }: TaggedTask,
     node: string | undefined,
     end: keyof Tally,
     at: number,
@@ -103,7 +101,6 @@ export class RecentOutcomes {
     if (!this.#ended) this.#waiting ??= this.#deps.clock.after(REPORT_MS, () => this.#report());
   }
 
-  /** Stops reporting. */
   end(): void {
     this.#ended = true;
     this.#waiting?.();

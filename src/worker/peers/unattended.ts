@@ -81,9 +81,8 @@ export class Unattended implements Adopter {
       const strays = ids.filter((id) => !takenBatches.attends(batch, id));
       if (strays.length === 0) continue;
       const own = { worker, batch, adopter: this };
-      const rest = (await rescueOwn(store, runtime, own, strays))
-        ? takenBatches.leftOver(batch)
-        : [];
+      const isRescued = await rescueOwn(store, runtime, own, strays);
+      const rest = isRescued ? takenBatches.leftOver(batch) : [];
       if (rest.length > 0) await store.commit(rest);
     }
   }

@@ -35,10 +35,8 @@ export function armLimits(run: AttemptRun, deps: JudgingDeps): void {
       run.abort("timeout");
       const ms = softMs ?? hardMs;
       const ignored = ms < hardMs ? ` It ignored ctx.signal for another ${hardMs - ms} ms.` : "";
-      const verdict = timeoutVerdict(
-        judged(),
-        `The attempt did not finish within ${ms} ms.${ignored}`,
-      );
+      const message = `The attempt did not finish within ${ms} ms.${ignored}`;
+      const verdict = timeoutVerdict(judged(), message);
       // A retry must not start beside a program that may yet finish.
       const waitMs = verdict.kind === "retry" && !run.kill && task?.programStop?.stopsWithinMs;
       if (waitMs) run.after(runtime, waitMs, () => run.end(verdict));

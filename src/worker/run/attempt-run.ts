@@ -64,7 +64,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   timeout: TimeoutRecord | undefined;
   /** The handler has taken `ctx.signal` outside of a function, and may pass it to one. */
   sharesSignal = false;
-  /** The request to cancel the task, if there is one. */
   cancelRequest: CancelRecord | undefined;
   /** Whether the task has exceeded its total time. */
   overall = false;
@@ -86,7 +85,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   recorded: Promise<boolean> | undefined;
   /** What its take has reserved. An adopted attempt had no take here. */
   reservation: Reservation | undefined;
-  /** The slot in which the handler runs. */
   slot: SlotHandle | undefined;
   /** Set once its handler is called. */
   suspicion: Suspicion | undefined;

@@ -210,8 +210,6 @@ function returnedOutcome(
   if (isRetryAt(result)) return retryAtVerdict(judgedNow(run, deps), result);
   // A runner has checked its result itself.
   if (runner) return { kind: "succeeded", result };
-  return {
-    kind: "succeeded",
-    result: resultOf(spec.name, result, bytesMaxOf(spec, deps.resultBytesMax)),
-  };
+  const bytesMax = bytesMaxOf(spec, deps.resultBytesMax);
+  return { kind: "succeeded", result: resultOf(spec.name, result, bytesMax) };
 }

@@ -4,7 +4,8 @@ import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { countedAttempts, hasSteps } from "../../task/records/current.ts";
 
-type RecordedOutcome = Outcome | { readonly kind: "cancelled" };
+/** An outcome as it was stored: a cancel may have replaced the decided one. */
+export type RecordedOutcome = Outcome | { readonly kind: "cancelled" };
 
 /** Tells that an attempt begins. */
 export function tellStart(attempt: Attempt): void {

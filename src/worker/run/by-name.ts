@@ -43,12 +43,8 @@ export async function definedSpec(
   const { settings, expiresInMs } = resolveDelayOptions(task);
   const needsInput = task.limit || tagsFollowInput(task.tags);
   const input = needsInput && (await checkedInput(task, spec, copyJson(spec.input)));
-  const own = resolveLimits(
-    spec.name,
-    task.limit,
-    set.includes("limit") ? false : undefined,
-    input,
-  );
+  const callLimit = set.includes("limit") ? false : undefined;
+  const own = resolveLimits(spec.name, task.limit, callLimit, input);
   const limits = own?.filter(({ name }) => !spec.limits?.some((has) => has.name === name)) ?? [];
   // A manual retry begins a new period, whose start is not recorded.
   const { generation, at } = run.attempt.state;

@@ -144,7 +144,6 @@ export class Executor {
     return this.#running.size;
   }
 
-  /** Whether an attempt at the task runs here. */
   runs(id: string): boolean {
     return this.#running.items.some(({ attempt }) => attempt.id === id);
   }

@@ -50,7 +50,6 @@ export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps, waits: Key
 function wouldRepeatStep({ workflow, isSpent }: DecodingRun): boolean {
   if (!workflow || workflow.isClosed) return false;
   if (workflow.call) return isSpent;
-  return [...workflow.open].some(
-    ({ kind, state }) => kind === "function" && state.is === "working",
-  );
+  const open = [...workflow.open];
+  return open.some(({ kind, state }) => kind === "function" && state.is === "working");
 }

@@ -61,7 +61,7 @@ import { RecordChanged } from "./attempt-calls.ts";
 import { holdingCommit, mayHoldPermits, releaseAfterCalls } from "./attempt-permits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
-import { tellOutcome } from "./attempt-story.ts";
+import { type RecordedOutcome, tellOutcome } from "./attempt-story.ts";
 import { endsWithSignals, endWithSignals, reportUnread } from "./end-with-signals.ts";
 import type { MinuteStatistics } from "./minute-statistics.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
@@ -136,12 +136,8 @@ export class OutcomeRecorder {
       } catch (error) {
         if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
         const isCrowded = outcome.kind !== "succeeded" && facts.spec?.onFailed;
-        if (
-          isCrowded &&
-          error instanceof InvalidCommitError &&
-          facts.also[0] === writes[0] &&
-          writes[0]
-        ) {
+        const hasWritesLeft = writes[0] !== undefined && facts.also[0] === writes[0];
+        if (isCrowded && hasWritesLeft && error instanceof InvalidCommitError) {
           facts = await this.#writeAhead(attempt, facts, writes);
           continue;
         }
@@ -251,11 +247,7 @@ export class OutcomeRecorder {
     if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.notifier.wrote(bellKey(parent.id));
   }
 
-  #publishOutcome(
-    run: AttemptRun,
-    outcome: Outcome | { readonly kind: "cancelled" },
-    endedAt: number,
-  ): void {
+  #publishOutcome(run: AttemptRun, outcome: RecordedOutcome, endedAt: number): void {
     const { attempt, spec, ended } = run;
     const { worker, statistics } = this.#deps;
     const { id, ready, state, position } = attempt;
@@ -275,13 +267,8 @@ export class OutcomeRecorder {
     ended?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
     if (outcome.kind === "snoozed" && outcome.pausedBy && outcome.pause === "code") {
       const { delayMs, pausedBy } = outcome;
-      publish("etask:task:paused", {
-        id,
-        name,
-        delayMs,
-        failure: pausedBy,
-        ...(routine && { routine }),
-      });
+      const paused = { id, name, delayMs, failure: pausedBy };
+      publish("etask:task:paused", routine ? { ...paused, routine } : paused);
     }
     if (isStoryFollowed()) tellOutcome(attempt, outcome);
     if (!hasListeners("etask:task:finished")) return;
@@ -408,10 +395,7 @@ function isTransient(error: unknown): boolean {
 }
 
 /** The outcome as it was recorded; a cancel may have replaced the decided one. */
-function recorded(
-  outcome: Outcome,
-  kind: Outcome["kind"],
-): Outcome | { readonly kind: "cancelled" } {
+function recorded(outcome: Outcome, kind: Outcome["kind"]): RecordedOutcome {
   if (kind === outcome.kind) return outcome;
   // The run has succeeded, and the task starts again for a signal.
   if (kind === "snoozed") return { kind, delayMs: 0 };
@@ -424,7 +408,7 @@ function readyAt({ dueAt, createdAt }: SpecRecord): number {
 }
 
 /** Whether a rolling deploy explains the outcome, so that it does not count against a release. */
-function isRoutine(outcome: Outcome | { readonly kind: "cancelled" }, pausedMs: number): boolean {
+function isRoutine(outcome: RecordedOutcome, pausedMs: number): boolean {
   if (outcome.kind !== "snoozed") return false;
   return outcome.pause === "release" || isRoutinePause(outcome.pausedBy, pausedMs);
 }
@@ -433,14 +417,14 @@ function isRoutine(outcome: Outcome | { readonly kind: "cancelled" }, pausedMs: 
  * A failed try of a step and a replay that throws are failures, although they use no attempt. A
  * routine error is neither.
  */
-function successOrFailure(outcome: Outcome | { readonly kind: "cancelled" }) {
+function successOrFailure(outcome: RecordedOutcome) {
   if (outcome.kind === "succeeded") return "succeeded";
   if (outcome.kind === "snoozed") return outcome.pausedBy && "failed";
   const failing = outcome.kind === "asleep" ? outcome.failing : outcome;
   return failing && "error" in failing && !failing.error?.noAlert ? "failed" : undefined;
 }
 
-function endingOf(outcome: Outcome | { readonly kind: "cancelled" }): AttemptEnding {
+function endingOf(outcome: RecordedOutcome): AttemptEnding {
   if (outcome.kind === "asleep") return "snoozed";
   return outcome.kind === "retry" && outcome.outcome === "timeout" ? "timeout" : outcome.kind;
 }

@@ -100,11 +100,8 @@ export class ProgressReporter {
     if (this.#hasOwnReport || this.#closed) return false;
     if (this.#latest?.bySteps && this.#latest.percent === clampPercent(percent)) return true;
     const { detail } = this.#latest ?? {};
-    this.#note({
-      percent: clampPercent(percent),
-      bySteps: 1,
-      ...(detail !== undefined && { detail }),
-    });
+    const report = { percent: clampPercent(percent), bySteps: 1 } as const;
+    this.#note(detail === undefined ? report : { ...report, detail });
     if (goesOn) this.#writeSoon();
     return true;
   }

@@ -77,12 +77,8 @@ export async function endWithNextRun(
     ? await untilAnswered(() => nextRunAfterHooks(store, last, way, known), runtime, giveUp)
     : nextRun(last, way, known);
   const startOver = { ...next, writes: nextRunWrites(last, way, next) };
-  const ended = await endAttempt(
-    commit,
-    attempt,
-    { kind: "snoozed", delayMs: 0 },
-    { ...facts, startOver },
-  );
+  const outcome = { kind: "snoozed", delayMs: 0 } as const;
+  const ended = await endAttempt(commit, attempt, outcome, { ...facts, startOver });
   if (ended?.kind !== "snoozed") return ended;
   if (isDeferred(next.state)) deferredRuns.note(id);
   // After a failure, the next attempt refuses them.

@@ -155,10 +155,8 @@ export function totalTimeoutVerdict(judged: Judged): Outcome {
 /** The outcome when a handler itself chose the time of the next attempt. */
 export function retryAtVerdict(judged: Judged, { when, reason }: RetryAt): Outcome {
   const record = recordOf(judged, policyOf(judged.task));
-  const error: TaskFailure = {
-    name: "RetryAt",
-    message: reason ?? "The handler requested a retry.",
-  };
+  const message = reason ?? "The handler requested a retry.";
+  const error: TaskFailure = { name: "RetryAt", message };
   const delayMs = "at" in when ? Math.max(0, when.at - judged.now) : when.delayMs;
   const outcome = retryOrFail(judged, error, false, (failures) =>
     failures >= record.attempts ? undefined : delayMs,

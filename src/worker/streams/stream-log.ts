@@ -186,7 +186,6 @@ export class StreamLog {
     return this.#writable;
   }
 
-  /** Changes the record of a part. */
   update(part: LoggedPart, fields: Fields): void {
     this.#enqueue({ is: "record", part, fields });
   }
@@ -428,7 +427,7 @@ export class StreamLog {
     });
   }
 
-  /** Reads `#taskCreatedAt`. If the spec is missing or a later task's, the fence refuses every commit. */
+  /** If the spec is missing or belongs to a later task, the fence refuses every commit. */
   async #readCreated(): Promise<void> {
     const key = taskKey(this.#run.attempt.id, "spec");
     this.#taskCreatedAt = (await this.#read((store) => store.get(key)))?.createRevision ?? 0;

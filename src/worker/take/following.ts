@@ -254,10 +254,8 @@ export class Followers {
       this.#others = others;
       this.#searched?.stop.abort();
       const names = new Set(others.map(({ queue }) => queue));
-      const queues = new QuietRanges(
-        store,
-        Array.from(names, (name) => readyRange(name)),
-      );
+      const ranges = Array.from(names, (name) => readyRange(name));
+      const queues = new QuietRanges(store, ranges);
       const watchedAt = runtime.clock.monotonic();
       this.#searched = { queues, stop: new AbortController(), watchedAt };
     }

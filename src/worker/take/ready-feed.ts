@@ -45,10 +45,6 @@ export class ReadyFeed {
     this.window = new ReadyWindow(range, capacity);
   }
 
-  get refilling(): boolean {
-    return this.#scanning !== undefined;
-  }
-
   /** Whether the window needs a refill. */
   get isLow(): boolean {
     return !this.window.complete && this.window.size * 2 < this.window.capacity;

@@ -137,12 +137,8 @@ export class Reservation implements SlotWaiter {
     const { runtime, permits } = this.#deps;
     const { marginMs, pickedAt, takenAt } = this.#dated;
     const setupMs = runtime.clock.monotonic() - takenAt;
-    permits.margins.measured(this.entry.record, {
-      marginMs,
-      takeMs: takenAt - pickedAt,
-      setupMs,
-      batchMs: this.#batch?.waitMs,
-    });
+    const times = { marginMs, takeMs: takenAt - pickedAt, setupMs, batchMs: this.#batch?.waitMs };
+    permits.margins.measured(this.entry.record, times);
     return runtime.clock.now() > start.by || this.#batch?.isWorking === true;
   }
 

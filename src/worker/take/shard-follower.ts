@@ -94,7 +94,6 @@ export class ShardFollower {
     });
   }
 
-  /** Reads the shard afresh. */
   rescan(): void {
     this.#follower.relist();
   }
@@ -157,10 +156,6 @@ export class ShardFollower {
   /** Reads beyond the horizon, unless the window is complete or well filled. */
   refill(): Promise<void> {
     return this.#feed.refill();
-  }
-
-  get refilling(): boolean {
-    return this.#feed.refilling;
   }
 
   /** Refills in the background; after a failure, `changed` is called to ask again. */

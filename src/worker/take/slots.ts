@@ -31,7 +31,7 @@ import { TakeAhead } from "./take-ahead.ts";
 export const HELD_MS_MAX = 100;
 
 /** How long a handler waits to get a slot back before another worker may resume its task. */
-export const REGAIN_MS_MAX = 1_000;
+const REGAIN_MS_MAX = 1_000;
 
 /** A taken task that waits for a slot. Exactly one of its methods is called. */
 export interface SlotWaiter {
@@ -109,7 +109,6 @@ export class Slots {
     return [...this.#byQueue.keys()];
   }
 
-  /** Changes the number of slots. */
   resize(capacity: number): void {
     const more = capacity > this.#capacity;
     this.#capacity = capacity;
@@ -194,7 +193,6 @@ export class Slots {
     });
   }
 
-  /** Number of outcomes that are being recorded. */
   get recording(): number {
     return this.#recording;
   }

@@ -53,7 +53,6 @@ export class TakeAhead {
     this.#busySince = undefined;
   }
 
-  /** Notes that a handler has ended. */
   handlerEnded(): void {
     this.#ended += 1;
   }

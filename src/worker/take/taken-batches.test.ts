@@ -24,7 +24,7 @@ test("in-flight lists: the last outcome takes the entry with it", () => {
   expect(takenBatches.ended(1, "b", true)).toEqual([]);
 });
 
-test("in-flight lists: when the last outcomes are under way together, the entry goes after both", () => {
+test("in-flight lists: if the last outcomes overlap, the entry goes after both", () => {
   const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a", "b"]);
   expect([takenBatches.ending(1), takenBatches.ending(1)]).toEqual([[], []]);

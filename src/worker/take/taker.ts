@@ -232,10 +232,8 @@ export class Taker {
     // With quick handlers, slots are filled and freed faster than a busy flag reaches the others.
     const isQuick = slots.takenMax > slots.capacity;
     const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
-    busyFlag.set(
-      busyFlag.leavesIdleTasks(takesIdle) ? { queues, idle: 1 } : { queues },
-      joinsCommit,
-    );
+    const leavesIdle = busyFlag.leavesIdleTasks(takesIdle);
+    busyFlag.set(leavesIdle ? { queues, idle: 1 } : { queues }, joinsCommit);
   }
 
   /** Stops the idle tasks of this worker whose slots or permits other tasks wait for. */

@@ -83,7 +83,6 @@ export interface TakingSource {
   readonly revision: Revision;
   /** Resolves to whether it has reached `revision` within `ms`. */
   reaches?(revision: Revision, ms: number): Promise<boolean>;
-  readonly refilling: boolean;
   /** Reads more in the background if few tasks are left. */
   refillSoon(): void;
 }

@@ -174,7 +174,6 @@ export class Fit {
     return kind !== undefined && (this.#gathering.get(kind.name)?.remaining ?? 0) > 0;
   }
 
-  /** Adds a task to the selection. */
   add(entry: ReadyEntry): void {
     const { queue } = entry.position;
     const kind = this.kindOf(entry);

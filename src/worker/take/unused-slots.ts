@@ -2,8 +2,8 @@
  * Reports why a worker leaves a slot free while a task waits, once that has lasted for a second.
  *
  * It checks whenever the worker has taken all it can and no take is under way. An obstacle is
- * reported once, and withdrawn after there was none for {@link WITHDRAW_AFTER_MS}: at a limit that is just
- * reached, obstacles come and go all the time, and each change is written to the store.
+ * reported once, and withdrawn after there was none for {@link WITHDRAW_AFTER_MS}: at a limit that
+ * is just reached, obstacles come and go constantly, and each change is written to the store.
  *
  * While it runs a suspect (`probation.ts`), a worker does not even follow the shards of others. So
  * this obstacle is reported even if no waiting task is known.

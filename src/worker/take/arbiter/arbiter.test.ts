@@ -4,7 +4,7 @@ import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { Arbiter } from "./arbiter.ts";
 
-test("arbiter: after a slow read, a retry is still taken while its worker leaves it to others", () => {
+test("arbiter: after a slow read, a retry is still taken while it is left to others", () => {
   const clock = createVirtualClock();
   const arbiter = new Arbiter({
     runtime: { clock, random: systemRandom },

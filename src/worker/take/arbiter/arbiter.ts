@@ -208,7 +208,6 @@ export class Arbiter {
     this.#alarm = { at, cancel };
   }
 
-  /** Cancels all timers. */
   end(): void {
     this.#alarm?.cancel();
     for (const cancel of this.#leavingRetries.values()) cancel();

@@ -77,10 +77,6 @@ export class HelpedShard implements TakingSource, TakingWindow {
     return knownBefore === undefined ? undefined : `${readyLevel(knownBefore) || "0"}~`;
   }
 
-  get refilling(): boolean {
-    return this.follower.refilling;
-  }
-
   refillSoon(): void {
     this.reconsider();
     this.follower.refillSoon();

@@ -86,10 +86,8 @@ export class SubqueueChoice {
     let chosen = isShared ? this.#next(subqueue, head, now) : { entry: head, eligible: AT_ONCE };
     if (givesBack(head) && subqueue.since && chosen.eligible.at < subqueue.since.at + YIELD_MS) {
       // A task of another queue may wait for the freed permit, and would stop this one for it.
-      chosen = {
-        entry: chosen.entry,
-        eligible: { ...chosen.eligible, at: subqueue.since.at + YIELD_MS },
-      };
+      const at = subqueue.since.at + YIELD_MS;
+      chosen = { entry: chosen.entry, eligible: { ...chosen.eligible, at } };
     }
     const { entry, eligible } = chosen;
     const mayPass = subqueue.isKeyed || subqueue.isScarce;

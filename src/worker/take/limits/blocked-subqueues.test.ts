@@ -4,7 +4,7 @@ import { BlockedSubqueues } from "./blocked-subqueues.ts";
 
 const SEMAPHORES = 10_000;
 
-test("blocked: what waits for many semaphores is let go in several turns of the event loop", async () => {
+test("blocked: many semaphores are opened in several turns of the event loop", async () => {
   const clock = createVirtualClock();
   let told = 0;
   const blocked = new BlockedSubqueues<number>(clock, () => {

@@ -102,11 +102,8 @@ export class BudgetRanks {
     const ahead = budget.ahead(waiter);
     if (!ahead) return { semaphore: waitForCapacity(semaphore), until: fitsAt, budget: limit };
     // If the task ahead lets its time pass, this one may be next.
-    return {
-      semaphore: waitForRank(semaphore),
-      until: Math.min(fitsAt, ahead.until),
-      budget: limit,
-    };
+    const until = Math.min(fitsAt, ahead.until);
+    return { semaphore: waitForRank(semaphore), until, budget: limit };
   }
 
   /** Gives a task a rank, unless it has one. */

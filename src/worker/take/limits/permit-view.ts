@@ -212,7 +212,6 @@ export class PermitView {
     return costs;
   }
 
-  /** The budgets of an attempt's task. */
   budgetsOf({ ready }: Attempt): readonly BudgetLimit[] {
     return this.#cache.budgetsOf(ready.limits ?? []);
   }

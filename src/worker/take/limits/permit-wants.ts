@@ -14,7 +14,6 @@ export class PermitWants {
     return semaphore === undefined ? this.#wanted.size > 0 : this.#wanted.has(semaphore);
   }
 
-  /** Whether this permit is wanted. */
   has(permit: string): boolean {
     return this.#wanted.get(semaphoreIn(permit))?.has(permit) === true;
   }
@@ -29,9 +28,8 @@ export class PermitWants {
    * The first semaphore that a task with these limits needs and from which others want a permit.
    */
   among(limits: readonly LimitRecord[]): string | undefined {
-    return this.any()
-      ? limits.map(semaphoreOf).find((semaphore) => this.any(semaphore))
-      : undefined;
+    if (!this.any()) return undefined;
+    return limits.map(semaphoreOf).find((semaphore) => this.any(semaphore));
   }
 
   /**
@@ -53,7 +51,6 @@ export class PermitWants {
     return semaphore;
   }
 
-  /** Starts afresh with these entries. */
   reset(entries: readonly Entry[]): void {
     this.#wanted.clear();
     for (const entry of entries) this.#note(entry.key, entry);

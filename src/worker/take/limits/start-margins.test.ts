@@ -36,7 +36,7 @@ test("start margins: they grow to fit a slow store, and fall after one quick sta
   expect(learned).toEqual([100, 400, 1_600, 1_800, 135]);
 });
 
-test("start margins: a late task keeps its margin while quicker ones start, until it begins", async () => {
+test("start margins: quicker tasks do not lower that of a late one before it begins", async () => {
   const { margins, clock } = setUp();
   const slow = { ...MAIL, id: "slow" };
   const startQuickOnes = async () => {

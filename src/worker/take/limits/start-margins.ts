@@ -62,9 +62,7 @@ export class StartMargins {
     const weight = 0.5 ** ((at - last.at) / HALF_LIFE_MS);
     const recurringMs = Math.min(last.ms, 2 * Math.max(JITTER_MS, batchMs));
     const keptMs = Math.max(JITTER_KEPT, weight) * recurringMs;
-    this.#margins.set(name, {
-      ms: Math.max(MARGIN_MS_MIN, wantedMs, weight * last.ms, keptMs),
-      at,
-    });
+    const ms = Math.max(MARGIN_MS_MIN, wantedMs, weight * last.ms, keptMs);
+    this.#margins.set(name, { ms, at });
   }
 }

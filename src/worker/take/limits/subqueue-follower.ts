@@ -52,9 +52,6 @@ export class SubqueueFollower implements TakingSource {
     this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);
   }
 
-  /** Always false: there is something to take from while more of a subqueue is read. */
-  readonly refilling = false;
-
   /** Resolves once tasks can be taken from the first subqueues, or there are none. */
   get firstRead(): Promise<unknown> {
     return Promise.all([this.#firstHeads.promise, this.#permitsKnown.promise]);
@@ -90,12 +87,11 @@ export class SubqueueFollower implements TakingSource {
     return true;
   }
 
-  /** Reads all subqueues again. */
   rescan(): void {
     this.#follower.relist();
   }
 
-  /** Reads on in the background; after a failure, `changed` is called to ask again. */
+  /** Reads more in the background; after a failure, `changed` is called to ask again. */
   refillSoon(): void {
     for (const refill of this.window.refill()) refill.catch(this.#retrySoon);
   }

@@ -94,10 +94,8 @@ export async function* readSubqueueHeads(
   }
   if (large.length === 0) return;
   const offset = Math.floor(runtime.random.next() * SUBQUEUE_BUCKETS);
-  const buckets = Array.from(
-    { length: SUBQUEUE_BUCKETS },
-    (_, at) => (offset + at) % SUBQUEUE_BUCKETS,
-  );
+  const bucketAt = (index: number) => (offset + index) % SUBQUEUE_BUCKETS;
+  const buckets = Array.from({ length: SUBQUEUE_BUCKETS }, (_, index) => bucketAt(index));
   // Interleaves the buckets of all limits, so that none waits for all subqueues of another one.
   const reads = buckets.flatMap((bucket) =>
     large.map(({ names, ...read }) => ({ ...read, range: subqueuesOf(queue, names, bucket) })),
@@ -114,17 +112,19 @@ class EarlyHeads {
   readonly #waiting: SubqueueHead[] = [];
 
   keep(heads: readonly SubqueueHead[]): void {
-    for (const head of heads) this.#subqueues.add(subqueueRange(firstKeyOf(head)).start);
+    for (const head of heads) this.#subqueues.add(prefixOf(head));
     this.#waiting.push(...heads);
   }
 
   addTo(heads: readonly SubqueueHead[]): readonly SubqueueHead[] {
     if (heads.length === 0 || this.#subqueues.size === 0) return heads;
-    const others = heads.filter(
-      (head) => !this.#subqueues.has(subqueueRange(firstKeyOf(head)).start),
-    );
+    const others = heads.filter((head) => !this.#subqueues.has(prefixOf(head)));
     return [...this.#waiting.splice(0), ...others];
   }
+}
+
+function prefixOf(head: SubqueueHead): string {
+  return subqueueRange(firstKeyOf(head)).start;
 }
 
 function firstKeyOf({ entries }: SubqueueHead): string {
@@ -195,9 +195,7 @@ function keysOnlyHeadsIn(page: RangePage, template: EntryTemplate): SubqueueHead
   // A store may return the values all the same.
   if (page.entries.some(({ value }) => value.byteLength > 0)) return heads;
   const areShort = page.entries.length <= HEAD * heads.length;
-  const neighbours = areShort
-    ? heads.map((head) => subqueueRange(firstKeyOf(head)).start)
-    : undefined;
+  const neighbours = areShort ? heads.map(prefixOf) : undefined;
   const fromKeys: SubqueueHead[] = [];
   for (const head of heads) {
     const keysOnly = keysOnlyEntries(head.entries, template);

@@ -29,7 +29,6 @@ export class SubqueueIndex<Item extends Subqueue> {
     return (unblocked && !(ready && ready[0] <= unblocked[0]) ? unblocked : ready)?.[1];
   }
 
-  /** Changes the state of a subqueue. */
   move(subqueue: Item, state: SubqueueState): void {
     const old = subqueue.state;
     if (old.name === "ready") this.ready.delete(old.position);

@@ -125,11 +125,11 @@ export class SubqueueSelector {
   #leaveToOthers(subqueue: CachedSubqueue, position: string, head: ReadyEntry): void {
     const index = this.#table.indexOf(subqueue);
     const semaphore = this.#table.choice.contestedSemaphore(subqueue, head);
-    index.move(
-      subqueue,
-      semaphore === undefined ? { name: "left" } : { name: "blocked", position, semaphore },
-    );
-    if (semaphore !== undefined) index.blocked.wakeAt(semaphore, this.#deps.clock.now() + YIELD_MS);
+    if (semaphore === undefined) index.move(subqueue, { name: "left" });
+    else {
+      index.move(subqueue, { name: "blocked", position, semaphore });
+      index.blocked.wakeAt(semaphore, this.#deps.clock.now() + YIELD_MS);
+    }
   }
 
   /** Whether a task costs more than a whole budget. If so, that budget is remembered. */

@@ -162,11 +162,8 @@ export class SubqueueTable {
   ): void {
     subqueue.wasBlocked = true;
     subqueue.lacked = semaphore;
-    const state: SubqueueState = {
-      name: "blocked",
-      position: this.positionOf(subqueue),
-      semaphore,
-    };
+    const position = this.positionOf(subqueue);
+    const state: SubqueueState = { name: "blocked", position, semaphore };
     const evicts = subqueue.isKeyed && this.cached.size > CACHED_MAX;
     if (evicts) this.#evict(subqueue, state);
     else this.indexOf(subqueue).move(subqueue, state);

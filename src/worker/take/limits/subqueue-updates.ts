@@ -70,7 +70,6 @@ export class SubqueueUpdates {
     table.update(subqueue);
   }
 
-  /** Applies an event of the watch. */
   apply(event: WatchEvent): void {
     const table = this.#table;
     const { start } = subqueueRange(event.key);

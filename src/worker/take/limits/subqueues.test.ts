@@ -119,7 +119,7 @@ test.each([1, 2])("lines: a task deleted during its take stays out of a line of 
   expect(subqueues.head?.key).toBe(entries[1]?.key);
 });
 
-test("subqueues: other tasks wait a second for a subqueue with keys-only entries, counted from its read", async () => {
+test("subqueues: other tasks wait a second for keys-only entries, from their read", async () => {
   const { subqueues, store, clock } = createSubqueues();
   const entries = [waiting("a", 9, 1)];
   const keysOnly = keysOnlyEntries(entries, templateOf(entries) as EntryTemplate) as ReadyEntry[];

@@ -223,9 +223,8 @@ export class Subqueues implements TakingWindow {
 
   /** Notes that a semaphore may have a permit again; `undefined`: any semaphore. */
   unblock(semaphore: string | undefined): boolean {
-    const waited = this.#table.indexes
-      .map(({ blocked }) => blocked.unblock(semaphore))
-      .includes(true);
+    const { indexes } = this.#table;
+    const waited = indexes.map(({ blocked }) => blocked.unblock(semaphore)).includes(true);
     if (waited || semaphore === undefined) this.#table.reconsider();
     return waited;
   }
