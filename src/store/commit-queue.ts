@@ -17,7 +17,7 @@ export class Call {
   readonly reject: (error: unknown) => void;
   /** Whether the caller has been told already that this call is not sent. */
   abandoned = false;
-  /** The next ready call in the same lane. */
+  /** The next ready call in the same queue. */
   nextReady: Call | undefined;
   /** Neighbours among the waiting calls. */
   older: Call | undefined;
@@ -42,14 +42,14 @@ export type CallFacts = Pick<
 
 /**
  * Ready calls, in the order in which they became ready, and the number of commits in flight that
- * carry others of this lane.
+ * carry other calls of this queue.
  */
 export class ReadyCalls {
   /** From this many commits in flight on, the next one must be worth a flight of its own. */
   readonly busyFlights: number;
   readonly flightsMax: number;
   flights = 0;
-  /** The number of commits that were sent since the last turn, without waiting for the next. */
+  /** Commits that were sent at once in this turn of the event loop, not in the next one. */
   sentEarly = 0;
   first: Call | undefined;
   /** Totals of the ready calls. */

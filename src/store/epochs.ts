@@ -169,13 +169,13 @@ const ANSWERED_IN: unique symbol = Symbol("answered in");
 /**
  * Marks the results of a commit with the epoch in which the driver was given it. That may be later
  * than the caller's, because a commit can wait for others or be sent again. Results of the first
- * epoch need no mark.
+ * epoch need no marker.
  */
 export function answeredIn<Result>(epoch: Epoch | undefined, results: Result[]): Result[] {
   return epoch?.since ? results.map((result) => ({ ...result, [ANSWERED_IN]: epoch })) : results;
 }
 
-/** The epoch to which the revision of a result belongs; if it has no mark, that of the call. */
+/** The epoch to which the revision of a result belongs; if it has no marker, that of the call. */
 export function epochOf(result: object): Epoch | undefined {
   return (result as { readonly [ANSWERED_IN]?: Epoch })[ANSWERED_IN];
 }

@@ -9,11 +9,11 @@ export interface ExtrasOutcome {
   readonly applied: boolean;
   /** If none was: the entries at the keys of the extra guards. */
   readonly found: readonly (Entry | undefined)[];
-  /** False if the part had no room for the extra writes. They are left to the caller then. */
+  /** False if the extra writes did not fit into the part. They are left to the caller then. */
   readonly didFit: boolean;
 }
 
-/** An operation that takes extras leaves room in its part for their guards. */
+/** An operation that takes extras must keep its part small enough for their guards. */
 export interface Extras {
   readonly guards: readonly Guard[];
   /** Only for a commit of one part. */

@@ -113,7 +113,7 @@ test("group commit: a full commit follows an answer at once, but only one per tu
   const store = createGroupCommitStore(gated.store, { clock, flightsMax: 1 });
   const keys = Array.from({ length: COMMIT_PARTS_MAX * 5 + 1 }, (_, index) => `k${index}`);
   const calls = keys.map((key) => store.commit([putPart(key)]));
-  // The last commit is not full, so it waits for a turn of its own.
+  // The last commit is not full, so it waits for the next turn of the event loop.
   for (const commits of [2, 4, 5, 6]) {
     turns.shift()?.();
     await calls[(commits - 1) * COMMIT_PARTS_MAX];
@@ -388,7 +388,10 @@ test("group commit: results are those of the calls made one by one as they arriv
   );
 });
 
-/** Answers commits in the order of `delays`, some turns after they were sent, until stopped. */
+/**
+ * Answers commits in the order of `delays`, some turns of the event loop after they were sent,
+ * until stopped.
+ */
 function answerLater(gated: GatedStore, delays: Iterable<number> & Iterator<number>) {
   let stopped = false;
   const step = () => {

@@ -49,9 +49,9 @@ import {
  * applied is not resolved here: that is the job of a resolving store below, which also keeps the
  * keys of an unresolved call from conflicting ones. Calls that have waited {@link QUEUED_MS_MAX}
  * behind a failing flight fail with it, and were surely not applied. So a caller waits at most that
- * long plus the time of one flight. Calls that only delete have a lane of their own, because
- * deletions are the way out when the store is full and puts are stuck. It is as wide as the other
- * one, since everything that is put is deleted one day.
+ * long plus the time of one flight. Calls that only delete have a queue of their own, because
+ * deletions are the way out when the store is full and puts are stuck. It allows as many flights as
+ * the other one, since everything that is put is deleted one day.
  *
  * **When the process dies**, queued calls were not applied; for calls in flight nobody knows.
  *
@@ -177,7 +177,7 @@ class GroupCommitStore extends PassingStore {
     this.#noticeDrained();
   };
 
-  /** The ready calls of a lane that fit into one commit, oldest first. */
+  /** The ready calls of a queue that fit into one commit, oldest first. */
   #takeBatch(queue: ReadyCalls): Call[] {
     const batch: Call[] = [];
     let parts = 0;
@@ -211,13 +211,13 @@ class GroupCommitStore extends PassingStore {
   #landed(queue: ReadyCalls, batch: readonly Call[]): void {
     for (const call of batch) this.#keys.release(call.locks, call.parts, this.#makeReady);
     this.#sendEarly(queue);
-    // In the next turn, because callers that were just answered may add to the same commit.
+    // In the next turn of the event loop, so that the callers just answered can add to it.
     if (queue.first !== undefined || this.#drained !== undefined) this.#scheduleFlush();
   }
 
   /**
    * Replaces a flight with a full commit at once, so that the store works while the answered
-   * callers continue. Bounded per turn, or a store that answers at once would block the event loop.
+   * callers continue. Bounded per turn of the event loop, which a fast store would otherwise block.
    */
   #sendEarly(queue: ReadyCalls): void {
     if (!fillsCommit(queue, this.#limits) || queue.sentEarly >= queue.flightsMax) return;

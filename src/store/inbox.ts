@@ -37,7 +37,7 @@ export interface StoreInbox {
  * A request is a value that a process has to act on after the commit. To leave some, `put` deposits
  * whose keys are all `request/{subject}`. The store later writes each to
  * `request/{place}#{subject}`, in order and after the other deposits of its transaction. With a
- * subject, the store also writes `requested/{subject}#{place}`. A place is
+ * subject, the store also writes `requested/{subject}#{place}`. A position (`place`) is
  * `{revision}.{number}.{transaction}`, and its value is JSON whose first `id` names its task.
  *
  * Once a transaction has left a request, an ordinary deposit would overtake it. So `read` finds

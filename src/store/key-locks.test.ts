@@ -20,7 +20,7 @@ function conflict(one: Wish, other: Wish): boolean {
   );
 }
 
-test("turns: a key that the same parts guard and write is claimed once", () => {
+test("key locks: a key that the same parts guard and write is claimed once", () => {
   const keys = new KeyLocks<string>();
   const parts = [part({ reads: ["k", "k"], writes: ["k"] })];
   const locks = keys.lock("a", parts);
@@ -32,7 +32,7 @@ test("turns: a key that the same parts guard and write is claimed once", () => {
   expect(granted).toEqual(["b"]);
 });
 
-test("turns: a reader that comes after a waiting writer waits behind it", () => {
+test("key locks: a reader that comes after a waiting writer waits behind it", () => {
   const keys = new KeyLocks<string>();
   const granted: string[] = [];
   const grant = (owner: string) => granted.push(owner);
@@ -54,9 +54,9 @@ test("turns: a reader that comes after a waiting writer waits behind it", () => 
 const names = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d"), { maxLength: 3 });
 const wish = fc.record({ reads: names, writes: names }).filter(({ writes }) => writes.length > 0);
 
-// The definition, checked the slow way: an owner has its turn when no earlier owner that is still
+// The definition, checked the slow way: an owner has its locks when no earlier owner that is still
 // active conflicts with it.
-test("turns: owners get their turn exactly when nobody before them is in conflict", () => {
+test("key locks: owners get their locks exactly when nobody before them is in conflict", () => {
   const step = fc.oneof(wish, fc.nat(20));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

@@ -1,7 +1,7 @@
 import type { Part } from "./part.ts";
 
 /**
- * # Whose turn it is at each key
+ * # Read-write locks on keys, for the group commit
  *
  * On arrival, an owner locks all keys that its parts name: exclusively if it writes them, else
  * shared with other readers. Each key grants its locks in the order of their arrival. Since every

@@ -7,7 +7,7 @@
  * ends.
  *
  * The length of a stretch is defined by characters alone, so it works for every kind of key: a
- * number of steps of the character at one place, with everything that begins so. The previous page
+ * number of steps of the character at one column, with everything that begins so. The previous page
  * shows how long the next stretch should be. A first page usually starts at the last key of
  * somebody else's page, and its stretch is guessed from the form of that key. If a stretch finds
  * nothing, the next one counts steps further to the left in the key. All this only affects the cost
@@ -18,7 +18,7 @@
  * each in time.
  *
  * At first nobody knows where the entries of a range begin, so the first page from its start costs
- * the whole range, once per program; then the place is remembered while the range is long.
+ * the whole range, once per program; then the position is remembered while the range is long.
  */
 import { remember } from "../base/collections/remember.ts";
 import { PAGE_BYTES, RANGE_LIMIT_MAX } from "./limits.ts";

@@ -10,7 +10,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(home, { recursive: true }));
 
-/** Creates files, and folders for names that end in a slash; returns the place of the store. */
+/** Creates files, and folders for names that end in a slash; returns the location of the store. */
 function storeFrom(folder: string, ...made: readonly string[]): string {
   for (const name of [`${folder}/`, ...made]) {
     const path = join(home, name);

@@ -23,13 +23,13 @@ export interface SampleSizes {
   readonly small: number;
 }
 
-/** Begins a check whose readers take brief samples. Other views of the store are not affected. */
+/** Begins a check whose readers take small samples. Other views of the store are not affected. */
 export function useSmallSamples(view: Store): void {
   const { iteration = -1, kept = new Map() } = series.get(view) ?? {};
   series.set(view, { iteration: iteration + 1, recalled: kept, kept: new Map() });
 }
 
-/** Whether the readers of this view take brief samples. */
+/** Whether the readers of this view take small samples. */
 export function usesSmallSamples(view: Store): boolean {
   return series.has(view);
 }
@@ -44,7 +44,7 @@ export function sampleIteration(view: Store): number {
   return series.get(view)?.iteration ?? 0;
 }
 
-/** What one brief check leaves for the next. A full sample recalls nothing. */
+/** What one check with small samples leaves for the next. A full sample recalls nothing. */
 export class SampleNote<Value> {
   /** What the previous check has kept. */
   recall(view: Store, subject = ""): Value | undefined {

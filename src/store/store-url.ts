@@ -109,7 +109,9 @@ export function storeLocationOf(store: string | StoreConfig): StoreLocation {
   return isStoreConfig(store) ? store.location : parseStoreUrl(store);
 }
 
-/** Refuses what is ambiguous, because a store in the wrong place would silently be an empty one. */
+/**
+ * Refuses what is ambiguous, because a store in the wrong location would silently be an empty one.
+ */
 function directoryOf(path: string): string {
   if (path === "" || path.includes("\0")) {
     throw malformed("embedded: needs a directory, as in embedded:./.etask");

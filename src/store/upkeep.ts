@@ -37,9 +37,9 @@ export interface StoreUpkeep {
 
   /**
    * @internal Notes that this process has seen a committed row of that table at `location`, so that
-   * the next proof includes it (`epochs.ts`). Returns false if the store has left that place since:
-   * then the row may be lost. `onDoubt` is called if the store moves to a server that has all its
-   * revisions, but where it cannot look for the row.
+   * the next proof includes it (`epochs.ts`). Returns false if the store has left that location
+   * since: then the row may be lost. `onDoubt` is called if the store moves to a server that has
+   * all its revisions, but where it cannot look for the row.
    */
   sawStepRow?(location: string, id: string, onDoubt?: () => void): boolean;
 }

@@ -7,7 +7,7 @@ import { WatchFeed } from "./watch-feed.ts";
 
 /** What a subscription reports to its hub. */
 export interface SubscriptionOwner {
-  /** The buffer was full and has room again. */
+  /** The buffer was full and has drained. */
   drained(subscription: Subscription): void;
   /** The consumer has taken everything, and asks for more. */
   waiting?(subscription: Subscription): void;

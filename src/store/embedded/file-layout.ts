@@ -21,7 +21,7 @@ export const HEAD = {
   transaction: 152,
   end: 160,
 };
-/** The more recent of the two head pages, which LMDB writes in turn. */
+/** The more recent of the two head pages, which LMDB writes alternately. */
 export function newestHead(first: Buffer, second: Buffer): Buffer {
   const transactionOf = (head: Buffer) => head.readBigUInt64LE(HEAD.transaction);
   return transactionOf(second) > transactionOf(first) ? second : first;

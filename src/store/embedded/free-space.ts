@@ -12,7 +12,7 @@ const SPACE_BYTES = 131_072;
  * Tests for free space by writing a few bytes at `position` of a temporary file, as if a file of
  * that size were growing. The disk may be full, or a quota or the limit of file sizes reached.
  *
- * @throws the system's error when there is no room.
+ * @throws the system's error when there is no space.
  */
 export function requireSpace(directory: string, position: number): void {
   const path = join(directory, `${SPACE_FILE}${process.pid}-${threadId}`);

@@ -12,7 +12,7 @@ import { closeDataFile, transaction } from "./tables.ts";
 
 const SECOND = 1_000;
 
-test("history: if it takes too much space it is kept for 30 s only, until there is room", async () => {
+test("history: if it takes too much space it is kept for 30 s only, until there is space", async () => {
   const directory = join(mkdtempSync(join(tmpdir(), "etask-")), "store");
   const clock = createVirtualClock();
   const store = await openEmbeddedStore({ directory, inline: true, clock, tend: false });

@@ -19,7 +19,7 @@ const STEP_BYTES = 1_048_576;
 let directory: string;
 let store: EmbeddedStore;
 let tables: Tables;
-/** The keys at some revisions, with the marks of their values. */
+/** The keys at some revisions, with the markers of their values. */
 let moments: Map<Revision, ReadonlyMap<string, number>>;
 const present = new Map<string, number>();
 const random = createSeededRandom(7);

@@ -18,8 +18,8 @@ const HELD_MS = 30_000;
  *
  * A past state is the present one with all later changes undone. Whoever shows the past reads
  * hundreds of ranges of one revision, so the log since then is walked through once for all of them,
- * in steps between which other work has its turn. What was found is kept for a while, and only
- * extended by later changes. If that takes too much memory, each read looks for its own range.
+ * in steps between which other work can run. What was found is kept for a while, and only extended
+ * by later changes. If that takes too much memory, each read looks for its own range.
  */
 export class Past {
   readonly #read: <T>(read: (tables: Tables) => T) => T;

@@ -19,7 +19,7 @@ export interface RequestOutcome {
   readonly refused: readonly RequestRefusal[];
 }
 
-/** A part whose guards did not hold, by its place in the commit, with the results of its reads. */
+/** A part whose guards did not hold, by its index in the commit, with the results of its reads. */
 export interface RequestRefusal {
   readonly index: number;
   readonly reads: readonly (Entry | undefined)[];

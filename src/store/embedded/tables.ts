@@ -38,8 +38,8 @@ export interface DataFile {
  *   current through a descriptor opened with `O_DSYNC`. `transactionSync` returns after that. A
  *   process that dies at any moment leaves the state before or after, and its robust lock goes to
  *   the next writer.
- * - **Snapshots.** The binding keeps a read transaction until the next turn of the event loop. If a
- *   turn lasts long, because user code blocks, that would hide newer commits and keep the file from
+ * - **Snapshots.** The binding keeps a read transaction until the next turn of the event loop. If
+ *   that is delayed, because user code blocks, that would hide newer commits and keep the file from
  *   reusing pages. So the transaction is dropped before and after each read.
  * - **Callbacks of transactions return nothing.** `put` returns a thenable, and a transaction whose
  *   callback returns one stays open and keeps the lock of all processes.

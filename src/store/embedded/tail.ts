@@ -50,11 +50,11 @@ interface Sleeper extends Rest {
  * (history was compacted meanwhile, or the log is far ahead), none are kept and each watch reads by
  * itself.
  *
- * A watch waits only after a read that found nothing, in the same turn. Whenever `#newest` moves,
- * the watches whose range has changed are woken and the positions of the others move along, so
- * irrelevant changes only cost a comparison of keys. A notice that finds no waiting watch is
- * remembered as `#stale`, and the next read checks the log again. So no change is missed, and
- * watches that are up to date need not poll one by one.
+ * A watch waits only after a read that found nothing, in the same turn of the event loop. Whenever
+ * `#newest` moves, the watches whose range has changed are woken and the positions of the others
+ * move along, so irrelevant changes only cost a comparison of keys. A notice that finds no waiting
+ * watch is remembered as `#stale`, and the next read checks the log again. So no change is missed,
+ * and watches that are up to date need not poll one by one.
  */
 export class Tail {
   readonly #tables: Tables;

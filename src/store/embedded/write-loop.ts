@@ -19,10 +19,10 @@ import { snapshot, type Tables, textOf, transaction } from "./tables.ts";
  * Each open store has one, in a thread of its own: user code may block the main thread, and a
  * transaction that waits for a blocked thread would hold the write lock of every process.
  *
- * **Requests** arrive in an inbox. Each turn handles some of them in one LMDB transaction, with one
- * lock and one wait for the disk, but a revision for each commit. A commit is judged before it
- * writes anything, so a failing one leaves the transaction to the others. Answers are sent in the
- * order of the requests, once the transaction is on disk.
+ * **Requests** arrive in an inbox. Each iteration handles some of them in one LMDB transaction,
+ * with one lock and one wait for the disk, but a revision for each commit. A commit is judged
+ * before it writes anything, so a failing one leaves the transaction to the others. Answers are
+ * sent in the order of the requests, once the transaction is on disk.
  *
  * **A transaction does not take all waiting requests.** After an answer, callers need about as long
  * to prepare the next request as a write takes. With everything in one transaction, this thread and
@@ -217,7 +217,7 @@ export class WriteLoop {
     if (changed) this.#options.onWritten({ changed, answers: [] });
   }
 
-  /** One step per turn, so that requests are handled in between. */
+  /** One step per turn of the event loop, so that requests are handled in between. */
   #trim(): void {
     if (this.#closed) return;
     let more = false;

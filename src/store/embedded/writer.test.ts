@@ -21,7 +21,7 @@ function setup() {
 }
 
 describe("writer", () => {
-  test("requests of one turn are sent together and answered in order", async () => {
+  test("requests of one turn of the event loop are sent together and answered in order", async () => {
     const { clock, sent, held, writer, keepAlive } = setup();
     const requests = [keepAlive("a"), keepAlive("b"), keepAlive("c")];
     await clock.settle();
@@ -75,7 +75,7 @@ describe("writer", () => {
     await assert.rejects(keepAlive("b"), { code: "STORE_UNAVAILABLE", applied: "no" });
   });
 
-  test("too many bytes are refused, but one commit always has room", async () => {
+  test("too many bytes are refused, but one commit always fits", async () => {
     const { writer } = setup();
     const commit = (bytes: number) =>
       writer.request<"commit">({

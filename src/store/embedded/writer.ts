@@ -30,8 +30,8 @@ interface Pending {
 }
 
 /**
- * The callers' side of the writing loop: requests of one turn are sent together, and answers come
- * back in order.
+ * The callers' side of the writing loop: requests of one turn of the event loop are sent together,
+ * and answers come back in order.
  *
  * If an answer takes too long (another process was stopped while it held the write lock), the call
  * fails with `applied: "unknown"`; the request stays in the queue and may still be applied. If the

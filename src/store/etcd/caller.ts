@@ -49,7 +49,7 @@ const ANONYMOUS: Headers = { hasleader: "true" };
  * - TLS fails with every known server: the call ends at once, because waiting cannot help.
  * - Anything else is final.
  *
- * With many reads under way, further ones wait for their turn, and their budget runs meanwhile.
+ * With many reads under way, further ones are queued, and their budget runs meanwhile.
  *
  * Every call carries the header `hasleader`: a server without a leader then refuses the call before
  * doing anything, which turns many lost answers into a clear "not applied".
@@ -287,7 +287,7 @@ export interface EtcdCall<Answer> {
   readonly request: Uint8Array;
   readonly decode: (bytes: Uint8Array) => Answer;
   readonly purpose: Purpose;
-  /** Whether it only reads; such calls wait for their turn when there are many. */
+  /** Whether it only reads; such calls are queued when there are many. */
   readonly reads?: boolean;
   /** For a commit: the epoch in which it was called. It is not sent in a later one. */
   readonly epoch?: Epoch;

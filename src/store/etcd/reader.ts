@@ -26,7 +26,7 @@ interface Waiting {
  * # How reads are sent
  *
  * A message costs the client more than reading a key. So reads of single entries that are requested
- * within one turn of microtasks, such as the specs of tasks taken together, share one read-only
+ * before the next microtask, such as the specs of tasks taken together, share one read-only
  * transaction. etcd answers it like a single read: linearizably, and without an entry in its log.
  * Pages and reads of the past go alone. So does everything while any server may crash from such
  * transactions (`hazards.ts`).

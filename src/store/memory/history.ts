@@ -15,7 +15,7 @@ const BATCH_EVENTS_MAX = 1_000;
  * changes.
  *
  * The newest entries are kept separately, so that reading them never visits deleted ones. Revisions
- * have no gaps, so a revision's place in the log is arithmetic.
+ * have no gaps, so a revision's index in the log can be computed.
  */
 export class MemoryHistory {
   #revision: Revision = FIRST_REVISION;

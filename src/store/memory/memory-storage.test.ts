@@ -67,7 +67,7 @@ describe("memory storage", () => {
     assert.deepEqual([...((await store.get("a"))?.value ?? [])], [1, 2, 3]);
   });
 
-  test("a watch that waits keeps its place through a commit with a compaction", async () => {
+  test("a watch that waits keeps its position through a commit with a compaction", async () => {
     const { storage, store, write } = setup();
     const watch = store.watch(everything, { after: storage.revision })[Symbol.asyncIterator]();
     const next = watch.next();

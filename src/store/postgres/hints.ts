@@ -12,7 +12,7 @@
  *   time. So a hint cannot be invented, changed, or repeated for another revision.
  *
  * The list marks the deletions that the guards prove, so a watch needs no read for those. If a part
- * was refused, the server signs a `?` after the revision, and the marks do not count.
+ * was refused, the server signs a `?` after the revision, and these markers do not count.
  *
  * It also has some small values, for which the server appends ` {versions}` (`hinted-entries.ts`).
  *

@@ -244,7 +244,7 @@ export class Pool {
   }
 
   #connectFailed(error: unknown): void {
-    // A server without room for another connection still answers on those that it has.
+    // A server that refuses another connection still answers on those that it has.
     const isFull = sqlStateOf(error) === TOO_MANY_CONNECTIONS && this.#remaining < this.#size.max;
     if (isFull) this.#fullUntil = this.#clock.monotonic() + FULL_MS;
     else this.#failWaiting(error);

@@ -156,7 +156,7 @@ export class PageSource {
     }
   }
 
-  /** Answers with one statement, and returns those for which it had no room. */
+  /** Answers with one statement, and returns the reads that did not fit into it. */
   async #answer(group: readonly Waiting[]): Promise<readonly Waiting[]> {
     const pages = group.map(({ wanted }) => wanted);
     const share = pages.length > 1 ? Math.floor(PAGE_BYTES / pages.length) : Infinity;

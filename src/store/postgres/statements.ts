@@ -83,7 +83,7 @@ interface Sent {
  * - **overdue**: its connection is silent. The probe tells a slow statement, which is awaited
  *   further, from one that is lost, as after a failover.
  * - **abandoned**: it was given up or its connection broke. The server does not notice that while
- *   it waits for a lock or a replica, so the statement keeps its place in the pool until the probe
+ *   it waits for a lock or a replica, so the statement keeps its slot in the pool until the probe
  *   no longer finds it. The probe asks the current server, so a former one does not count.
  */
 export class Statements {

@@ -60,8 +60,8 @@ interface WatchState {
  * the newest revision. A process that hears of no tick makes its own (`shared-ticks.ts`).
  *
  * Watches that keep up share one statement, in which the server selects their ranges
- * (`log-reads.ts`). A watch whose buffer is full stays behind until it has room.
- * One that is catching up reads a batch only when asked, because a poll leaves after the first.
+ * (`log-reads.ts`). A watch whose buffer is full stays behind until that has drained. One that is
+ * catching up reads a batch only when asked, because a poll leaves after the first.
  *
  * - **The server restarts**: watches go on without a gap.
  * - **Revisions were lost** in a failover or restore: if this process had seen one of them, in any
@@ -209,7 +209,7 @@ export class Watches implements SubscriptionOwner {
     this.#read(hint ? 0 : revision);
   }
 
-  /** Moves the watches on, at least to `wanted`, after what the current turn adds. */
+  /** Moves the watches on, at least to `wanted`, in a microtask, so that calls combine. */
   #read(wanted: Revision): void {
     this.#wanted = Math.max(this.#wanted, wanted);
     if (this.#isReading || this.#states.size === 0) return;

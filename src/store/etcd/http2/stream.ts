@@ -55,7 +55,7 @@ export class Stream {
   readonly unsent: Buffer[];
   /** Whether the unsent data complete the request. */
   readonly whole: boolean;
-  /** Whether the request was sent completely, with an end mark. */
+  /** Whether the request was sent completely, with the END_STREAM flag. */
   ended = false;
   /** Whether the answer ends with the header block that is arriving. */
   answered = false;
