@@ -4,10 +4,11 @@
  * Tasks differ in size by a factor of ten thousand, and only a read shows the size. Small ones must
  * be handled many at a time, so that they share statements and commits. Large ones must not.
  *
- * So several items are under way at once, and each reads through a view of the store. The first
- * unfinished item reads freely. The others have a share of {@link WINDOW_BYTES} for each read. A
- * larger answer is withheld by the store or dropped here, and that read is repeated when its item
- * is the first. So small tasks cost no further read, and large ones are handled one by one.
+ * So several items are processed at once, each through its own view of the store. The oldest
+ * unfinished item, the *first*, reads without a bound. Each read of the others may return only a
+ * share of {@link WINDOW_BYTES}. A larger answer is withheld by the store or dropped here, and is
+ * read again when its item becomes the first. So small tasks cost no further read, and large ones
+ * are handled one by one.
  *
  * An item must not wait for a read that a later item makes through its view. Read what items share
  * from the store itself.
@@ -136,7 +137,7 @@ class ReadQuota {
   }
 }
 
-/** Each answer is judged in a function of its own, so that no waiting one refers to it. */
+/** One item's view. It uses `then`, because a suspended `await` would retain a dropped answer. */
 class ItemStore extends PassingStore {
   readonly #quota: ReadQuota;
 

@@ -2,9 +2,10 @@ import type { CallLocks, KeyLocks } from "./key-locks.ts";
 import type { Part } from "./part.ts";
 import type { PartResult } from "./store.ts";
 
-// Both lists below are linked through the calls themselves, and a call that leaves a list is
-// unlinked on both sides. A Set was half as fast: its table is rebuilt all the time, and discarded
-// tables, like chains of finished calls, keep live calls from being collected young.
+// The lists of the group commit (`group-commit-store.ts`). They are linked through the calls
+// themselves, and a call that leaves is unlinked on both sides. A Set was half as fast: its
+// discarded tables, like chains of finished calls, keep calls alive through minor garbage
+// collections.
 
 /** One caller's commit, from its arrival to its answer. */
 export class Call {
@@ -45,7 +46,7 @@ export type CallFacts = Pick<
  * carry other calls of this queue.
  */
 export class ReadyCalls {
-  /** From this many commits in flight on, the next one must be worth a flight of its own. */
+  /** From this many commits in flight on, a further one is sent only if it is large. */
   readonly busyFlights: number;
   readonly flightsMax: number;
   flights = 0;

@@ -1,7 +1,7 @@
 /**
- * The view of a store through which one life of a worker or Beat writes. Once its epoch has ended
- * (`epochs.ts`), none of its commits is applied any more: new ones are refused here, and those that
- * are queued or being resolved below are refused by `resolving-store.ts`.
+ * A worker or Beat writes through this view, so that it writes nothing more once the store has lost
+ * writes in a restore or failover, which ends an *epoch* (`epochs.ts`). New commits are refused
+ * here. Those that are already queued or being repeated are refused by `resolving-store.ts`.
  */
 import { isEtaskError } from "../base/errors.ts";
 import type { Epoch } from "./epochs.ts";
@@ -16,7 +16,7 @@ export type AfterEpoch = (parts: readonly Part[], error: unknown) => Promise<Par
 export class EpochStore extends PassingStore {
   /** Aborts with the epoch; never, if the store cannot go back in time. */
   readonly ended: AbortSignal;
-  /** By default, such a commit rejects. */
+  /** Gets the commits that the end of the epoch has refused. By default, they reject. */
   afterEpoch: AfterEpoch = (_parts, error) => Promise.reject(error);
   readonly #epoch: Epoch | undefined;
 

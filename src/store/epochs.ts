@@ -1,13 +1,13 @@
 /**
  * # A store that goes back in time
  *
- * A failover to an asynchronous replica, or a restore from a backup, loses the newest writes. What
- * a process has decided on those must not be written into what is left. So a driver *proves* that
- * the store still has all that this process has seen, before it writes to another server or over
+ * A failover to an asynchronous replica, or a restore from a backup, loses the newest writes. A
+ * process must not write decisions that rest on those lost writes. So a driver *proves* that the
+ * store still has all that this process has seen, before it writes to another server or over
  * another connection. The verdict is one of three:
  *
  * - **kept**: nothing happens. This is the case after a restart or a switch without loss.
- * - **lost**: the current *epoch* ends, and the next one begins.
+ * - **lost**: the current *epoch*, a period without such a loss, ends, and the next one begins.
  * - **unknown**, because the history was compacted meanwhile: the same.
  *
  * A worker or Beat writes through a view that belongs to one epoch (`epoch-store.ts`), and stops
@@ -69,7 +69,7 @@ export interface Epochs {
   refuseVoided(parts: readonly Part[]): void;
 }
 
-/** The driver's side of {@link Epochs}: it can end one. */
+/** {@link Epochs} for the driver, which alone can end an epoch. */
 export class DriverEpochs implements Epochs {
   readonly prove: () => Promise<unknown>;
   readonly hasUniqueRevisions: boolean;
@@ -78,7 +78,7 @@ export class DriverEpochs implements Epochs {
   #ending = sharedAbort();
   #current: Epoch = { ended: this.#ending.signal, since: 0, underWay: new Set() };
   /** The parts that were under way when their epoch ended, each with the reason. */
-  #voided: WeakMap<Part, HistoryLostError> | undefined;
+  #endedParts: WeakMap<Part, HistoryLostError> | undefined;
 
   constructor(prove: () => Promise<unknown>, store: Pick<Epochs, "hasUniqueRevisions"> = {}) {
     this.prove = prove;
@@ -95,9 +95,9 @@ export class DriverEpochs implements Epochs {
   }
 
   refuseVoided(parts: readonly Part[]): void {
-    if (!this.#voided) return;
+    if (!this.#endedParts) return;
     for (const part of parts) {
-      const reason = this.#voided.get(part);
+      const reason = this.#endedParts.get(part);
       if (reason) throw reason;
     }
   }
@@ -107,8 +107,8 @@ export class DriverEpochs implements Epochs {
     if (verdict === "kept") return;
     const what = verdict === "lost" ? "has lost" : "may have lost";
     const reason = new HistoryLostError(`The store ${what} writes in a failover or restore.`, 0);
-    this.#voided ??= new WeakMap();
-    for (const part of [...this.#current.underWay].flat()) this.#voided.set(part, reason);
+    this.#endedParts ??= new WeakMap();
+    for (const part of [...this.#current.underWay].flat()) this.#endedParts.set(part, reason);
     const ending = this.#ending;
     this.#ending = sharedAbort();
     const next: Epoch = { ended: this.#ending.signal, since: revision, underWay: new Set() };
@@ -121,7 +121,7 @@ export class DriverEpochs implements Epochs {
 
 /**
  * For drivers: call this directly before a commit is sent, with the epoch in which it was called.
- * `resolving-store.ts` sends it again, unless it belongs to that epoch.
+ * After the error, `resolving-store.ts` repeats the commit, unless it came through an `EpochStore`.
  *
  * @throws StoreUnavailableError (`STORE_UNAVAILABLE`)
  */
@@ -136,21 +136,20 @@ const ENDS_WITH: unique symbol = Symbol("epoch");
 type TiedPart = Part & { readonly [ENDS_WITH]?: Pick<Epoch, "ended"> };
 
 /**
- * Ties a part to an epoch, although it is committed through a store that outlasts it. Once the
- * epoch has ended, the part is refused as if a guard had failed. Its witness still shows whether an
- * earlier copy was applied.
+ * Makes a part fail like a broken guard once `epoch` has ended. Its witness still shows whether an
+ * earlier copy was applied. This is for producers, whose store outlasts epochs.
  *
- * An `EpochStore` cannot do this: its commit rejects with `HISTORY_LOST`, which would fail the
- * other callers of a group commit, and leave the producer without the answer of the witness. Nor
- * can this replace it: a life must not mistake the end of its epoch for a failed guard.
+ * An `EpochStore` rejects with `HISTORY_LOST` instead. That would fail the other callers of a group
+ * commit, and hide the witness's answer from a producer. A worker, however, needs the rejection: it
+ * must not mistake the end of its epoch for a failed guard.
  */
 export function tiedTo(epoch: Pick<Epoch, "ended"> | undefined, part: Part): Part {
   return epoch ? ({ ...part, [ENDS_WITH]: epoch } as TiedPart) : part;
 }
 
 /**
- * The parts as they may be sent now; see {@link tiedTo}. Usually that is the same array, which the
- * driver then need not check again.
+ * Gives parts whose epoch has ended ({@link tiedTo}) guards that cannot hold. Without such parts it
+ * returns the same array, which the driver then need not check again.
  */
 export function asSendable(parts: readonly TiedPart[]): readonly Part[] {
   if (!parts.some(hasEnded)) return parts;

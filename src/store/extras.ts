@@ -1,4 +1,7 @@
-/** Guards and writes that a caller adds to the commit of an operation. */
+/**
+ * *Extras* are guards and writes that a caller adds to the commit of an operation, so that both
+ * apply atomically. For example, a request is deleted by the enqueue that carries it out.
+ */
 import { PART_OPS_MAX } from "./limits.ts";
 import type { Guard, Part, Write } from "./part.ts";
 import type { Entry, PartResult, Store } from "./store.ts";

@@ -7,7 +7,7 @@
  * (`read-since.ts`), or an event that arrives while the read is under way.
  *
  * A restore makes all reads older. A store with epochs notices that, and each epoch has its own
- * revision. For other stores, a read that fails lowers the revision if a commit confirms that.
+ * revision. On other stores, if all answers are too old, a commit finds out the real revision.
  */
 import { mapIterable } from "../base/async/map-iterable.ts";
 import type { Epoch } from "./epochs.ts";
@@ -53,7 +53,7 @@ class FreshReadsStore extends PassingStore {
     return true;
   }
 
-  /** Only a page says at which revision it was read. */
+  /** Reads a range, because only a page says at which revision it was read. */
   override async get(key: string): Promise<Entry | undefined> {
     if (!isKey(key)) return this.below.get(key);
     return (await this.range(keyRange(key), { limit: 1 })).entries[0];
@@ -63,11 +63,11 @@ class FreshReadsStore extends PassingStore {
     if (options?.revision !== undefined) return this.below.range(range, options);
     let newest = 0;
     const seen = this.#seen();
-    const least = seen.revision;
+    const minRevision = seen.revision;
     for (let answers = 0; answers < STALE_ANSWERS_MAX; answers += 1) {
       const page = await this.below.range(range, options);
       if (seen !== this.#seen()) return this.range(range, options);
-      if (page.revision >= least) {
+      if (page.revision >= minRevision) {
         raise(seen, page.revision);
         return page;
       }
@@ -77,7 +77,7 @@ class FreshReadsStore extends PassingStore {
     if (this.epochs) await this.epochs.prove();
     else await this.#forgetIfRestored(seen, newest);
     if (seen !== this.#seen()) return this.range(range, options);
-    throw staleRead(newest, least);
+    throw staleRead(newest, minRevision);
   }
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
@@ -102,7 +102,7 @@ class FreshReadsStore extends PassingStore {
     });
   }
 
-  /** Reads may only lag, but a commit cannot. This one changes nothing, whatever the key holds. */
+  /** Gets the real revision from a commit that changes nothing: unlike a read, it cannot lag. */
   async #forgetIfRestored(seen: Seen, readAt: Revision): Promise<void> {
     const before = seen.revision;
     const results = await this.below
@@ -113,7 +113,7 @@ class FreshReadsStore extends PassingStore {
     if (revision < before && seen.revision === before) seen.revision = revision;
   }
 
-  /** Take it before a call, so that an answer from before a restore stays in its own epoch. */
+  /** Call this before a request, so that an answer from before a restore stays in its own epoch. */
   #seen(): Seen {
     const epoch = this.epochs?.current;
     const history = epoch ?? this.origin;

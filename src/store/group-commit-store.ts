@@ -171,7 +171,7 @@ class GroupCommitStore extends PassingStore {
       while (queue.flights < queue.flightsMax && isWorthSending(queue, this.#limits)) {
         const batch = this.#takeBatch(queue);
         if (batch.length === 0) break;
-        void this.#fly(queue, batch);
+        void this.#sendFlight(queue, batch);
       }
     }
     this.#noticeDrained();
@@ -199,16 +199,16 @@ class GroupCommitStore extends PassingStore {
     return batch;
   }
 
-  async #fly(queue: ReadyCalls, batch: readonly Call[]): Promise<void> {
+  async #sendFlight(queue: ReadyCalls, batch: readonly Call[]): Promise<void> {
     queue.flights += 1;
     await this.#send(batch);
     queue.flights -= 1;
-    // Under load each commit leads to the next, and none is part of this one's request.
-    if (this.#waiting.oldest) outside(() => this.#landed(queue, batch));
-    else this.#landed(queue, batch);
+    // Under load each commit starts the next, which must not inherit this one's async context.
+    if (this.#waiting.oldest) outside(() => this.#onAnswered(queue, batch));
+    else this.#onAnswered(queue, batch);
   }
 
-  #landed(queue: ReadyCalls, batch: readonly Call[]): void {
+  #onAnswered(queue: ReadyCalls, batch: readonly Call[]): void {
     for (const call of batch) this.#keys.release(call.locks, call.parts, this.#makeReady);
     this.#sendEarly(queue);
     // In the next turn of the event loop, so that the callers just answered can add to it.
@@ -216,14 +216,15 @@ class GroupCommitStore extends PassingStore {
   }
 
   /**
-   * Replaces a flight with a full commit at once, so that the store works while the answered
-   * callers continue. Bounded per turn of the event loop, which a fast store would otherwise block.
+   * After an answer, sends the next commit at once if it is full, so that the store works while the
+   * answered callers continue. Bounded per turn of the event loop, which a fast store would
+   * otherwise block.
    */
   #sendEarly(queue: ReadyCalls): void {
     if (!fillsCommit(queue, this.#limits) || queue.sentEarly >= queue.flightsMax) return;
     queue.sentEarly += 1;
     const batch = this.#takeBatch(queue);
-    if (batch.length > 0) void this.#fly(queue, batch);
+    if (batch.length > 0) void this.#sendFlight(queue, batch);
   }
 
   /** Commits the calls and settles each one. Never rejects. */

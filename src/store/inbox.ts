@@ -1,17 +1,24 @@
+/**
+ * # Writing to the store in the user's own database transaction
+ *
+ * With `tx`, a task must exist only if the user's transaction commits. That transaction does not
+ * write to the store. It inserts a row into the table `inbox`, and after the commit the store
+ * *takes it in*: it moves the row to its keys. Only a store in the user's database has an inbox.
+ *
+ * - A *deposit* is such a row with ready-made entries, as for a plain enqueue.
+ * - A *request* is a deposit that a process must still carry out, such as a cancel.
+ */
 import type { Entry, Revision } from "./entry.ts";
 
 /**
- * Writes that belong to a transaction of the caller's own database: they are made exactly once if
- * it commits, and never if it does not. Only a store that lives in that database has an inbox.
- *
- * The transaction only inserts a {@link Deposit}, which the store applies later. The delay is not
- * observable: after the commit, guards on the deposit's key see the applied result, and so do reads
- * of that key or of the first key in `others`.
+ * Deposits are applied exactly once if their transaction commits, and never otherwise. Their delay
+ * cannot be observed: after the commit, guards on a deposit's `key` see the applied result, and so
+ * do reads of that key or of the first key in `others`.
  */
 export interface StoreInbox {
   /**
-   * Reads `keys` in the transaction, and returns the existing or deposited entries that it sees.
-   * Like `put`, it waits for no other connection, and throws the same errors.
+   * Reads `keys` in the transaction, and returns the existing or deposited entries that it sees. It
+   * needs no other connection, and throws like `put`.
    */
   read(tx: unknown, keys: readonly string[]): Promise<NewValue[]>;
 
@@ -34,40 +41,44 @@ export interface StoreInbox {
 }
 
 /**
- * A request is a value that a process has to act on after the commit. To leave some, `put` deposits
- * whose keys are all `request/{subject}`. The store later writes each to
- * `request/{place}#{subject}`, in order and after the other deposits of its transaction. With a
- * subject, the store also writes `requested/{subject}#{place}`. A position (`place`) is
- * `{revision}.{number}.{transaction}`, and its value is JSON whose first `id` names its task.
+ * To leave requests, `put` deposits whose keys are all `request/{subject}`. The subject is the id
+ * of the task to enqueue, or empty for a signal or cancel. The value is JSON, whose first `id`
+ * names the task. The store takes requests in after the other deposits of their transaction, in
+ * order:
  *
- * Once a transaction has left a request, an ordinary deposit would overtake it. So `read` finds
- * a value at `request/`, and `put` throws `FOLLOWS_REQUEST` for ordinary deposits. `read` also
- * finds that value if a committed request waits for one of the tasks whose specs it reads.
+ * - It writes the value to `request/{position}#{subject}`.
+ * - If there is a subject, it also writes the index key `requested/{subject}#{position}`.
+ * - The position is `{revision}.{number}.{transaction}`.
+ *
+ * An ordinary deposit must not overtake an earlier request. So once a transaction has left a
+ * request, `put` throws {@link FOLLOWS_REQUEST} for ordinary deposits, and `read` finds a value at
+ * the key `request/`. `read` also finds it if a committed request waits for a task whose spec it
+ * reads.
  */
 export interface StoreRequests {
-  /** Resolves when the requests that were committed before the call have their keys. */
+  /** Resolves when the requests that were committed before the call are taken in. */
   takeIn(): Promise<void>;
 
   /**
-   * Whether the store is known to have had a request. Once it has had one, it refuses each part
-   * with a guard on the key `request/`, and this is true when such a commit returns. It is also
-   * true when a read of a task or its log returns.
+   * Whether this process knows that the store has ever had a request. Such a store refuses each
+   * part with a guard on the key `request/`. The flag is up to date after a commit with that guard,
+   * and after a read of a task or its log.
    */
   readonly isUsed: boolean;
 
-  /** Whether a request that was committed before the call is left. Updates `isUsed`. */
+  /** Whether a request that was committed before the call still waits. Updates `isUsed`. */
   isWaiting(): Promise<boolean>;
 
-  /** The first waiting requests that match, in order, with or without keys. */
+  /** The first waiting requests that match, in order, whether or not they are taken in. */
   search(filter: RequestFilter): Promise<FoundRequests>;
 
   /**
-   * The first requests of the transactions that wait behind a large one, except for those in
-   * `skipped`. Small transactions come first.
+   * The first requests of the transactions that are queued behind a large transaction, small ones
+   * first. `skipped` lists transactions to leave out.
    */
   behindLarge(skipped: readonly string[]): Promise<readonly WaitingRequest[]>;
 
-  /** Gives these requests their keys ahead of older ones, or takes in deposits that come first. */
+  /** Takes in these requests before older ones. If many deposits wait, it takes in only those. */
   takeInAhead(requests: readonly WaitingRequest[]): Promise<void>;
 }
 
@@ -75,13 +86,13 @@ export interface StoreRequests {
 export interface RequestFilter {
   readonly ids: readonly string[];
   readonly names: readonly string[];
-  /** Keys as a request has them, or their digests as in a long key's stored form. */
+  /** The keys of claims, such as that of `unique`: in full, or as the digest of a long one. */
   readonly texts: readonly string[];
-  /** Also selects the earlier requests of each one's transaction, unless that makes a large one. */
+  /** Also selects what precedes each of these in its transaction, unless that is very much. */
   readonly before?: readonly Pick<WaitingRequest, "transaction" | "number">[];
 }
 
-/** The answer to a search. */
+/** The requests that a search has found. */
 export interface FoundRequests extends ReadonlyArray<WaitingRequest> {
   /** More requests match, which come after these. */
   readonly isCut?: boolean;
@@ -94,7 +105,7 @@ export interface WaitingRequest {
   readonly number: string;
   readonly transaction: string;
   readonly value: Uint8Array;
-  /** Its key and the revision of that, once it is taken in. */
+  /** Its key, and the revision of that key. Absent until the request is taken in. */
   readonly stored: { readonly key: string; readonly revision: Revision } | undefined;
 }
 
@@ -104,7 +115,7 @@ export const REQUEST_PREFIX = "request/";
 /** The start of the keys that list requests by subject. */
 export const REQUESTED_PREFIX = "requested/";
 
-/** See {@link StoreRequests}. It never reaches a user. */
+/** Internal: a deposit would overtake a request; see {@link StoreRequests}. */
 export const FOLLOWS_REQUEST: Error = new Error("The transaction has left a request.");
 
 /** A new entry, and others that are written with it at one revision. */

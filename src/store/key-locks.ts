@@ -37,10 +37,7 @@ export class KeyLocks<Owner> {
     return locks;
   }
 
-  /**
-   * Releases all keys locked for `parts`; calls `granted` for each owner that thereby has all of
-   * its keys.
-   */
+  /** Releases the keys of `parts`, and calls `granted` for each owner that now has all keys. */
   release(locks: CallLocks<Owner>, parts: readonly Part[], granted: (next: Owner) => void): void {
     if (this.#only?.locks === locks) {
       this.#only = undefined;

@@ -19,7 +19,7 @@ export const COMMIT_PARTS_MAX = 96;
 /** Most guards, most writes, and most reads (including the witness) of one part. */
 export const PART_OPS_MAX = 32;
 
-/** The same for a part with `isMerged`. */
+/** {@link PART_OPS_MAX} for a part with `isMerged`. */
 export const MERGED_OPS_MAX = 2_048;
 
 /** Largest commit on etcd, by {@link partBytes}; below its `--max-request-bytes` of 1.5 MiB. */
@@ -46,8 +46,8 @@ export const ETCD_LIMITS: AllLimits = {
 };
 
 /**
- * The limits of the other drivers. A value holds a payload of 8 MiB and a signal, both in base64. A
- * commit holds two values, because `signalOrStart` stores its input twice.
+ * The limits of the embedded and memory stores. A value holds a payload of 8 MiB and a signal, both
+ * in base64. A commit holds two values, because `signalOrStart` stores its input twice.
  */
 export const LARGE_LIMITS: AllLimits = {
   valueBytesMax: 13 * 1_048_576,
@@ -56,7 +56,7 @@ export const LARGE_LIMITS: AllLimits = {
 };
 
 /**
- * On PostgreSQL a commit itself costs as much as 30 parts. Beyond this number that no longer
+ * On PostgreSQL a commit itself costs as much as 30 parts. Beyond 512 parts that overhead no longer
  * matters, and other writers would only wait longer for the lock.
  */
 export const POSTGRES_LIMITS: AllLimits = { ...LARGE_LIMITS, commitPartsMax: 512 };
@@ -71,8 +71,8 @@ export function limitsOf({ limits }: { readonly limits?: StoreLimits | undefined
 }
 
 /**
- * A page takes no further entry after this many bytes of values. One read returns a whole task all
- * the same: only its spec and its state can be large, and the state is its last key.
+ * A page takes no further entry after this many bytes of values. One read still returns a whole
+ * task: only its spec and its state can be large, and the state is its last key.
  */
 export const PAGE_BYTES = 16_777_216;
 
@@ -175,8 +175,8 @@ export function checkedBytes(parts: readonly Part[], limits: AllLimits): number 
 
 function checkPart(part: Part, { valueBytesMax }: AllLimits): void {
   const { guards, writes, otherwise = NO_KEYS, witness } = part;
-  const hidden = witness === undefined || otherwise.includes(witness) ? 0 : 1;
-  const reads = otherwise.length + hidden;
+  const witnessReads = witness === undefined || otherwise.includes(witness) ? 0 : 1;
+  const reads = otherwise.length + witnessReads;
   const most = part.isMerged ? MERGED_OPS_MAX : PART_OPS_MAX;
   if (guards.length > most || writes.length > most || reads > most) {
     const counts = `${guards.length}, ${writes.length}, ${reads}`;
@@ -260,7 +260,7 @@ function writtenTwice(key: string): InvalidCommitError {
   return new InvalidCommitError(`The key ${key} is written twice in one commit.`);
 }
 
-/** Whether a store accepts it as a key. */
+/** Whether `key` is a valid key. */
 export function isKey(key: unknown): boolean {
   return typeof key === "string" && key.length <= KEY_BYTES_MAX && KEY_PATTERN.test(key);
 }

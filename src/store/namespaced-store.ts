@@ -17,9 +17,7 @@ import type {
   WatchOptions,
 } from "./store.ts";
 
-/**
- * Longest namespace, including its final `/`; the rest of `KEY_BYTES_MAX` is for the keys in it.
- */
+/** Longest namespace, with its final `/`; the rest of `KEY_BYTES_MAX` is for the keys in it. */
 export const NAMESPACE_BYTES_MAX = 256;
 
 const PREFIX_PATTERN = /^[\x20-\x7e]*\/$/;

@@ -74,7 +74,7 @@ interface DriverOptions extends OpenStoreOptions {
   readonly isReader?: boolean;
 }
 
-/** An app may open during a request, and its store outlives that. */
+/** Opens outside of the async context: an app may open during a request, and outlives it. */
 function openDetached(url: string | StoreConfig, options: DriverOptions): Promise<Store> {
   const clock = outsideClock(options.clock ?? systemClock);
   return outside(() => openDecorated(url, { ...options, clock }));
@@ -107,13 +107,13 @@ async function openDriver(
       return openMemoryStore({ clock: runtime.clock });
     }
     case "embedded": {
-      const { openEmbeddedStore } = await import("./embedded/index.ts").catch(refuse);
+      const { openEmbeddedStore } = await import("./embedded/index.ts").catch(throwUnloadable);
       const { directory } = location;
       const { inline = false, tend = true } = options;
       return openEmbeddedStore({ ...runtime, directory, url, inline, tend });
     }
     case "etcd": {
-      const { openEtcdStore } = await import("./etcd/index.ts").catch(refuse);
+      const { openEtcdStore } = await import("./etcd/index.ts").catch(throwUnloadable);
       const { driver: _, ...address } = location;
       return openEtcdStore({ ...runtime, ...address, url });
     }
@@ -137,8 +137,8 @@ export async function openCopyTarget(
   return new CopyTarget(location, runtime);
 }
 
-/** For a driver whose module imports a library. */
-function refuse(error: unknown): never {
+/** Explains a failed import of a driver that depends on a library. */
+function throwUnloadable(error: unknown): never {
   throw unloadable(replaced(error));
 }
 

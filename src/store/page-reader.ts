@@ -6,12 +6,11 @@
  * covers a *stretch* behind its start, and longer ones follow until the page is full or the range
  * ends.
  *
- * The length of a stretch is defined by characters alone, so it works for every kind of key: a
- * number of steps of the character at one column, with everything that begins so. The previous page
- * shows how long the next stretch should be. A first page usually starts at the last key of
- * somebody else's page, and its stretch is guessed from the form of that key. If a stretch finds
- * nothing, the next one counts steps further to the left in the key. All this only affects the cost
- * of reads, never their result.
+ * A stretch is measured in characters, so it works for every kind of key: its end is its start with
+ * the character at one column raised by some steps. From `a/1234`, two steps at column 3 end at
+ * `a/14`. The previous page shows how long the next stretch should be. For a first page, which
+ * usually continues another reader's, the length is guessed from its start key. If a stretch finds
+ * nothing, the next one uses a column further left. All this affects only the cost of reads.
  *
  * Entries differ in size by a factor of ten thousand. So after large ones, the next read asks for
  * fewer: nothing else on the connection has to wait long behind an answer, and a slow link delivers
@@ -38,11 +37,9 @@ interface Stretch {
   readonly jumps?: boolean;
 }
 
-/** Two steps always contain a whole one, wherever they begin. */
+/** A stretch starts within a step, so it takes two to cover a whole one. */
 const STEPS_FIRST = 2;
-/**
- * If a stretch has less than this share of the wanted entries, the next one counts further left.
- */
+/** Below this share of the wanted entries, the next stretch uses a column further left. */
 const FEW_SHARE = 1 / 8;
 /** Target size of one read, once the size of entries is known, and its least number of entries. */
 const READ_BYTES = 4_194_304;
@@ -88,23 +85,23 @@ export class PageReader implements RangeSource {
     { limit = RANGE_LIMIT_MAX, revision, keysOnly }: Omit<RangeOptions, "count">,
   ): Promise<RangePage> {
     const entries: Entry[] = [];
-    const known = this.#firstPages.get(start);
-    let near = known ?? start;
-    // A start that is much shorter than the last page's keys has skipped their whole group.
-    const follows = known === undefined && this.#stretch && this.#stretch.column <= start.length;
-    let stretch = (follows && this.#stretch) || firstStretch(near);
-    let at = revision === undefined ? {} : { revision };
+    const pageEnd = this.#firstPages.get(start);
+    let anchor = pageEnd ?? start;
+    // The last stretch applies only if `start` reaches its column; else it is in another group.
+    const follows = pageEnd === undefined && this.#stretch && this.#stretch.column <= start.length;
+    let stretch = (follows && this.#stretch) || firstStretch(anchor);
+    let asOf = revision === undefined ? {} : { revision };
     let bytes = 0;
     for (let from = start, next = start; ; ) {
-      const to = endOf(near, stretch, end);
+      const to = endOf(anchor, stretch, end);
       // At least one, because finding out whether there is more takes an entry.
       const wanted = Math.max(1, limit - entries.length);
-      const few = Math.min(wanted, this.#entriesMax);
-      const options = { limit: few, ...at, ...(keysOnly && { keysOnly }) };
+      const readLimit = Math.min(wanted, this.#entriesMax);
+      const options = { limit: readLimit, ...asOf, ...(keysOnly && { keysOnly }) };
       const read = await this.#store.range({ start: next, end: to }, options);
       entries.push(...read.entries);
       bytes += this.#weigh(read.entries);
-      at = { revision: read.revision };
+      asOf = { revision: read.revision };
       const last = read.entries.at(-1);
       if (read.more && last && entries.length < limit && bytes < PAGE_BYTES) {
         next = afterKey(last.key);
@@ -112,7 +109,7 @@ export class PageReader implements RangeSource {
       }
       const more = read.more || entries.length > limit;
       if (more || to === end) {
-        if (known !== undefined || (more && from === start && to === end)) {
+        if (pageEnd !== undefined || (more && from === start && to === end)) {
           // A range that fits into one page is cheaper to read at once.
           this.#remember(start, more ? entries.at(-1) : undefined);
         }
@@ -121,7 +118,7 @@ export class PageReader implements RangeSource {
         return { entries, more, revision: read.revision };
       }
       stretch = nextStretch(stretch, to, read.entries.length / wanted);
-      near = to;
+      anchor = to;
       from = to;
       next = to;
     }
@@ -145,14 +142,14 @@ export class PageReader implements RangeSource {
 }
 
 /** The end of a stretch that starts at `near`, within a range that ends at `end`. */
-function endOf(near: string, { column, steps }: Stretch, end: string): string {
-  const head = near.slice(0, column).padEnd(column, "0");
-  const from = near[column] ?? "0";
+function endOf(anchor: string, { column, steps }: Stretch, end: string): string {
+  const head = anchor.slice(0, column).padEnd(column, "0");
+  const from = anchor[column] ?? "0";
   const last = ["9", "Z", "z"].find((each) => from <= each) ?? "";
   const code = from.charCodeAt(0) + steps;
   // After the last digit or letter, the character before it moves on by one.
   const to = code <= last.charCodeAt(0) ? head + String.fromCharCode(code) : prefixEnd(head);
-  return to > near && to < end ? to : end;
+  return to > anchor && to < end ? to : end;
 }
 
 /** The stretch after one that ended at `to` and returned this share of the wanted entries. */
@@ -168,16 +165,14 @@ function nextStretch({ column, steps, jumps }: Stretch, to: string, found: numbe
  * The first stretch after a key. If the key contains a time, the stretch covers some 30 or 100 ms:
  * whatever follows the time is random, or another name.
  */
-function firstStretch(near: string): Stretch {
-  const ulid = /[0-9A-Z]{26}/.exec(near);
-  const millis = /\/\d{13}\//.exec(near);
-  const column = ulid ? ulid.index + 8 : millis ? millis.index + 11 : Math.max(0, near.length - 5);
+function firstStretch(key: string): Stretch {
+  const ulid = /[0-9A-Z]{26}/.exec(key);
+  const millis = /\/\d{13}\//.exec(key);
+  const column = ulid ? ulid.index + 8 : millis ? millis.index + 11 : Math.max(0, key.length - 5);
   return { column, steps: STEPS_FIRST, jumps: !ulid && !millis };
 }
 
-/**
- * A stretch that holds about as much as this page; `undefined` if the page is too short to tell.
- */
+/** A stretch that holds about as much as this page, unless the page is too short to tell. */
 function stretchOver(entries: readonly Entry[]): Stretch | undefined {
   const [first, middle, last] = [0, entries.length >> 1, entries.length - 1].map(
     (index) => entries[index]?.key ?? "",

@@ -7,9 +7,7 @@ import type { Entry, LeaseId, Revision } from "./entry.ts";
  * connection, so tests can build, compare and log it.
  */
 export interface Part {
-  /**
-   * If one of them does not hold, none of `writes` is made. Judged on the state before the commit.
-   */
+  /** Unless all hold, none of `writes` is made. Judged on the state before the commit. */
   readonly guards: readonly Guard[];
   /** A key may appear only once. */
   readonly writes: readonly Write[];

@@ -50,9 +50,7 @@ export class PastStore extends PassingStore {
     return this.below.range(range, { revision: await this.#revision, ...options });
   }
 
-  /**
-   * Delivers the changes up to that revision, then waits without end, since no others can follow.
-   */
+  /** Delivers the changes up to that revision, then waits for ever, since no others can follow. */
   override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
     const last = await this.#revision;
     for await (const { revision, events } of this.below.watch(range, options)) {

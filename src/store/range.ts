@@ -82,10 +82,10 @@ export async function* pagesOf(
 export async function firstOfEach(
   source: Pick<Store, "range">,
   { start, end }: KeyRange,
-  most: number,
+  countMax: number,
 ): Promise<Entry[]> {
   const found: Entry[] = [];
-  for (let from = start; found.length < most && from < end; ) {
+  for (let from = start; found.length < countMax && from < end; ) {
     const [entry] = (await source.range({ start: from, end }, { limit: 1, keysOnly: true }))
       .entries;
     if (!entry) break;

@@ -1,8 +1,9 @@
 /**
- * # A view of the store for those who repeat their reads in rounds
+ * # A view of the store for pollers
  *
- * The store answers every read, so no answer is outdated. But where the previous round has received
- * large values, the view asks for the keys, and then only for the values that have changed.
+ * The diagnosis and the gauges make the same reads in every *round* of their polling. Where the
+ * previous round received large values, this view reads the keys first, and then only the values
+ * that have changed. Every read still goes to the store, so no answer is outdated.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import type { Epoch } from "./epochs.ts";
@@ -14,7 +15,7 @@ import type { Entry, KeyRange, RangeOptions, RangePage } from "./store.ts";
 /** Fewer bytes in a page are not worth a second read. */
 const LARGE_BYTES = 1_024;
 const HELD_BYTES_MAX = 33_554_432;
-/** With more stretches of changed entries, the whole page is read. */
+/** With more runs of adjacent changed entries, the whole page is read. */
 const STRETCHES_MAX = 16;
 /** About what a protocol adds to an answer, and to each entry. */
 const OVERHEAD_BYTES = 32;
@@ -24,20 +25,20 @@ export class RepeatedReads extends PassingStore {
   /** What the store has sent in this round. */
   receivedBytes = 0;
   /** The entries of the previous round's large pages, and those of this round's. */
-  #known = new OrderedMap<Entry>();
+  #previous = new OrderedMap<Entry>();
   #held = new OrderedMap<Entry>();
   #heldBytes = 0;
   #epoch: Epoch | undefined = this.epochs?.current;
-  /** The reads that began after the last answer. Sharing them changes no order of reads. */
-  readonly #begun = new Map<string, Promise<unknown>>();
+  /** Equal reads share a call, but only until any read is answered, so that none is reordered. */
+  readonly #inFlight = new Map<string, Promise<unknown>>();
 
   /** Forgets the values that the last round has not used. */
   beginRound(): void {
     // After a restore, the same revision may stand for another value.
-    this.#known = this.#epoch === this.epochs?.current ? this.#held : new OrderedMap();
+    this.#previous = this.#epoch === this.epochs?.current ? this.#held : new OrderedMap();
     this.#epoch = this.epochs?.current;
     this.#held = new OrderedMap();
-    this.#begun.clear();
+    this.#inFlight.clear();
     this.#heldBytes = 0;
     this.receivedBytes = 0;
   }
@@ -53,7 +54,7 @@ export class RepeatedReads extends PassingStore {
   override range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     return this.#shared([range, options], async () => {
       if (options.keysOnly) return this.#read(range, options);
-      const [known] = this.#known.within(range);
+      const [known] = this.#previous.within(range);
       const page = await (known ? this.#readChanged(range, options) : this.#read(range, options));
       if (sizeOf(page.entries) >= LARGE_BYTES) this.#hold(page.entries);
       return page;
@@ -62,8 +63,8 @@ export class RepeatedReads extends PassingStore {
 
   #shared<T>(request: readonly unknown[], read: () => Promise<T>): Promise<T> {
     const name = JSON.stringify(request);
-    const reading = this.#begun.get(name) ?? read().finally(() => this.#begun.clear());
-    this.#begun.set(name, reading);
+    const reading = this.#inFlight.get(name) ?? read().finally(() => this.#inFlight.clear());
+    this.#inFlight.set(name, reading);
     return reading as Promise<T>;
   }
 
@@ -75,7 +76,7 @@ export class RepeatedReads extends PassingStore {
     const stretches: { start: string; end: string }[] = [];
     let open: { start: string; end: string } | undefined;
     for (const { key, modRevision } of page.entries) {
-      const known = this.#held.get(key) ?? this.#known.get(key);
+      const known = this.#held.get(key) ?? this.#previous.get(key);
       if (known?.modRevision === modRevision) {
         found.set(key, known);
         open = undefined;

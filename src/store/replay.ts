@@ -45,7 +45,7 @@ export async function replay(
   };
   let cancel = listen();
   try {
-    // The range may be the whole store, which no check should count.
+    // The range may be the whole store, so the checks of watches must not read it.
     const options = { after, signal: silence.signal, check: { isHuge: true } };
     for await (const batch of store.watch(range, options)) {
       events.push(...batch.events);
@@ -54,9 +54,9 @@ export async function replay(
       cancel = listen();
     }
   } catch (error) {
-    const known = error instanceof HistoryLostError ? error.compactRevision : 0;
-    if (known <= after) throw error;
-    return replay(store, clock, range, { after: known, until, silenceMs });
+    const compacted = error instanceof HistoryLostError ? error.compactRevision : 0;
+    if (compacted <= after) throw error;
+    return replay(store, clock, range, { after: compacted, until, silenceMs });
   } finally {
     cancel();
   }

@@ -158,12 +158,12 @@ function withWitnessRead(part: Part): Part {
 function resolvedResult(part: Part | undefined, result: PartResult): PartResult {
   if (result.applied || part?.witness === undefined) return result;
   const { otherwise = [], witness } = part;
-  const asked = otherwise.indexOf(witness);
-  const entry = result.reads[asked === -1 ? otherwise.length : asked];
+  const index = otherwise.indexOf(witness);
+  const entry = result.reads[index === -1 ? otherwise.length : index];
   if (entry !== undefined && isOwnValue(part, entry)) {
     return { applied: true, revision: entry.modRevision, reads: [] };
   }
-  return asked === -1 ? { ...result, reads: result.reads.slice(0, otherwise.length) } : result;
+  return index === -1 ? { ...result, reads: result.reads.slice(0, otherwise.length) } : result;
 }
 
 /** Whether `part` writes this value to this key. */

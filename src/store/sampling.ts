@@ -1,8 +1,9 @@
 /**
  * Lets the periodic diagnosis run the same readers as `doctor` and `why`, on smaller samples.
  *
- * Its checks form a series, so a reader can move its sample on, and can keep a note for the next
- * check. Notes only choose what is read: every finding rests on reads of its own check.
+ * Each of its checks uses the same view of the store. So a reader can sample other keys each time,
+ * and keep a note for the next check. Notes only choose what is read: every finding rests on reads
+ * of its own check.
  */
 import type { Store } from "./store.ts";
 
@@ -10,7 +11,7 @@ type Notes = Map<object, Map<string, unknown>>;
 
 interface Series {
   readonly iteration: number;
-  /** Apart, so that all readers of one check recall the same, and so share their reads. */
+  /** The last check's notes. Kept separate, so that all readers of a check make the same reads. */
   readonly recalled: Notes;
   readonly kept: Notes;
 }

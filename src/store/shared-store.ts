@@ -53,17 +53,17 @@ export async function openSharedStore(url: string | StoreConfig): Promise<Store>
   const location = storeLocationOf(url);
   if (location.driver === "memory") return openStore(url);
   const key = location.driver === "embedded" ? resolve(location.directory) : keyOf(url);
-  const known = OPEN.get(key);
-  if (known) {
-    const joined = await joinedTo(known, key);
+  const existing = OPEN.get(key);
+  if (existing) {
+    const joined = await joinedTo(existing, key);
     try {
       await joined.get(PROBE);
       return joined;
     } catch (error) {
       await joined.close();
-      // It stays refused, as after its folder was deleted, while a new one may be accepted.
+      // A refused connection stays refused, as after its folder was deleted. A new one may work.
       if (!(error instanceof StoreRefusedError)) throw error;
-      if (OPEN.get(key) === known) OPEN.delete(key);
+      if (OPEN.get(key) === existing) OPEN.delete(key);
     }
   }
   const connection: Connection = { opening: openStore(url), users: 0 };
@@ -130,11 +130,11 @@ class SharedStore extends PassingStore {
 
   override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
     const store = this.#open;
-    const over = new AbortController();
+    const stop = new AbortController();
     const signals = [this.#closing.signal, ...(options.signal ? [options.signal] : [])];
-    const forget = signals.map((signal) => onAbort(signal, () => over.abort()));
+    const forget = signals.map((signal) => onAbort(signal, () => stop.abort()));
     try {
-      yield* store.watch(range, { ...options, signal: over.signal });
+      yield* store.watch(range, { ...options, signal: stop.signal });
     } finally {
       for (const each of forget) each();
     }

@@ -36,9 +36,7 @@ export class StoreFullError extends StoreError {
   }
 }
 
-/**
- * The store is nearly full and accepts no new tasks; existing ones continue. Nothing was written.
- */
+/** The store is nearly full and accepts no new tasks; others continue. Nothing was written. */
 export class StoreNearlyFullError extends StoreError {
   readonly code = "STORE_NEARLY_FULL";
   readonly applied = "no";
@@ -50,9 +48,7 @@ export class StoreBusyError extends StoreError {
   readonly applied = "no";
 }
 
-/**
- * This store must not or cannot be used: it is foreign, too new, damaged, or a dangerous version.
- */
+/** This store must not be used: it is foreign, too new, damaged, or a dangerous version. */
 export class StoreRefusedError extends StoreError {
   readonly code = "STORE_REFUSED";
   readonly applied = "no";
@@ -78,8 +74,8 @@ export interface CommitExcess {
 }
 
 /**
- * A commit breaks a rule or limit. If it is one of the contract, the caller has a bug; if it is one
- * of the server or of a proxy, that error is the `cause`. `applied` is `"unknown"` only after an
+ * A commit breaks a rule or limit. If the rule is the store contract's, the caller has a bug; if it
+ * is the server's or a proxy's, their error is the `cause`. `applied` is `"unknown"` only after an
  * earlier answer was lost.
  */
 export class InvalidCommitError extends StoreError {
@@ -143,9 +139,9 @@ export function mayHaveLanded(error: unknown): boolean {
 export function asUnknown(error: unknown): unknown {
   const applied: Applied = "unknown";
   if (!(error instanceof StoreError) || error.applied === applied) return error;
-  // Its epoch has ended. The group commit must recognize that, to spare the other callers.
+  // Unchanged, so that the group commit recognizes an ended epoch and spares the other callers.
   if (error instanceof HistoryLostError) return error;
-  // Before anything was sent it is the caller's mistake; later it concerns only the last copy.
+  // Without a cause, no copy was ever sent. With one, the server has refused only the last copy.
   if (error instanceof InvalidCommitError) {
     const { message, cause } = error;
     return cause === undefined ? error : new InvalidCommitError(message, { applied, cause });

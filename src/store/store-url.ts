@@ -71,9 +71,7 @@ const NOT_ENCODED = "user and password must be percent-encoded (%40 for @, %2F f
 const TLS_PARAMETERS = ["ca", "cert", "key", "serverName"];
 const PARAMETERS = [...TLS_PARAMETERS, "quota"];
 
-/**
- * @throws StoreUrlError (`STORE_URL`) saying what is wrong and which forms are allowed.
- */
+/** @throws StoreUrlError (`STORE_URL`) saying what is wrong and which forms are allowed. */
 export function parseStoreUrl(url: string): StoreLocation {
   if (typeof url !== "string") throw malformed(`it must be a string; got ${shown(url)}`);
   if (POSTGRES_SCHEME.test(url)) {
@@ -109,9 +107,7 @@ export function storeLocationOf(store: string | StoreConfig): StoreLocation {
   return isStoreConfig(store) ? store.location : parseStoreUrl(store);
 }
 
-/**
- * Refuses what is ambiguous, because a store in the wrong location would silently be an empty one.
- */
+/** Refuses an ambiguous path, because a wrong one would silently open an empty store. */
 function directoryOf(path: string): string {
   if (path === "" || path.includes("\0")) {
     throw malformed("embedded: needs a directory, as in embedded:./.etask");

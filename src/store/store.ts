@@ -12,9 +12,9 @@ export type { Entry, LeaseId, Revision, StoreLimits };
 /**
  * # The store contract
  *
- * The seam between queue logic and storage is etcd's data model: ordered keys, one revision counter
- * for the whole store, guarded commits, leases, watches. Everything above is written once; every
- * driver passes `store/conformance`.
+ * The interface between queue logic and storage is etcd's data model: ordered keys, one revision
+ * counter for the whole store, guarded commits, leases, watches. Everything above is written once;
+ * every driver passes `store/conformance`.
  *
  * **Keys** are 1 to 1,024 characters of printable ASCII (0x20 to 0x7e), so text order is byte
  * order. Keys of other programs may contain anything and are returned unchanged.
@@ -50,10 +50,7 @@ export interface Store extends AsyncDisposable {
   /** Maintenance that the store leaves to its clients; absent if it needs none. */
   readonly upkeep?: StoreUpkeep | undefined;
 
-  /**
-   * @internal Writes within the caller's own transactions; absent if the store is not in such a
-   * database.
-   */
+  /** @internal Writes in the caller's own transactions; absent unless it is in their database. */
   readonly inbox?: StoreInbox | undefined;
 
   /** @internal Absent if the store cannot tell when a lease expires. */
@@ -204,9 +201,7 @@ export interface RangePage {
 export interface PartResult {
   /** Whether the guards held and the writes were made. */
   readonly applied: boolean;
-  /**
-   * Applied: the revision of the writes. Not applied: the revision at which the guards were judged.
-   */
+  /** The revision of the writes; if not applied, the one at which the guards were judged. */
   readonly revision: Revision;
   /** If not applied: the entries of the part's `otherwise`, in order. Else empty. */
   readonly reads: readonly (Entry | undefined)[];
@@ -244,7 +239,7 @@ export interface WatchCheck {
   readonly isHuge?: boolean;
   /** @deprecated Has no effect. */
   readonly lacksHeartbeat?: boolean;
-  /** For a huge range: the newest change of it that is known otherwise. It shows a silence. */
+  /** For a huge range: its newest change by another source, which reveals a silent watch. */
   changedAt?(): Revision;
   /** Called in place of each read of the range, if the consumer knows which few keys matter. */
   spotCheck?(): void;

@@ -1,6 +1,6 @@
 /**
- * The two views of a store under a codec. They differ only in their types, so that the compiler
- * refuses the wrong one. Code that works with either takes a `Store`.
+ * With a codec, a store can be read with user data decoded, or as it is stored. These two types let
+ * the compiler refuse the wrong one. Code that works with either takes a `Store`.
  */
 import type { Store } from "./store.ts";
 
@@ -12,7 +12,7 @@ export type PlainStore = Store & { readonly [VIEW]: "plain" };
 /** Reads user data as it is stored, and so calls no codec. Every opened store is one. */
 export type EncodedStore = Store & { readonly [VIEW]?: "encoded" };
 
-/** The view that `S` is. */
+/** Which of the two types `S` has. */
 export type ViewOf<S extends Store> = S extends PlainStore ? PlainStore : EncodedStore;
 
 /** Types a decorator that leaves values unchanged as the view below it. */

@@ -5,7 +5,7 @@ import type { Revision, WatchBatch } from "./store.ts";
 import type { StoreError } from "./store-errors.ts";
 import { WatchFeed } from "./watch-feed.ts";
 
-/** What a subscription reports to its hub. */
+/** What a subscription reports to the driver. */
 export interface SubscriptionOwner {
   /** The buffer was full and has drained. */
   drained(subscription: Subscription): void;
@@ -16,7 +16,7 @@ export interface SubscriptionOwner {
 }
 
 /**
- * One watch as its consumer sees it. The hub fills `feed` and rings; the consumer takes.
+ * One watch as its consumer sees it. The driver fills `feed` and calls `wake`.
  *
  * Not a generator, because a generator's `return` waits for a pending `next`: a consumer could not
  * leave before the next change.
@@ -31,7 +31,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   readonly #owner: SubscriptionOwner;
   readonly #forget: (() => void) | undefined;
   readonly #wakeup = new Wakeup();
-  #over = false;
+  #hasEnded = false;
   #failure: StoreError | undefined;
   #previous: Promise<unknown> = Promise.resolve();
 
@@ -48,7 +48,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   }
 
   get over(): boolean {
-    return this.#over;
+    return this.#hasEnded;
   }
 
   /** Signals that the feed has something new. */
@@ -85,7 +85,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   }
 
   async #pull(): Promise<IteratorResult<WatchBatch>> {
-    while (!this.#over) {
+    while (!this.#hasEnded) {
       const value = this.feed.take();
       if (value !== undefined) {
         if (this.paused && this.feed.drained && this.#failure === undefined) {
@@ -104,8 +104,8 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   }
 
   #leave(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.wake();
     this.#forget?.();
     this.#owner.left(this);

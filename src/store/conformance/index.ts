@@ -8,7 +8,7 @@ import { pastCases, rangeCases } from "./range-cases.ts";
 import { watchCases } from "./watch-cases.ts";
 import { watchEndCases } from "./watch-end-cases.ts";
 
-// For trying the cases on a store that is in use, apart from all that is in it.
+// For running the cases in a namespace of their own, on a store that is in use.
 export { deleteRange } from "../delete-range.ts";
 export { createNamespacedStore } from "../namespaced-store.ts";
 export type { StoreCase, StoreCases, StoreHarness } from "./harness.ts";

@@ -63,7 +63,7 @@ export function plain(entry: Entry | undefined): object | undefined {
   return { key, value: text(value), createRevision, modRevision, version, lease };
 }
 
-/** An event as a line of text: `12 putValue a=1`. */
+/** An event as a line of text: `12 put a=1`. */
 export function line(event: WatchEvent): string {
   const { type, key, modRevision } = event;
   return type === "put"
@@ -111,9 +111,7 @@ export async function collect(
   return events;
 }
 
-/**
- * Asserts that a batch continues from `position`, in order, and ends at or after its last event.
- */
+/** Asserts that a batch continues from `position` in order, and covers all of its events. */
 export function checkBatch(batch: WatchBatch, position: Revision): void {
   assert.ok(batch.revision >= position, "a watch never goes back");
   let last = position;

@@ -26,9 +26,7 @@ const READS_MAX = 5;
 const DATA_VERSION = 2;
 const NO_PAGE = 2n ** 64n - 1n;
 
-/**
- * @throws StoreRefusedError (`STORE_REFUSED`) unless the file is missing, empty, or looks sound.
- */
+/** @throws StoreRefusedError (`STORE_REFUSED`) unless the file is missing, empty or sound. */
 export function requireSound(path: string): void {
   // Fields are in the machine's byte order; big-endian machines are left to LMDB.
   if (endianness() !== "LE") return;
@@ -40,10 +38,10 @@ export function requireSound(path: string): void {
     throw new StoreRefusedError(`${path} cannot be read.`, { cause: error });
   }
   try {
-    for (let looks = 1; ; looks++) {
+    for (let reads = 1; ; reads++) {
       const problem = problemOf(file);
       if (problem === undefined) return;
-      if (looks === READS_MAX) throw damaged(path, problem);
+      if (reads === READS_MAX) throw damaged(path, problem);
     }
   } finally {
     closeSync(file);
@@ -80,8 +78,8 @@ export function requireInPlace({ directory, inode }: DataFile): number {
 export function requireWhole({ directory, meta }: Tables): void {
   const path = join(directory, DATA_FILE);
   // The recorded size comes first, because the file may grow between the two reads.
-  const known = decodeNumber(meta.get(META.size));
-  if (statSync(path).size < known) throw damaged(path, "the file is truncated");
+  const recordedSize = decodeNumber(meta.get(META.size));
+  if (statSync(path).size < recordedSize) throw damaged(path, "the file is truncated");
 }
 
 function damaged(path: string, problem: string): StoreRefusedError {

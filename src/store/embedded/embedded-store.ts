@@ -42,9 +42,7 @@ import { StoreWriter } from "./writer.ts";
 
 /** Location of an embedded store, and how this process uses it. */
 export interface EmbeddedStoreOptions {
-  /**
-   * The store's directory, created if missing. It must be on a local disk and hold nothing else.
-   */
+  /** The store's directory, created if missing. It must be local, and hold nothing else. */
   readonly directory: string;
   /** Value of {@link Store.url}. Default: `embedded:` and the absolute directory. */
   readonly url?: string;

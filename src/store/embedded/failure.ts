@@ -22,9 +22,7 @@ export type TransactionFailure =
       readonly applied: Applied;
     };
 
-/**
- * Codes that mean "no space": ENOSPC, EDQUOT, EFBIG, and LMDB's own limits of map and transaction.
- */
+/** Codes that mean "no space": ENOSPC, EDQUOT, EFBIG, and LMDB's map and transaction limits. */
 const FULL = [28, 122, 27, -30792, -30788];
 
 /** The system's names of the first three. */

@@ -3,9 +3,7 @@
  * Numbers are in the machine's byte order.
  */
 
-/**
- * Offsets within a page. The list of its nodes follows the head; node offsets count from `body`.
- */
+/** Offsets within a page. The node list follows the head; node offsets count from `body`. */
 export const PAGE = { number: 0, transaction: 8, flags: 18, lower: 20, body: 24 };
 /** The kind of a page, in its `flags`. */
 export const PAGE_FLAG = { branch: 0x01, leaf: 0x02, head: 0x08 };

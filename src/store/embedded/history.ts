@@ -19,14 +19,14 @@ const READ_BYTES_MAX = 1_048_576;
 /** Most log records that are kept, whatever their age. */
 const HISTORY_RECORDS_MAX = 2_000_000;
 
-/** Log size beyond which history is kept for {@link CROWDED_MS} only. */
+/** Log size beyond which history is kept for {@link OVERSIZED_KEPT_MS} only. */
 const HISTORY_BYTES_MAX = 268_435_456;
 
 /**
- * Age of history that is kept even then: three heartbeats of a watch, and as much as etcd keeps
+ * Age up to which an oversized log is kept: three heartbeats of a watch, and as much as etcd keeps
  * when it is full.
  */
-const CROWDED_MS = 30_000;
+const OVERSIZED_KEPT_MS = 30_000;
 
 /** One step of trimming ends with the revision that reaches this many records. */
 const TRIM_RECORDS_MAX = 1_000;
@@ -34,10 +34,7 @@ const TRIM_RECORDS_MAX = 1_000;
 /** Trimming starts when the oldest history exceeds its age by this factor: rarely, then in bulk. */
 const TRIM_SLACK = 1.1;
 
-/**
- * The next revisions after one, in order; at most as many as one read may return. Call it within a
- * snapshot.
- */
+/** A bounded number of the revisions above `after`, in order. Call it within a snapshot. */
 export function readHistory(tables: Tables, after: Revision): LoggedRevision[] {
   const revisions: { revision: Revision; records: Buffer[]; bytes: number }[] = [];
   let bytes = 0;
@@ -65,12 +62,14 @@ export function compactHistory(tables: Tables, revision: Revision): void {
   tables.meta.putSync(META.compacted, encodeNumber(revision));
 }
 
-/** Whether there is history to remove: compacted, older than `before`, or too large. */
+/** Whether there is history to remove: compacted, older than `historyMs`, or too large. */
 export function trimIsDue(tables: Tables, now: number, historyMs: number): boolean {
-  const keptMs = isCrowded(tables, HISTORY_BYTES_MAX) ? Math.min(historyMs, CROWDED_MS) : historyMs;
+  const keptMs = isOversized(tables, HISTORY_BYTES_MAX)
+    ? Math.min(historyMs, OVERSIZED_KEPT_MS)
+    : historyMs;
   for (const { key, value } of tables.log.getRange({ limit: 1 })) {
     if (logRevision(key) <= compactRevision(tables)) return true;
-    return logTime(value) < now - keptMs * TRIM_SLACK || excess(tables) > 0;
+    return logTime(value) < now - keptMs * TRIM_SLACK || excessRecords(tables) > 0;
   }
   return false;
 }
@@ -85,18 +84,18 @@ export function trimHistory(
   historyMs: number,
   bytesMax: number = HISTORY_BYTES_MAX,
 ): boolean {
-  const keptMs = isCrowded(tables, bytesMax) ? Math.min(historyMs, CROWDED_MS) : historyMs;
+  const keptMs = isOversized(tables, bytesMax) ? Math.min(historyMs, OVERSIZED_KEPT_MS) : historyMs;
   const compacted = compactRevision(tables);
-  const tooMany = excess(tables);
+  const tooMany = excessRecords(tables);
   const keys: Buffer[] = [];
   let last = 0;
   let more = false;
   for (const { key, value } of tables.log.getRange({})) {
     const revision = logRevision(key);
     if (revision !== last) {
-      const goes = revision <= compacted || logTime(value) < now - keptMs || keys.length < tooMany;
-      more = goes && keys.length >= TRIM_RECORDS_MAX;
-      if (!goes || more) break;
+      const isDue = revision <= compacted || logTime(value) < now - keptMs || keys.length < tooMany;
+      more = isDue && keys.length >= TRIM_RECORDS_MAX;
+      if (!isDue || more) break;
       last = revision;
     }
     keys.push(key);
@@ -106,11 +105,11 @@ export function trimHistory(
   return more;
 }
 
-function excess(tables: Tables): number {
+function excessRecords(tables: Tables): number {
   return logStats(tables).entryCount - HISTORY_RECORDS_MAX;
 }
 
-function isCrowded(tables: Tables, bytesMax: number): boolean {
+function isOversized(tables: Tables, bytesMax: number): boolean {
   const { pageSize, treeLeafPageCount, overflowPages } = logStats(tables);
   return (treeLeafPageCount + overflowPages) * pageSize > bytesMax;
 }

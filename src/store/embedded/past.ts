@@ -16,19 +16,19 @@ const HELD_MS = 30_000;
 /**
  * # Reading ranges, also of the past
  *
- * A past state is the present one with all later changes undone. Whoever shows the past reads
- * hundreds of ranges of one revision, so the log since then is walked through once for all of them,
- * in steps between which other work can run. What was found is kept for a while, and only extended
- * by later changes. If that takes too much memory, each read looks for its own range.
+ * A past state is the present one with all later changes undone. A view of the past reads hundreds
+ * of ranges at one revision. So the log since then is scanned once for all of them, in short steps
+ * that do not block the event loop. The changes found (`Undone`) are cached for a while. If they
+ * take too much memory, each read scans for its own range only.
  */
 export class Past {
   readonly #read: <T>(read: (tables: Tables) => T) => T;
   readonly #clock: Clock;
   readonly #heldBytesMax: number;
-  /** Last read first. */
-  #held: readonly Undone[] = [];
-  readonly #tooMany = new Set<Revision>();
-  #cancel = (): void => {};
+  /** The cache, most recently used first. */
+  #cache: readonly Undone[] = [];
+  readonly #uncachedRevisions = new Set<Revision>();
+  #cancelExpiry = (): void => {};
 
   /** `read` calls a function within a snapshot. */
   constructor(
@@ -43,8 +43,8 @@ export class Past {
 
   /** One page of a range, now or at a past revision, as specified by `Store.range`. */
   async range(query: RangeQuery, options?: RangeOptions): Promise<RangePage> {
-    let undone = this.#held.find(({ revision }) => revision === query.revision);
-    // Otherwise the hundreds of reads of a view would follow each other without a pause.
+    let undone = this.#cache.find(({ revision }) => revision === query.revision);
+    // Yields, or the hundreds of cached reads of a view would block the event loop.
     if (undone) await nextTurn(this.#clock);
     for (;;) {
       const found = this.#read((tables) => readRange(tables, query, undone));
@@ -53,14 +53,14 @@ export class Past {
     }
   }
 
-  /** What a read has to undo, up to a moment ago. */
+  /** Collects the changes since the query's revision. The read itself adds the newest ones. */
   async #undoneFor(query: PastQuery): Promise<Undone> {
     const { revision } = query;
-    const undone = this.#begin(query);
-    while (!this.#read((tables) => walkOn(tables, undone))) {
-      if (undone.bytes > this.#heldBytesMax && this.#held.includes(undone)) {
-        this.#tooMany.add(revision);
-        this.#held = this.#held.filter((each) => each !== undone);
+    const undone = this.#findOrCreate(query);
+    while (!this.#read((tables) => scanStep(tables, undone))) {
+      if (undone.bytes > this.#heldBytesMax && this.#cache.includes(undone)) {
+        this.#uncachedRevisions.add(revision);
+        this.#cache = this.#cache.filter((each) => each !== undone);
         return this.#undoneFor(query);
       }
       await nextTurn(this.#clock);
@@ -70,36 +70,36 @@ export class Past {
   }
 
   close(): void {
-    this.#cancel();
-    this.#held = [];
-    this.#tooMany.clear();
+    this.#cancelExpiry();
+    this.#cache = [];
+    this.#uncachedRevisions.clear();
   }
 
-  #begin({ range, revision, count }: PastQuery): Undone {
-    const held = this.#held.find((each) => each.revision === revision);
+  #findOrCreate({ range, revision, count }: PastQuery): Undone {
+    const cached = this.#cache.find((each) => each.revision === revision);
     const isKey = range.end === keyRange(range.start).end && !count;
-    // A key that is there and has changed since is found soon, such as the time of a heartbeat.
-    const isFound = () => this.#read((tables) => readEntry(tables, range.start)) !== undefined;
-    if (!held && isKey && isFound()) return new Undone(revision, range, true);
-    if (this.#tooMany.has(revision)) return new Undone(revision, range);
-    const undone = held ?? new Undone(revision, prefixRange(""));
-    this.#held = [undone, ...this.#held.filter((each) => each !== undone)];
+    // For one existing key, such as a heartbeat, the scan can stop at its first change.
+    const keyExists = () => this.#read((tables) => readEntry(tables, range.start)) !== undefined;
+    if (!cached && isKey && keyExists()) return new Undone(revision, range, true);
+    if (this.#uncachedRevisions.has(revision)) return new Undone(revision, range);
+    const undone = cached ?? new Undone(revision, prefixRange(""));
+    this.#cache = [undone, ...this.#cache.filter((each) => each !== undone)];
     return undone;
   }
 
-  /** Forgets what was not read for the longest time, and all of it once nobody reads the past. */
+  /** Evicts the least recently used, and clears the cache once nobody reads the past. */
   #trim(): void {
     let bytes = 0;
-    this.#held = this.#held.filter((each, index) => {
+    this.#cache = this.#cache.filter((each, index) => {
       bytes += each.bytes;
       return index === 0 || bytes <= this.#heldBytesMax;
     });
-    this.#cancel();
-    this.#cancel = this.#clock.after(HELD_MS, () => this.close());
+    this.#cancelExpiry();
+    this.#cancelExpiry = this.#clock.after(HELD_MS, () => this.close());
   }
 }
 
-function walkOn(tables: Tables, undone: Undone): boolean {
+function scanStep(tables: Tables, undone: Undone): boolean {
   requireKnown(tables, undone.revision);
   return undone.walk(tables, storedRevision(tables), STEP_BYTES);
 }

@@ -46,7 +46,7 @@ export function rangeQuery(range: KeyRange, options: RangeOptions): RangeQuery {
   return { range, limit, revision, count, keysOnly };
 }
 
-/** A read of a past revision since which so much has changed that others would have to wait. */
+/** A read of a past revision with too many later changes to undo in one synchronous step. */
 export interface PastQuery extends RangeQuery {
   readonly revision: Revision;
 }
@@ -58,7 +58,7 @@ const UNDONE_BYTES_MAX = 65_536;
  * One page of a range, now or at a past revision. Call it within a snapshot.
  *
  * A past state is the present one with all later events undone. If there are too many to find at
- * once, the query is returned: `Past` finds them step by step, for `undone`.
+ * once, the query is returned: `Past` collects them step by step, and calls again with `undone`.
  */
 export function readRange(
   tables: Tables,

@@ -25,7 +25,7 @@ const FAR_AHEAD = 4_096;
 const POLL_MS = 1_000;
 const POLL_WITHOUT_NOTICES_MS = 250;
 
-/** A watch that is up to date, and what should wake it. */
+/** A watch that is up to date and waits for a change of its range. */
 export interface Rest {
   readonly range: KeyRange;
   /** Everything up to this revision was seen or is irrelevant. */
@@ -62,15 +62,15 @@ export class Tail {
   readonly #directory: string;
   readonly #waiting = new Set<Sleeper>();
   #watches = 0;
-  /** Number of those that keep the process alive. */
-  #awaited = 0;
+  /** Number of watches that keep the process alive. */
+  #foregroundWatches = 0;
   #kept: LoggedRevision[] = [];
   #keptBytes = 0;
   #newest: Revision = 0;
   #stale = true;
   #closed = false;
   /** The error that ended all watches. */
-  #gone: unknown;
+  #failure: unknown;
   #notices: NoticeWatch | undefined;
   #cancelPoll: CancelTimer = () => {};
 
@@ -93,8 +93,8 @@ export class Tail {
     });
     const count = (change: number) => {
       this.#watches += change;
-      if (!background) this.#awaited += change;
-      this.#notices?.hold(this.#awaited > 0);
+      if (!background) this.#foregroundWatches += change;
+      this.#notices?.hold(this.#foregroundWatches > 0);
     };
     count(1);
     return () => {
@@ -153,7 +153,7 @@ export class Tail {
 
   #requireOpen(): void {
     if (this.#closed) throw new StoreClosedError();
-    if (this.#gone) throw this.#gone;
+    if (this.#failure) throw this.#failure;
   }
 
   #read(after: Revision): readonly LoggedRevision[] {
@@ -193,10 +193,7 @@ export class Tail {
     for (const { wake } of waiting) wake();
   }
 
-  /**
-   * Wakes the watches whose range has changed or whose `until` is reached, and moves the positions
-   * of the others.
-   */
+  /** Wakes the watches whose range has changed or whose `until` is reached; advances the rest. */
   #wakeConcerned(revisions: readonly LoggedRevision[]): void {
     const concerned: Sleeper[] = [];
     for (const { records } of revisions) {
@@ -228,14 +225,14 @@ export class Tail {
       this.#keptBytes += logged.bytes;
       this.#newest = logged.revision;
     }
-    let gone = 0;
+    let dropped = 0;
     for (const { bytes } of this.#kept) {
-      const tooMany = this.#kept.length - gone > KEPT_REVISIONS_MAX;
+      const tooMany = this.#kept.length - dropped > KEPT_REVISIONS_MAX;
       if (!tooMany && this.#keptBytes <= KEPT_BYTES_MAX) break;
       this.#keptBytes -= bytes;
-      gone += 1;
+      dropped += 1;
     }
-    this.#kept.splice(0, gone);
+    this.#kept.splice(0, dropped);
   }
 
   #begin(): void {
@@ -260,7 +257,7 @@ export class Tail {
     try {
       requireInPlace(this.#tables);
     } catch (error) {
-      this.#gone = error;
+      this.#failure = error;
       this.#wakeAll();
     }
   }

@@ -25,37 +25,34 @@ export class Undone {
   readonly keys: OrderedMap<Changed> = new OrderedMap();
   /** Memory that the keys take, roughly. */
   bytes = 0;
-  #until: Revision;
-  readonly #isOne: boolean;
+  #scannedTo: Revision;
+  readonly #isSingleKey: boolean;
 
-  /** With `isOne`, the range is a key, and its first change is enough. */
-  constructor(revision: Revision, range: KeyRange, isOne = false) {
+  /** With `isSingleKey`, the walk stops at the key's first change. */
+  constructor(revision: Revision, range: KeyRange, isSingleKey = false) {
     this.revision = revision;
     this.range = range;
-    this.#until = revision;
-    this.#isOne = isOne;
+    this.#scannedTo = revision;
+    this.#isSingleKey = isSingleKey;
   }
 
-  /**
-   * Walks on to `newest`, for about `bytesMax` of the log, and returns whether it is there. Call it
-   * within a snapshot.
-   */
+  /** Reads about `bytesMax` more of the log, in a snapshot. Returns whether it reached `newest`. */
   walk({ log }: Tables, newest: Revision, bytesMax: number): boolean {
-    if (this.#until >= newest) return true;
-    const rest = { start: historyKey(this.#until + 1, 0), end: historyKey(newest + 1, 0) };
+    if (this.#scannedTo >= newest) return true;
+    const rest = { start: historyKey(this.#scannedTo + 1, 0), end: historyKey(newest + 1, 0) };
     let bytes = 0;
     for (const { key, value } of log.getRange(rest)) {
       const revision = logRevision(key);
       // A revision may have several records.
-      if (revision !== this.#until && bytes >= bytesMax) return false;
-      this.#until = revision;
+      if (revision !== this.#scannedTo && bytes >= bytesMax) return false;
+      this.#scannedTo = revision;
       bytes += value.byteLength;
       this.#add(value);
-      if (!this.#isOne || this.keys.size === 0) continue;
-      this.#until = Number.POSITIVE_INFINITY;
+      if (!this.#isSingleKey || this.keys.size === 0) continue;
+      this.#scannedTo = Number.POSITIVE_INFINITY;
       return true;
     }
-    this.#until = newest;
+    this.#scannedTo = newest;
     return true;
   }
 

@@ -47,8 +47,8 @@ export interface WriteLoopOptions {
 }
 
 /**
- * A transaction ends with the request that reaches this many parts or bytes. It is more than one
- * full commit, which would otherwise pay for a wait for the disk alone.
+ * A transaction ends with the request that reaches this many parts or bytes. That is more than one
+ * full commit, so that even a full one can share its disk flush.
  */
 const BATCH_PARTS = COMMIT_PARTS_MAX + 1;
 const BATCH_BYTES = 4_194_304;
@@ -56,9 +56,7 @@ const BATCH_BYTES = 4_194_304;
 /** Interval of the checks for expired leases and old history, while nothing delays them. */
 const TEND_MS = 500;
 
-/**
- * Checks between two searches for readers that died within a read and keep LMDB from reusing pages.
- */
+/** Every so many checks, dead readers are cleared, which keep LMDB from reusing pages. */
 const READER_CHECK_EVERY = 20;
 
 /** Most leases ended in one transaction. */
@@ -164,9 +162,7 @@ export class WriteLoop {
     }
   }
 
-  /**
-   * Runs `write` in a transaction; if that fails, the failure is the answer to all its requests.
-   */
+  /** Runs `write` in a transaction; a failure is the answer to all its requests. */
   #transact(write: (moment: Moment) => Answer[]): {
     answers: Answer[] | Answer;
     changed: boolean;
@@ -204,7 +200,7 @@ export class WriteLoop {
       return;
     }
     if (due.leases) this.#endLeases();
-    // Opening does not wait for this.
+    // Not in the first check, which delays opening the store.
     if (due.history && this.#iterations > 1) this.#trim();
   }
 
@@ -273,7 +269,7 @@ function holds(tables: Tables, { guards }: UnpackedPart): boolean {
   });
 }
 
-/** The entry in memory of its own, because a shared buffer would be sent to the caller's thread. */
+/** Copies the entry: a view would send the whole shared buffer to the caller's thread. */
 function entryAt(tables: Tables, key: PackedKey): Entry | undefined {
   const record = recordAt(tables, key);
   return record && decodeEntry(textOf(key), new Uint8Array(record));

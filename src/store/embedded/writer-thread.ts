@@ -23,7 +23,7 @@ function run({ directory, historyMs, tend }: WriterOptions): void {
     random: systemRandom,
     historyMs,
     onWritten: (written) => {
-      // The own process first, because it waits for the answers.
+      // This process comes first, because it waits for the answers.
       post(written);
       if (written.changed) notice.send();
     },

@@ -84,7 +84,7 @@ export class StoreWriter {
       if (answer.ok) pending.answered.resolve(answer.result);
       else pending.answered.reject(toError(answer.failure));
     }
-    // Closing waits for more than the answers.
+    // While closing, the process must stay alive until the thread has ended.
     if (this.#pending.length === 0 && !this.#closing) this.#link.hold(false);
   }
 

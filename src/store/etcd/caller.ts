@@ -41,7 +41,7 @@ const ANONYMOUS: Headers = { hasleader: "true" };
  * - Surely not applied, or the call may be repeated: after a short, growing pause with jitter the
  *   next server is tried, until the budget is used up.
  * - Possibly applied, and the call is a commit: it ends at once with `applied: "unknown"`.
- *   Repeating it takes the witness, which is the job of a decorator above.
+ *   `resolving-store.ts` then finds out what happened.
  * - The server does not know the token (tokens are lost when a member restarts): a new one is
  *   fetched, once for all calls that need it. It may be lost again before it is used, or not have
  *   reached this member yet; then the same is repeated after a pause. If the user or password is no
@@ -169,11 +169,11 @@ export class Caller {
     const { clock, tryMs } = this.#options;
     const refusedTls = new Set<Endpoint>();
     // etcd refuses any call with an expired token, even the one that asks for a new token.
-    const first = call.method === AUTHENTICATE;
+    const isLogin = call.method === AUTHENTICATE;
     let renewed = false;
     for (let tries = 1; ; tries += 1) {
       const endpoint = pool.current(call.purpose);
-      const headers = first ? ANONYMOUS : this.#headers;
+      const headers = isLogin ? ANONYMOUS : this.#headers;
       const timeoutMs = Math.max(1, Math.min(tryMs, endsAt - clock.monotonic()));
       const transport = endpoint.transport(call.purpose);
       try {
@@ -195,7 +195,7 @@ export class Caller {
         // Only a full-length timeout counts: the rest of a budget may be too short for any server.
         if (isTimeout(error) && timeoutMs >= tryMs) endpoint.renew(call.purpose, transport);
         const failure = () => this.#failure(call, endpoint, verdict, error, tries);
-        const tokenLost = wantsToken(verdict.kind) && this.hasUser && !first;
+        const tokenLost = wantsToken(verdict.kind) && this.hasUser && !isLogin;
         if (tokenLost) await this.renewToken(headers);
         if (tokenLost && !renewed) {
           renewed = true;
@@ -214,7 +214,7 @@ export class Caller {
     }
   }
 
-  /** One try. A call about keys waits until its connection is proven. */
+  /** One try. A call about keys waits until `connection-proofs.ts` has ruled out a restore. */
   #send<Answer>(call: EtcdCall<Answer>, route: CallRoute): Promise<Answer> {
     const { method, request, decode, epoch } = call;
     const { transport, headers, timeoutMs, mostMs } = route;
@@ -239,10 +239,10 @@ export class Caller {
     tries: number,
   ): StoreError {
     // A failed read has changed nothing, whatever happened to it.
-    const meaning: Verdict = call.reads ? { ...verdict, applied: "no" } : verdict;
+    const adjusted: Verdict = call.reads ? { ...verdict, applied: "no" } : verdict;
     const where = `etcd ${call.method} at ${endpoint.name}${tries > 1 ? `, try ${tries}` : ""}`;
-    const story = { where, text: error.text, bytes: call.request.length, lease: call.lease };
-    return storeError(meaning, { ...story, keys: call.keys }, error);
+    const details = { where, text: error.text, bytes: call.request.length, lease: call.lease };
+    return storeError(adjusted, { ...details, keys: call.keys }, error);
   }
 
   async #authenticate(): Promise<void> {

@@ -103,7 +103,7 @@ class Survey {
         });
         return members;
       } catch {
-        // A server that keeps the list to itself is no fault of the cluster.
+        // A server may refuse the list although the cluster is healthy.
       }
     }
     return [];

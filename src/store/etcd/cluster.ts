@@ -65,8 +65,8 @@ export class Cluster {
   }
 
   /**
-   * Inspects the configured servers, waiting at most {@link GRACE_MS} after the first response.
-   * That begins at once, and after a failure again when the cluster has `answered` a read.
+   * Inspects the configured servers, waiting at most {@link GRACE_MS} after the first response. A
+   * failed inspection is repeated once the cluster has `answered` a read.
    *
    * @throws StoreRefusedError (`STORE_REFUSED`) when one must not be used.
    */

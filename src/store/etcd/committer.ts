@@ -27,10 +27,9 @@ const NESTED_AFTER_REFUSAL = 64;
  * flat form is skipped for a while.
  *
  * **If an answer is lost**, of either form, the commit ends with `applied: "unknown"` and nothing
- * else is sent here. A flat copy that arrives late, after whatever was sent since, either finds all
- * guards to hold and does what a nested copy would do at that point, or does nothing. So whoever
- * sends the same parts again (`resolving-store.ts`) has no more to fear from a late flat copy than
- * from a late nested one, which the guards of its parts make harmless.
+ * else is sent here. If a flat copy arrives late, either all its guards hold and it acts like a
+ * nested copy, or it does nothing. So it is as harmless as a late nested copy when
+ * `resolving-store.ts` sends the same parts again.
  *
  * **A lost lease or a missing permission** makes a commit fail as a whole, in both forms. Servers
  * before 3.5.33 ignore permissions and quota within nested transactions, but check them fully in

@@ -1,4 +1,8 @@
-/** Proves each new connection before it is used for keys; `witness.ts` says how. */
+/**
+ * A new connection may lead to an etcd that was restored from a backup. So before it is used for
+ * keys, it is *proven*: `witness.ts` looks for the newest changes that this process has seen. If
+ * they are lost, the epoch ends (`../epochs.ts`).
+ */
 import { publish } from "../../base/events/events.ts";
 import { DriverEpochs, type Epoch } from "../epochs.ts";
 import type { RangePage, Revision } from "../store.ts";
@@ -8,7 +12,7 @@ import { judgeError, wantsToken } from "./status.ts";
 import { RpcError, type Transport, type UnaryCall } from "./transport.ts";
 import { HistoryWitness } from "./witness.ts";
 
-/** The recommended restore raises the revision by far more. */
+/** A restore with the recommended `--bump-revision` raises the revision by far more than this. */
 const BUMP_MIN = 100_000_000;
 
 /** The connection to prove, and how calls are made on it. */
@@ -45,7 +49,7 @@ export class ConnectionProofs {
     return epoch.ended.aborted ? undefined : this.#witness;
   }
 
-  /** Whether the next call of the transport may be sent. It must follow without an `await`. */
+  /** Whether the transport's connection is proven. Send the call without an `await` in between. */
   isProven({ connection }: Transport): boolean {
     if (!this.#witness.isKnown) this.#proven.add(connection);
     return this.#proven.has(connection);
@@ -73,7 +77,7 @@ export class ConnectionProofs {
       this.#proven = new WeakSet();
     }
     this.#proven.add(connection);
-    if (verdict === "lost" && revision - seen < BUMP_MIN) reportRepeats(route.endpoint);
+    if (verdict === "lost" && revision - seen < BUMP_MIN) reportReusedRevisions(route.endpoint);
     this.epochs.settle(verdict, revision);
   }
 
@@ -96,7 +100,7 @@ export class ConnectionProofs {
   }
 }
 
-function reportRepeats(endpoint: string): void {
+function reportReusedRevisions(endpoint: string): void {
   publish("etask:store:hazard", {
     endpoint,
     version: "",

@@ -7,10 +7,7 @@ import type { EtcdAddress } from "./etcd-options.ts";
 import { GrpcTransport } from "./grpc-transport.ts";
 import type { Transport } from "./transport.ts";
 
-/**
- * The purpose of a connection. Each has one of its own, so that a large page delays neither watches
- * nor leases.
- */
+/** Each purpose has its own connection, so that a large page delays neither watches nor leases. */
 export type Purpose = "kv" | "watch" | "lease";
 
 /** One etcd server with its connections, which are opened on first use. */
@@ -113,10 +110,7 @@ export class EndpointPool {
     return best;
   }
 
-  /**
-   * Notes a failure of `endpoint`: its users move on with their next call. Returns whether it had
-   * any.
-   */
+  /** Notes a failure, so that the next calls go elsewhere. Returns whether it was in use. */
   failed(endpoint: Endpoint): boolean {
     endpoint.failedAt = this.#clock.monotonic();
     let used = false;
@@ -126,10 +120,7 @@ export class EndpointPool {
     return used;
   }
 
-  /**
-   * Notes that `endpoint` did not answer a call for `purpose`. Returns whether anyone still used
-   * it.
-   */
+  /** Notes that `endpoint` did not answer a call for `purpose`. Returns whether it was in use. */
   silent(endpoint: Endpoint, purpose: Purpose, reason: string): boolean {
     const used = this.failed(endpoint);
     const usable = this.usable.map(({ name }) => name);
@@ -170,7 +161,7 @@ class Absence {
   /** Servers that have failed since the last answer of any server. */
   readonly #silent = new Set<string>();
   #since = 0;
-  #cancelWord: CancelTimer | undefined;
+  #cancelReport: CancelTimer | undefined;
   #isReported = false;
 
   constructor(clock: Clock) {
@@ -181,9 +172,9 @@ class Absence {
   failed(endpoint: string, usable: readonly string[], reason: string): boolean {
     this.#silent.add(endpoint);
     if (usable.some((each) => !this.#silent.has(each))) return false;
-    if (this.#cancelWord) return true;
+    if (this.#cancelReport) return true;
     this.#since = this.#clock.monotonic();
-    this.#cancelWord = this.#clock.after(MOMENT_MS, () => {
+    this.#cancelReport = this.#clock.after(MOMENT_MS, () => {
       this.#isReported = true;
       publish("etask:store:away", { endpoints: usable, reason });
     });
@@ -194,8 +185,8 @@ class Absence {
   answered(): void {
     if (this.#silent.size === 0) return;
     this.#silent.clear();
-    this.#cancelWord?.();
-    this.#cancelWord = undefined;
+    this.#cancelReport?.();
+    this.#cancelReport = undefined;
     if (this.#isReported) {
       const awayMs = Math.round(this.#clock.monotonic() - this.#since);
       publish("etask:store:back", { awayMs });
@@ -205,6 +196,6 @@ class Absence {
 
   /** Reports nothing from now on. */
   close(): void {
-    this.#cancelWord?.();
+    this.#cancelReport?.();
   }
 }

@@ -58,9 +58,7 @@ export interface ResolvedEtcdOptions {
   readonly endpoints: readonly EtcdAddress[];
   readonly tls: TlsFiles | undefined;
   readonly credentials: { readonly name: string; readonly password: string } | undefined;
-  /**
-   * Password and tokens would travel in plaintext, so only servers on this machine may be called.
-   */
+  /** Credentials would travel in plaintext, so only servers on this machine may be called. */
   readonly onlyLoopback: boolean;
   readonly discover: boolean;
   readonly quotaBytes: number | undefined;

@@ -56,10 +56,7 @@ import { WatchHub } from "./watch-hub.ts";
 /** Read where any key will do. */
 const ANY_KEY = "\0";
 
-/**
- * If the answer for a page is too large, the page is requested again with this many times fewer
- * entries.
- */
+/** A page that is too large is requested again with this many times fewer entries. */
 const LIMIT_DIVISOR = 64;
 
 /**

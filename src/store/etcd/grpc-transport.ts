@@ -147,7 +147,7 @@ class Reply implements Exchange {
   /** Whether the server speaks gRPC and not only HTTP. */
   #grpc = false;
   #error: RpcError | undefined;
-  #isNotified = false;
+  #hasStatus = false;
   stream: Stream | undefined;
   /** Sends the request, and may repeat it once; streams that stay open cannot be repeated. */
   send: (() => void) | undefined;
@@ -167,7 +167,7 @@ class Reply implements Exchange {
     this.#grpc ||= fields.get("content-type")?.startsWith("application/grpc") === true;
     const status = fields.get("grpc-status");
     if (status === undefined) return;
-    this.#isNotified = true;
+    this.#hasStatus = true;
     const code = Number(status);
     const text = plainText(fields.get("grpc-message") ?? "");
     this.#error = code === RPC_CODE.OK ? undefined : new RpcError(code, text);
@@ -188,7 +188,7 @@ class Reply implements Exchange {
   }
 
   onEnd(): void {
-    if (this.#isNotified) {
+    if (this.#hasStatus) {
       this.#end(this.#error);
       return;
     }

@@ -44,10 +44,7 @@ export function leaseIdOf(lease: LeaseId): LeaseId {
   return isLeaseId(lease) ? lease : UNKNOWN_LEASE;
 }
 
-/**
- * Whether `range` cannot contain any key. etcd reads some such ranges as "all keys" and refuses
- * others.
- */
+/** Whether `range` can have no key. etcd would refuse such a range, or read it as "all keys". */
 export function isEmptyRange({ start, end }: KeyRange): boolean {
   return end <= start || end === FIRST_KEY;
 }

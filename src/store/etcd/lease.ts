@@ -45,9 +45,7 @@ export class LeaseRenewals {
     this.#options = options;
   }
 
-  /**
-   * @throws LeaseLostError (`LEASE_LOST`) when the lease is gone, StoreError when nobody answers.
-   */
+  /** @throws LeaseLostError (`LEASE_LOST`) if the lease is gone, StoreError if nobody answers. */
   async keepAlive(lease: LeaseId): Promise<void> {
     const { clock, operationMs, random } = this.#options;
     const endsAt = clock.monotonic() + operationMs;

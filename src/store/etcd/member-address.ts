@@ -5,9 +5,7 @@ import type { EtcdAddress } from "./etcd-options.ts";
 /** How the servers in the store URL are called, which applies to discovered ones, too. */
 export interface MemberAddressRules {
   readonly tls: TlsFiles | undefined;
-  /**
-   * Password and tokens would travel in plaintext, so only servers on this machine may be called.
-   */
+  /** Credentials would travel in plaintext, so only servers on this machine may be called. */
   readonly onlyLoopback: boolean;
 }
 

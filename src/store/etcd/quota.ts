@@ -42,9 +42,7 @@ export class QuotaReader {
     this.#given = options.given;
   }
 
-  /**
-   * The quota of a server. `reported` is from its status, and 0 before 3.6. Never rejects.
-   */
+  /** The quota of a server. `reported` is from its status, and 0 before 3.6. Never rejects. */
   async of(endpoint: Endpoint, reported: number): Promise<Quota> {
     if (this.#given !== undefined) return { bytes: this.#given, source: "url" };
     if (reported !== 0) return fromServer(reported);

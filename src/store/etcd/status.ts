@@ -116,9 +116,7 @@ function codeOf({ code, text }: RpcError): number {
   return CODE_OF_TEXT.find(([known]) => known.test(text))?.[1] ?? code;
 }
 
-/**
- * Interprets a failed call. A server without a leader, for example, is "unavailable", applied "no".
- */
+/** Interprets a failed call by the first of the rules that matches. */
 export function judgeError(error: RpcError): Verdict {
   const { text, sent } = error;
   const code = codeOf(error);

@@ -1,7 +1,7 @@
 /**
- * The seam between the driver and gRPC: two kinds of call on one connection, which take bytes and
- * return what `decode` makes of the answer. Code above it handles only {@link RpcError}s and does
- * not know how gRPC is implemented.
+ * The interface between the driver and gRPC: two kinds of call on one connection, which take bytes
+ * and return what `decode` makes of the answer. Code above it handles only {@link RpcError}s and
+ * does not know how gRPC is implemented.
  */
 export interface Transport {
   /** Stands for the connection on which a call is sent now. Reading it may begin to open one. */

@@ -45,9 +45,9 @@ const CREATED_FAILURES_MAX = 2;
  * - **The token is refused** (it expired, or the member restarted): a stream keeps the token with
  *   which it was opened, so a new token means a new stream for all. If user and password do not get
  *   a new one: `StoreDeniedError`.
- * - **The store was restored from a backup**: when a server answers after a lost stream, no watch
- *   resumes before the proof (`witness.ts`), and none begins before it after a lost connection.
- *   If the epoch ends, all watches end with `HistoryLostError`. So does one that begins after a
+ * - **The store was restored from a backup**: when a server answers after a lost stream, watches
+ *   wait until `witness.ts` has checked for lost writes. So do new watches after a lost connection.
+ *   If writes were lost, all watches end with `HistoryLostError`. So does one that begins after a
  *   revision which the store has not reached.
  * - **The store is away**: watches wait without limit. Whoever needs to know makes a call.
  * - **The process dies**: all that is left of a watch at the server is a connection that ends.
@@ -57,7 +57,7 @@ export class WatchHub implements SubscriptionOwner {
   readonly #caller: Caller;
   readonly #options: WatchHubOptions;
   readonly #watches = new Set<Subscription>();
-  /** Those that keep the process alive. */
+  /** The watches that keep the process alive. */
   readonly #awaited = new Set<Subscription>();
   readonly #listener: WatchStreamListener;
   /** No stream was open for a time, so the store may have been restored. */
@@ -270,7 +270,7 @@ export class WatchHub implements SubscriptionOwner {
   /** Closes the stream and opens the next one after `work`, unless it is no longer needed. */
   #reopenAfter(work: (signal: AbortSignal) => Promise<void>): void {
     this.#dropStream();
-    // Skipping is meant for a moment, not for an outage.
+    // `onSkip` may skip the changes of a moment, but not those of an outage.
     for (const watch of this.#watches) watch.onSkip = undefined;
     this.#mustCheck = this.#options.proofs.hasWitness;
     const pause = new AbortController();

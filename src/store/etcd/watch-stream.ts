@@ -46,9 +46,7 @@ export interface WatchStreamListener {
   created(watch: Subscription, message: WatchMessage): void;
   received(watch: Subscription, message: WatchMessage): void;
   ended(watch: Subscription, end: WatchEnd): void;
-  /**
-   * The stream has ended, and all its watches with it. Not called after {@link WatchStream.close}.
-   */
+  /** The stream and all its watches have ended. Not called after {@link WatchStream.close}. */
   closed(reason: RpcError): void;
 }
 

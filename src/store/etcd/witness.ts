@@ -1,17 +1,18 @@
 /**
- * # The proof on etcd (`../epochs.ts`)
+ * # Detecting that etcd has lost writes (`../epochs.ts`)
  *
  * A restore replaces all servers, so it shows as a new connection. Before one is used for keys, the
  * newest changes that this process has seen are looked up over it. A restored etcd may have the
  * same cluster id, and a higher revision by then. But history never changes: if a key, read as of
  * the revision of a put, is not what this process has seen, that revision was lost.
  *
- * A compaction leaves only the present entry. If that is the put, it is kept. If it is older, the
- * put was lost. If it is newer or absent, it matters how far the compaction went. A process that
- * sees few puts is soon overtaken by it, although it stays connected. So nothing is known only if
- * the highest revision seen is compacted too, as it is after the recommended restore. This misses a
- * restore without a bump if etcd has then reached that revision, and has been compacted to one
- * between the put and it, before this process is back.
+ * If that revision is compacted, the key's present entry decides. If it is the put, nothing is
+ * lost; if it is older, the put was lost. If it is newer or absent, the key is read as of the
+ * highest revision seen, since compaction soon overtakes a process that sees few puts. The verdict
+ * is "unknown" only if that revision is compacted too, as after the recommended restore.
+ *
+ * This misses one case: a restore without a revision bump, after which etcd reaches the highest
+ * revision seen, and is compacted to between the put and it, before this process is back.
  *
  * A proxy that keeps its connections to clients, such as `etcd grpc-proxy`, hides a restore, unless
  * it ends their watches.
@@ -57,7 +58,7 @@ export class HistoryWitness {
     return this.#revision;
   }
 
-  /** Reads wait for every revision that was seen (`../fresh-reads.ts`), so its loss must show. */
+  /** Every revision counts: after an unnoticed loss, `../fresh-reads.ts` would refuse all reads. */
   reached(revision: Revision): void {
     this.#revision = Math.max(this.#revision, revision);
   }
@@ -92,7 +93,7 @@ export class HistoryWitness {
     }
   }
 
-  /** Looks for what was seen. Throws what `read` throws. */
+  /** Checks that the server still has the noted changes. Throws what `read` throws. */
   async prove(read: ReadKey): Promise<WitnessProof> {
     const [put, deletions, seen] = [this.#put, this.#deletions, this.#revision];
     const keys = [...deletions, ...(put ? [put] : [])].map(({ key }) => key);

@@ -62,9 +62,7 @@ export class MemoryHistory {
     }
   }
 
-  /**
-   * Applies `writes` at one new revision and returns the changes; `undefined` if there are none.
-   */
+  /** Applies `writes` at one new revision and returns the changes, if there are any. */
   apply(writes: readonly Write[]): WatchBatch | undefined {
     const revision = this.#revision + 1;
     const events: WatchEvent[] = [];
@@ -147,10 +145,7 @@ export class MemoryHistory {
     return this.#log[this.#log.length - 1 - (this.#revision - revision)]?.events ?? [];
   }
 
-  /**
-   * Of the changes up to the compaction, only the last one is still visible, and only if it is a
-   * put.
-   */
+  /** Keeps only the last change up to the compaction, and only if it is a put. */
   #prune(key: string): void {
     const versions = this.#versions.get(key);
     if (versions === undefined) return;

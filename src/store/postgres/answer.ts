@@ -1,4 +1,4 @@
-/** The shape of answers. A column that is misread could report a refused commit as applied. */
+/** Checks the columns of answers. A misread one could report a refused commit as applied. */
 import type { Row } from "./connection.ts";
 
 type ColumnType = "integer" | "integers" | "boolean" | "hex" | "text";

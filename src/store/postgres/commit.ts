@@ -19,7 +19,7 @@ const KINDS: Readonly<Record<Guard["is"], number>> = {
 };
 /** A guard on `request/`, which becomes `present`, and so fails, once there has been a request. */
 const NO_REQUESTS = 4;
-/** The number of no part. It gets that guard too, so that the answer says whether it failed. */
+/** A part number that no real part has. With that guard, it shows whether there were requests. */
 const PROBE = 1_000;
 const NONE: readonly never[] = [];
 
@@ -29,7 +29,7 @@ const PLAIN: Procedure = {
   columns: ["integer", "integer", "integers?", "hex?"],
   isCommit: true,
 };
-/** By whether a guard asks for requests, and whether the first value stands for two. */
+/** Variants of the call: with a guard on `request/`, and with the first value used twice. */
 const PROCEDURES = {
   plain: { once: PLAIN, twice: { ...PLAIN, computed: { 8: withFirstTwice } } },
   asking: {
@@ -71,8 +71,8 @@ export function commitCall(
   readParts.push(SERVER_PART);
   readKeys.push(server);
   const { repeats, distinct } = arrangeGuards(parts);
-  const asks = distinct.some(({ guard }) => guard?.key === REQUEST_PREFIX);
-  if (asks) distinct.push({ part: PROBE, guard: keyAbsent(REQUEST_PREFIX) });
+  const guardsRequests = distinct.some(({ guard }) => guard?.key === REQUEST_PREFIX);
+  if (guardsRequests) distinct.push({ part: PROBE, guard: keyAbsent(REQUEST_PREFIX) });
   const guardParts: number[] = [];
   const keys: (string | undefined)[] = [];
   const kinds: number[] = [];
@@ -86,7 +86,7 @@ export function commitCall(
   const first = 1 - repeats.length;
   // An enqueue writes its spec twice, but sends it once.
   const isTwice = parts.length === 1 && values[0] !== undefined && values[0] === values[1];
-  const { once, twice } = asks ? PROCEDURES.asking : PROCEDURES.plain;
+  const { once, twice } = guardsRequests ? PROCEDURES.asking : PROCEDURES.plain;
   return {
     procedure: isTwice ? twice : once,
     values: [
@@ -132,7 +132,7 @@ export function resultsIn(
   });
 }
 
-/** What the notification of a commit tells others, unless the applied parts are too large. */
+/** The hint (`hints.ts`) of this process's own commit; `undefined` if the commit is too large. */
 export function ownHintIn(
   [, revision, refused, versions]: Row,
   applied: readonly Part[],

@@ -53,7 +53,7 @@ const setIfDirectSql = (backend: number) => `select set_config(key, value, false
     select 'synchronous_commit', 'on' where current_setting('synchronous_commit') <> 'remote_apply'
   ) wanted where pg_backend_pid() = ${Number(backend)} and current_setting(key, true) is not null`;
 
-/** Undoes that. It has rows only if the pooler has chosen the same backend again. */
+/** Undoes `setIfDirectSql`. It has rows only if the pooler has chosen the same backend again. */
 const RESET_IF_SAME = `select set_config(key, null, false) from (
     select json_object_keys('${SETTINGS}') union all select 'synchronous_commit'
   ) wanted(key) where pg_backend_pid() = $1::bigint and current_setting(key, true) is not null`;
@@ -73,7 +73,7 @@ export interface Statement {
   readonly prepared?: string | undefined;
 }
 
-/** A question for the first statement of a connection. It must not fail, and must not write. */
+/** A query that is added to a connection's first statement. It must neither fail nor write. */
 export interface Greeting {
   /** Statements that prepare the answer. */
   readonly before: string;
@@ -225,7 +225,7 @@ export class Connection {
     }
   }
 
-  /** The same; closes the connection after `ms` of silence. */
+  /** Like `open`, but closes the connection after `ms` of silence. */
   openWithin(ms: number): Promise<void> {
     return this.#within(ms, this.open());
   }
@@ -272,7 +272,7 @@ export class Connection {
     });
   }
 
-  /** The same; closes the connection after `ms` of silence. */
+  /** Like `run`, but closes the connection after `ms` of silence. */
   runWithin(statement: Statement, ms: number): Promise<Row[]> {
     return this.#within(ms, this.run(statement));
   }

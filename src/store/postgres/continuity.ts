@@ -1,17 +1,19 @@
 /**
- * # The proof on PostgreSQL (`../epochs.ts`)
+ * # Detecting that PostgreSQL has lost writes (`../epochs.ts`)
  *
- * History is lost only when the server is replaced: `server()` in `sql/writing.ts` then differs.
- * Every commit names the server that was proven last, and any other refuses it. So the proof needs
- * no round trip of its own, and does not depend on connections, which a pooler would hide. A read
- * or a tick shows the change too, because a new server's revisions jump ahead.
+ * History is lost only when the server is replaced: `server()` in `sql/writing.ts` then differs. A
+ * new server is *proven* by looking for the highest revision that this process has seen. Every
+ * commit names the server that was proven last, and any other refuses it. So detection needs no
+ * round trip of its own, and does not depend on connections, which a pooler would hide. A read or a
+ * tick shows the change too, because a new server's revisions jump ahead.
  *
  * The log has a row for each revision, and compaction removes the oldest rows. So if the row of the
  * highest revision seen is missing, an older row proves a loss, and without one nothing is known.
  *
- * A transactional step commits outside of the store, but in the same WAL. Its row is covered by the
- * next revision that this process writes. Until then the proof looks for the row itself. If the
- * store's role may not read it, only the attempt that has seen the row is in doubt.
+ * A transactional step commits outside of the store, but in the same WAL. The next revision that
+ * this process writes *covers* its row: a server with that revision has the row too. Until then the
+ * proof looks for the row itself. If the store's role may not read it, only the attempt that has
+ * seen the row is in doubt.
  */
 import { remember } from "../../base/collections/remember.ts";
 import type { ProofVerdict } from "../epochs.ts";
@@ -62,7 +64,7 @@ export class Continuity {
     return true;
   }
 
-  /** The rows that a commit covers if it is sent now, and writes. */
+  /** The rows that the next commit will cover, if it changes anything. */
   get uncoveredRows(): readonly string[] | undefined {
     return this.#stepRows.size > 0 ? [...this.#stepRows.keys()] : undefined;
   }

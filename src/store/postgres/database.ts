@@ -50,7 +50,11 @@ export interface Tended {
   readonly expiryMs: number;
 }
 
-/** The schema of a store, and what its answers have shown so far. */
+/**
+ * Calls the SQL functions of a store, and tracks the server and the highest revision in their
+ * answers. If the server may have been replaced, as in a failover, the answer waits for a *proof*
+ * that no writes were lost (`continuity.ts`).
+ */
 export class Database {
   readonly statements: Statements;
   /** The quoted name of the schema. */
@@ -101,7 +105,7 @@ export class Database {
     this.seen = revision;
   }
 
-  /** A jump starts from the revision that was restored, which may be below `seen`. */
+  /** A new server's revisions jump ahead, from the restored one, which may be below `seen`. */
   isJump(revision: Revision): boolean {
     return revision - this.seen >= JUMP_MIN / 2;
   }
@@ -118,7 +122,7 @@ export class Database {
     return undefined;
   }
 
-  /** For the answer of a server that the store has left since: proves that its revision is kept. */
+  /** For a late answer of a former server: checks that the current one has its revision. */
   async admitLate(server: string, revision: Revision): Promise<void> {
     const proof = await this.continuity.prove(server, revision);
     this.epochs.settle(proof.verdict, proof.revision);
@@ -200,12 +204,12 @@ export class Database {
   /** Ends expired leases, and takes in some of the deposits of a range. A reader does neither. */
   async tend(
     range: KeyRange = NOWHERE,
-    asked: readonly string[] = [],
+    transactions: readonly string[] = [],
     tries: Tries = {},
   ): Promise<Tended> {
     const before = this.seen;
-    const values = [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`];
-    const row = await (this.#isReader ? this.#look(tries) : this.call(TEND, values, tries));
+    const values = [Buffer.from(range.start), Buffer.from(range.end), `{${transactions.join()}}`];
+    const row = await (this.#isReader ? this.#tendReadOnly(tries) : this.call(TEND, values, tries));
     const [revision, more, open, server, expiry] = row;
     if (this.server === "") this.server = String(server);
     if (this.server !== server || Number(revision) < before) await this.#prove();
@@ -214,8 +218,8 @@ export class Database {
     return { more: more === "t", open: membersIn(open), server: String(server), expiryMs };
   }
 
-  /** The answer of `tend`, without its writes. */
-  async #look(tries: Tries): Promise<Row> {
+  /** The answer of `tend` for a role that may only read. */
+  async #tendReadOnly(tries: Tries): Promise<Row> {
     const text = `select ${this.s}.readable(null), false, '{}', ${this.s}.server(), null`;
     try {
       return await this.statements.row({ ...tries, text, columns: TEND.columns });

@@ -37,11 +37,11 @@ export interface Inserted {
  *
  * They need no other connection: behind a pooler, such transactions may hold all of them.
  *
- * Each statement checks that it runs on the server of the last tick. If not, the store's server has
- * restarted, or the transaction is in another database. The transaction itself tells which: the
- * store's database has the same name, and passes the proof of `continuity.ts`. A deposit depends on
- * no history, so if the verdict is "unknown", the same table suffices. A physical copy then passes
- * too; the next tick reveals it.
+ * Each statement checks that it runs on the server that the store's last poll (tick) has reached.
+ * If not, the store's server has restarted, or the transaction is in another database. The
+ * transaction itself tells which: the store's database has the same name, and passes the proof of
+ * `continuity.ts`. A deposit depends on no history, so if the verdict is "unknown", the same table
+ * suffices. A physical copy then passes too; the next tick reveals it.
  *
  * A database that has the same name but fails the proof is either another one, or the store's after
  * a failover or restore with a loss. Only the store's own connection can tell, so the call waits
@@ -71,7 +71,7 @@ export class Deposits {
     const { s } = this.#database;
     const isolation = "current_setting('transaction_isolation')";
     const isCurrent = `(xmax = '0' or ${isolation} = 'read committed')`;
-    // A deposit would pass a committed request for one of these tasks.
+    // A deposit would overtake a committed request for one of these tasks.
     const follows = this.#database.hasRequests ? isRequestedSql(s, "$2::text::json") : "false";
     const text = `select case when ${s}.server() <> $1::text then 'elsewhere' else (
       select json_agg(encode(coalesce(
@@ -145,7 +145,7 @@ export class Deposits {
     const isSameRun = theirs.startedAt === ours.startedAt;
     const hasSameName = theirs.database === ours.database;
     const isStore = hasSameName && (isSameRun || mayBeStore) && server !== this.#copy;
-    // This also makes the next call exact.
+    // This also updates `database.server` for the next call.
     const identified = this.#database.identify();
     void identified.then((actual) => {
       if (isStore && !isSameRun && actual === known) this.#reportCopy(server);

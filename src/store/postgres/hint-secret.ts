@@ -2,7 +2,7 @@ import { HintCipher } from "./hints.ts";
 import { secretSql } from "./sql/hints.ts";
 import type { SqlRequest, Statements } from "./statements.ts";
 
-/** This process's copy of the secret of hints, which a restart or restore replaces. */
+/** This process's copy of the secret of hints (`hints.ts`), which a restart or restore replaces. */
 export class HintSecret {
   readonly #statements: Statements;
   readonly #text: string;

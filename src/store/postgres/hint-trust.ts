@@ -11,10 +11,10 @@ const NO_PRIVILEGE = "42501";
 const AWAY = /^(08|57P)/;
 
 /**
- * Whether the entries in hints may be believed. Whoever can read the secret can sign a hint, and a
- * role that may only read must not be able to invent an input or a result. So entries count only
- * while there is no such role. Reads of the log check that, and without a valid check there is one.
- * A check that fails, as where `pg_roles` is hidden, means no trust.
+ * Whether the entries in notifications (`hinted-entries.ts`) may be believed. Whoever can read the
+ * secret can sign a hint, and a role that may only read must not be able to invent an input or a
+ * result. So entries count only while there is no such role. Reads of the log check for one.
+ * Without a recent check, or if it fails because `pg_roles` is hidden, entries are not trusted.
  */
 export class HintTrust {
   readonly #clock: Clock;

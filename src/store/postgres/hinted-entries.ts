@@ -1,10 +1,10 @@
 /**
  * # Entries in hints
  *
- * A hint (`hints.ts`) also has the small values that a start or a result waits for, so that a watch
- * can deliver them without a read. An entry needs its `createRevision` and `version` too, which
- * only the server knows. So if all parts were applied, it adds the **versions** to its notification
- * and to its answer:
+ * The hint in a commit's notification (`hints.ts`) lists its keys. It also has the small values on
+ * which a task's start or result depends, so that a watch can deliver them without a read. An entry
+ * needs its `createRevision` and `version` too, which only the server knows. So if all parts were
+ * applied, the server adds the **versions** to its notification and to its answer:
  *
  * - A block for each put that has replaced an entry: its `createRevision`, its `version` and its
  *   position among the writes. Each block is masked with a hash of the seal. Other puts are new.

@@ -2,8 +2,9 @@
  * # Hints in notifications
  *
  * A small commit notifies with `{revision} {signature} {hint}`, and any other with `{revision}`.
- * The hint lists the keys that the commit may have changed. Any role can receive and send
- * notifications, so hints depend on a secret that only readers of the table `entries` know:
+ * The hint lists the keys that the commit may have changed, so that watches of other keys need not
+ * read the log. Any role can receive and send notifications, so hints depend on a secret that only
+ * readers of the table `entries` know:
  *
  * - The **hint** is the padded list, encrypted with AES-CTR. Unlike hashes of prefixes, it can be
  *   tested against any range, and does not show that two commits have a key in common.

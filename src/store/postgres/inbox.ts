@@ -19,10 +19,10 @@ import { TickStamps } from "./shared-ticks.ts";
 import { TICK_MS } from "./sql/writing.ts";
 import { transactionOf } from "./transaction.ts";
 
-/** A process that ticks for others is a little early, so that they hear of it in time. */
+/** A process that ticks for others is a little early, so that they skip their own tick. */
 const SHARED_TICK_MS = TICK_MS - 100;
 /** Longest pause while a transaction with deposits is open, or after a failure. */
-const ALERT_MS = 500;
+const SHORT_TICK_MS = 500;
 /** The first tick after a deposit; the pauses double while its transaction stays open. */
 const SOON_MS = 10;
 /** One statement takes no further deposit after this many bytes. */
@@ -32,7 +32,7 @@ const EVERYTHING = prefixRange("");
 const READ_KEYS = 100;
 
 /** A transaction with deposits of this process. */
-interface Open {
+interface OpenTransaction {
   /** The server that gave it its id. After a restart, no such transaction is open any more. */
   readonly server: string;
   /** The object that its first deposit came with. */
@@ -49,7 +49,8 @@ export interface TickOwner {
 }
 
 /**
- * The inbox, and the tick that empties it.
+ * The inbox (`../inbox.ts`), and the *tick*: a periodic statement that takes deposits in and ends
+ * expired leases.
  *
  * A process that uses the store ticks at least every two seconds, and when a lease is about to
  * expire; an idle one does not. A tick also reveals revisions that were not announced. The caller's
@@ -67,7 +68,7 @@ export class TickingInbox implements StoreInbox {
   readonly #owner: TickOwner;
   readonly #stamps: TickStamps;
   /** By the id of the transaction. */
-  readonly #open = new Map<string, Open>();
+  readonly #open = new Map<string, OpenTransaction>();
   #pauseMs = TICK_MS;
   #cancelTick: CancelTimer | undefined;
   /** Whether the last tick left rows in the inbox. */
@@ -81,19 +82,19 @@ export class TickingInbox implements StoreInbox {
     this.#clock = clock;
     this.#owner = owner;
     this.#stamps = new TickStamps(database.secret, clock);
-    this.#tickAfter(ALERT_MS);
+    this.#tickAfter(SHORT_TICK_MS);
   }
 
   async read(tx: unknown, keys: readonly string[]): Promise<NewValue[]> {
     if (this.#isClosed) throw new StoreClosedError();
     const transaction = transactionOf(tx);
     const found: NewValue[] = [];
-    // What is found at this key depends on the others of its statement.
-    const always = keys.filter((key) => key === REQUEST_PREFIX);
+    // Every statement reads `request/`, because its value depends on the other keys read with it.
+    const requestKeys = keys.filter((key) => key === REQUEST_PREFIX);
     const others = keys.filter((key) => key !== REQUEST_PREFIX);
-    for (let from = 0; from < Math.max(others.length, always.length); from += READ_KEYS) {
-      const some = [...others.slice(from, from + READ_KEYS), ...always];
-      found.push(...(await this.#deposits.read(transaction, some)));
+    for (let from = 0; from < Math.max(others.length, requestKeys.length); from += READ_KEYS) {
+      const batch = [...others.slice(from, from + READ_KEYS), ...requestKeys];
+      found.push(...(await this.#deposits.read(transaction, batch)));
     }
     return found;
   }
@@ -102,9 +103,9 @@ export class TickingInbox implements StoreInbox {
     if (this.#isClosed) throw new StoreClosedError();
     let before: Revision | undefined;
     const transaction = transactionOf(tx);
-    for (const some of portionsOf(deposits)) {
+    for (const batch of portionsOf(deposits)) {
       const isTicking = this.#open.size > 0;
-      const { id, server, revision } = await this.#deposits.insert(transaction, some, isTicking);
+      const { id, server, revision } = await this.#deposits.insert(transaction, batch, isTicking);
       before ??= revision;
       const open = this.#open.get(id) ?? {
         server,
@@ -113,7 +114,7 @@ export class TickingInbox implements StoreInbox {
         ended: createDeferred(),
       };
       this.#open.set(id, open);
-      for (const { key, value } of some) open.deposits.set(key, value);
+      for (const { key, value } of batch) open.deposits.set(key, value);
     }
     const isSlow = this.#pauseMs > 2 * SOON_MS;
     this.#pauseMs = SOON_MS;
@@ -132,7 +133,7 @@ export class TickingInbox implements StoreInbox {
     return undefined;
   }
 
-  /** Puts the regular tick off, if the stamp shows that another process has just made it. */
+  /** Postpones the regular tick, if the stamp shows that another process has just made it. */
   heardTick(stamp: string): void {
     if (!this.#stamps.accept(stamp) || !this.#cancelTick || this.#isClosed) return;
     if (this.#open.size > 0 || this.#hasMore || !this.#owner.isTending()) return;
@@ -156,8 +157,8 @@ export class TickingInbox implements StoreInbox {
     this.#cancelTick?.();
     this.#cancelTick = this.#clock.after(ms, async () => {
       this.#cancelTick = undefined;
-      const nextMs = await this.#tickIfNeeded().catch(() => ALERT_MS);
-      this.#pauseMs = this.#open.size > 0 ? Math.min(ALERT_MS, 2 * this.#pauseMs) : TICK_MS;
+      const nextMs = await this.#tickIfNeeded().catch(() => SHORT_TICK_MS);
+      this.#pauseMs = this.#open.size > 0 ? Math.min(SHORT_TICK_MS, 2 * this.#pauseMs) : TICK_MS;
       if (!this.#isClosed) this.#tickAfter(Math.min(nextMs, this.#pauseMs));
     });
   }
@@ -170,19 +171,19 @@ export class TickingInbox implements StoreInbox {
     if (!this.#owner.isListening()) return this.#tend(true);
     const nextAt = this.#clock.monotonic() + SHARED_TICK_MS;
     const dueMs = await this.#tend(true, this.#stamps.current());
-    return Math.min(dueMs, Math.max(ALERT_MS, nextAt - this.#clock.monotonic()));
+    return Math.min(dueMs, Math.max(SHORT_TICK_MS, nextAt - this.#clock.monotonic()));
   }
 
   /** Ticks once; returns the time until there is more to do. */
   async #tend(isOnce: boolean, stamp = ""): Promise<number> {
-    const asked = [...this.#open];
-    const ids = asked.map(([id]) => id);
+    const transactions = [...this.#open];
+    const ids = transactions.map(([id]) => id);
     const range = { ...EVERYTHING, end: EVERYTHING.end + stamp };
     const { more, open, server, expiryMs } = await this.#database.tend(range, ids, { isOnce });
     this.#hasMore = more;
-    const still = new Set(open);
-    for (const [id, transaction] of asked) {
-      if (still.has(id) && transaction.server === server) continue;
+    const stillOpen = new Set(open);
+    for (const [id, transaction] of transactions) {
+      if (stillOpen.has(id) && transaction.server === server) continue;
       this.#open.delete(id);
       transaction.ended.resolve();
     }

@@ -29,8 +29,9 @@ interface Segment {
 }
 
 /**
- * Locates the entries that the revisions after `from` and up to `to` have replaced. Rows of the log
- * never change, so the index is right for as long as the server's history contains `to`.
+ * An index in memory for `past-reader.ts`. It locates in the log the entries that the revisions
+ * after `from` and up to `to` have replaced. Rows of the log never change, so the index is right
+ * for as long as the server's history contains `to`.
  */
 export class LogIndex {
   from: Revision;

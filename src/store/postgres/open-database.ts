@@ -1,7 +1,7 @@
 /**
  * Opens the schema of a store. Usually it is installed and current, and nothing is due. The first
  * statement of the connection finds that out, so it costs no round trip. In any other case,
- * `install.ts` checks one thing after the other, and mends it or says what is wrong.
+ * `install.ts` makes each check separately, and repairs the schema or says what is wrong.
  */
 import type { Revision } from "../store.ts";
 import type { Greeting } from "./connection.ts";
@@ -22,7 +22,7 @@ import { MARKER_TABLE, TABLES_VERSION } from "./sql/tables.ts";
 import type { Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 
-/** This wait counts as connecting. If it were long, a lock would look like an absent server. */
+/** Short, because it counts as connecting. Otherwise a lock would look like an absent server. */
 const LOCK_WAIT_MS = 10;
 
 /** What the server says of a schema that needs nothing. */

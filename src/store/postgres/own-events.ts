@@ -9,8 +9,8 @@ export interface OwnCommit {
 }
 
 /**
- * The events of a commit in `range`. `undefined` unless its guards prove each event, because only
- * the log knows what a key held.
+ * The events of this process's own commit in `range`, which saves a read of the log. `undefined`
+ * unless the guards show that each put has created its key, and each deleted key has existed.
  */
 export function ownEvents(
   { parts, revision }: OwnCommit,

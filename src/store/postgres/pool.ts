@@ -9,7 +9,7 @@ import type { PostgresLocation } from "./url.ts";
 
 /** A process that has run this many statements within a second does not wait for a connection. */
 const BUSY_STATEMENTS = 20;
-/** Any other one waits for this long before it opens another. */
+/** A process that is less busy waits this long before it opens another connection. */
 const GROW_AFTER_MS = 100;
 /** Pause after the server has refused a further connection. */
 const FULL_MS = 1_000;
@@ -49,7 +49,7 @@ interface Waiter extends Deferred<Connection> {
  *   connection whose server reports that it is read-only is replaced after a short time.
  */
 export class Pool {
-  /** While this is set, new connections ask it. */
+  /** While this is set, new connections send it with their first statement. */
   greeting: Greeting | undefined;
   readonly #location: PostgresLocation;
   readonly #size: PoolSize;
@@ -64,7 +64,7 @@ export class Pool {
   readonly #taken = byPurpose(() => 0);
   readonly #waiting = byPurpose(() => new Set<Waiter>());
   readonly #succeededAt = byPurpose(() => 0);
-  #second = { from: 0, statements: 0 };
+  #rate = { from: 0, statements: 0 };
   #lastConnectMs = 0;
   #fullUntil = 0;
   #cancelGrow: CancelTimer | undefined;
@@ -82,8 +82,8 @@ export class Pool {
    */
   take(purpose: PoolPurpose, ms: number): Connection | Promise<Connection> {
     const now = this.#clock.monotonic();
-    if (now - this.#second.from >= 1_000) this.#second = { from: now, statements: 0 };
-    this.#second.statements += 1;
+    if (now - this.#rate.from >= 1_000) this.#rate = { from: now, statements: 0 };
+    this.#rate.statements += 1;
     return this.#takeIdle(purpose) ?? this.#wait(purpose, ms);
   }
 
@@ -205,7 +205,7 @@ export class Pool {
     if (this.#remaining <= 0 || this.#connecting.size > 1) return;
     const [connectingSince] = this.#connecting.values();
     const shortMs = OVERDUE_MS + 2 * this.#lastConnectMs;
-    const isUrgent = this.#takenCount === 0 || this.#second.statements >= BUSY_STATEMENTS;
+    const isUrgent = this.#takenCount === 0 || this.#rate.statements >= BUSY_STATEMENTS;
     const dueAt =
       connectingSince === undefined
         ? waiter.since + (isUrgent ? 0 : GROW_AFTER_MS)

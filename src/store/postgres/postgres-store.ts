@@ -98,7 +98,7 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   readonly limits: AllLimits;
   readonly inbox: TickingInbox;
-  /** Only ticks make up for a lost notification. */
+  /** Only if it ticks (`inbox.ts`), which makes up for a lost notification. */
   readonly hasLosslessWatches: boolean;
   /** @internal See `reader.ts`. */
   readonly hasFreshReads: boolean = true;
@@ -170,7 +170,7 @@ export class PostgresStore implements Store, StoreUpkeep {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       await epochs.prove();
       requireEpoch(epoch);
-      // After a doubt, `resolving-store.ts` must refuse the parts that depend on the row.
+      // If a step's row may be lost, `resolving-store.ts` must refuse the parts that depend on it.
       if (database.server === server || continuity.doubts !== doubts) throw error;
       return this.commit(parts);
     }
@@ -180,10 +180,10 @@ export class PostgresStore implements Store, StoreUpkeep {
     const results = resultsIn(row, parts);
     if (revision === judged) await database.awaitReplicas(judged);
     if (database.server !== server) {
-      if (!epoch.ended.aborted) await database.admitLate(server, revision).catch(unsure);
+      if (!epoch.ended.aborted) await database.admitLate(server, revision).catch(throwAsUnknown);
     } else if (database.isJump(revision)) {
       // Outdated SQL functions let a commit reach another server.
-      await database.admit(revision, 0)?.catch(unsure);
+      await database.admit(revision, 0)?.catch(throwAsUnknown);
     } else {
       if (revision !== judged && this.#watches.hasListener) {
         const applied = parts.filter((_, index) => results[index]?.applied);
@@ -314,7 +314,7 @@ export class PostgresStore implements Store, StoreUpkeep {
 }
 
 /** For an error after the commit itself has succeeded. */
-function unsure(error: unknown): never {
+function throwAsUnknown(error: unknown): never {
   throw asUnknown(error);
 }
 

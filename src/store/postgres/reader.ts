@@ -15,7 +15,7 @@ import { asBase64, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 const TOGETHER_MAX = 64;
 /** After a page was too large for the server, each read asks for this many times fewer entries. */
 const LIMIT_DIVISOR = 8;
-/** Most intakes of one read, in case deposits keep coming: of all, and then of its own range. */
+/** How often a read takes deposits in, if they keep coming: first all, then those of its range. */
 const INTAKES_MAX = { all: 40, own: 500 };
 const OF_TASK = /^(task|log)\//;
 
@@ -63,10 +63,7 @@ export class PageSource {
     }
   }
 
-  /**
-   * Reads a page, `most` entries at a time. The server also ends a step at 8 MiB, which may be
-   * within a task.
-   */
+  /** Reads a page, `most` entries at a time. The server also stops at 8 MiB, even within a task. */
   async #readInSteps(wanted: Wanted, most: number): Promise<RangePage> {
     const page = await this.#readOnce({ ...wanted, limit: most });
     if (!page.more || page.entries.length === 0) return page;
@@ -93,7 +90,7 @@ export class PageSource {
    * what this process has seen is read again: a pooler may still have led to the former server.
    */
   async #readOnce(wanted: Wanted, answers = 1): Promise<RangePage> {
-    const least = wanted.revision === undefined ? this.#database.seen : 0;
+    const minRevision = wanted.revision === undefined ? this.#database.seen : 0;
     let row = await this.#ask(wanted);
     if (isDeposited(row)) {
       // Shared, because all handles of a transaction ask at once.
@@ -108,10 +105,10 @@ export class PageSource {
     }
     const [asOf, , more, count, entries] = row;
     const revision = Number(asOf);
-    const proof = this.#database.admit(revision, least);
+    const proof = this.#database.admit(revision, minRevision);
     if (proof) await proof;
-    if (revision < least) {
-      if (answers === STALE_ANSWERS_MAX) throw staleRead(revision, least);
+    if (revision < minRevision) {
+      if (answers === STALE_ANSWERS_MAX) throw staleRead(revision, minRevision);
       return this.#readOnce(wanted, answers + 1);
     }
     const page = { entries: entriesIn(entries, "base64"), revision, more: more === "t" };
@@ -138,7 +135,7 @@ export class PageSource {
     if (waiting.length > 0) void this.#send(waiting);
   };
 
-  /** Settles all of them. */
+  /** Reads the pages, and settles each one's promise. */
   async #send(all: readonly Waiting[]): Promise<void> {
     // The statement takes the pages without values first.
     const groups: (readonly Waiting[])[] = [

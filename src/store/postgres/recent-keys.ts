@@ -9,18 +9,21 @@ const REVISIONS_MAX = 1_000;
 
 const NO_EVENTS: readonly WatchEvent[] = [];
 
-interface Slot {
+interface RecentRevision {
   readonly revision: Revision;
   readonly keys: readonly HintedKey[];
-  /** Until a watch needs the entries. Most revisions concern no watch of this process. */
+  /** Verified only when a watch needs the entries; most revisions concern no watch here. */
   unchecked: HintedVersions | undefined;
 }
 
-/** The keys that recent revisions may have changed, from hints and this process's own commits. */
+/**
+ * The keys that recent revisions may have changed, so that watches need not read the log. They come
+ * from the hints in notifications (`hints.ts`), and from this process's own commits.
+ */
 export class RecentKeys {
   readonly #trust: Pick<HintTrust, "holds">;
   /** A ring, by revision. */
-  #slots: (Slot | undefined)[] = [];
+  #slots: (RecentRevision | undefined)[] = [];
 
   /** Puts are known only while `trust` holds. */
   constructor(trust: Pick<HintTrust, "holds">) {
@@ -65,7 +68,7 @@ export class RecentKeys {
     return false;
   }
 
-  #eventOf(hinted: HintedKey, slot: Slot): WatchEvent | undefined {
+  #eventOf(hinted: HintedKey, slot: RecentRevision): WatchEvent | undefined {
     const { key } = hinted;
     const modRevision = slot.revision;
     if (hinted.isDeleted) return { type: "delete", key, modRevision };
@@ -75,7 +78,7 @@ export class RecentKeys {
     return hinted.entry && { type: "put", key, modRevision, entry: hinted.entry };
   }
 
-  #slotOf(revision: Revision): Slot | undefined {
+  #slotOf(revision: Revision): RecentRevision | undefined {
     const slot = this.#slots[revision % REVISIONS_MAX];
     return slot?.revision === revision ? slot : undefined;
   }

@@ -11,13 +11,16 @@ const BEGINNING = "1:1:";
 /** Most intakes in one call, in case requests keep coming. */
 const INTAKES_MAX = 2_000;
 
-/** Finds requests, and takes them in before the next tick would. While there are none, it reads. */
+/**
+ * Moves committed requests (`../inbox.ts`) from their table to their keys, without waiting for the
+ * next tick. It checks with a read first, so it writes nothing while there are none.
+ */
 export class RequestIntake implements StoreRequests {
   readonly #database: Database;
   readonly #search: RequestSearch;
   /** All requests that this snapshot shows on this server were taken in. */
-  #done = { server: "", snapshot: BEGINNING };
-  /** Whether the last look found nothing, in a schema that has had requests. */
+  #takenIn = { server: "", snapshot: BEGINNING };
+  /** Whether the last check found nothing, in a schema that has had requests. */
   #isQuiet = false;
 
   constructor(database: Database) {
@@ -30,17 +33,17 @@ export class RequestIntake implements StoreRequests {
   }
 
   readonly takeIn: () => Promise<void> = shared(async () => {
-    const found = await (this.#isQuiet ? this.#lookForRows() : this.#look());
+    const found = await (this.#isQuiet ? this.#checkRows() : this.#check());
     let more = found?.hasRows === true;
     for (let round = 0; more && round < INTAKES_MAX; round += 1) {
       ({ more } = await this.#database.tend(prefixRange("")));
     }
-    if (found && !more) this.#done = found.at;
+    if (found && !more) this.#takenIn = found.at;
   });
 
   readonly isWaiting: () => Promise<boolean> = shared(async () => {
-    const found = await this.#look();
-    if (found && !found.hasRows) this.#done = found.at;
+    const found = await this.#check();
+    if (found && !found.hasRows) this.#takenIn = found.at;
     return found !== undefined && (found.hasRows || found.hasEntries);
   });
 
@@ -54,7 +57,7 @@ export class RequestIntake implements StoreRequests {
 
   async takeInAhead(requests: readonly WaitingRequest[]): Promise<void> {
     const { s, statements } = this.#database;
-    // One revision, so that a later request cannot pass one that still waits for deposits.
+    // One revision, so that a later request cannot overtake one that still waits for deposits.
     let bytes = 0;
     const first = requests.filter(({ value }, index) => {
       bytes += value.byteLength;
@@ -68,26 +71,26 @@ export class RequestIntake implements StoreRequests {
   }
 
   /** The poll of an idle store. It names no table, so it is safe to prepare. */
-  async #lookForRows() {
+  async #checkRows() {
     const { s, statements } = this.#database;
     const text = `select ${hasRowsSql(s)}, ${s}.server(), pg_current_snapshot()::text`;
     const [hasRows, server, snapshot] = await statements.row({
       text,
       prepared: text,
-      values: [this.#done.server, this.#done.snapshot],
+      values: [this.#takenIn.server, this.#takenIn.snapshot],
       columns: ["boolean", "text", "text"],
     });
     if (hasRows === "t") this.#isQuiet = false;
     return { hasRows: hasRows === "t", at: { server: String(server), snapshot: String(snapshot) } };
   }
 
-  async #look() {
+  async #check() {
     const { s, statements, hasRequests } = this.#database;
     if (!hasRequests) return undefined;
     const [hasRows, hasEntries, isUsed, server, snapshot] = await statements.row({
       text: `select ${hasRowsSql(s)}, ${hasEntriesSql(s)}, ${isUsedSql(s)},
         ${s}.server(), pg_current_snapshot()::text`,
-      values: [this.#done.server, this.#done.snapshot],
+      values: [this.#takenIn.server, this.#takenIn.snapshot],
       columns: ["boolean", "boolean", "boolean", "text", "text"],
     });
     if (isUsed === "t" || hasEntries === "t") this.#database.hasHadRequests = true;

@@ -1,6 +1,7 @@
 /**
- * Finds waiting requests by their subjects. That takes a scan of all that wait, so it is skipped
- * for subjects that none has, and concurrent searches share one.
+ * Finds waiting requests (`../inbox.ts`) by their *subjects*: the id of their task, or its name
+ * with the key of its claim. That takes a scan of all waiting requests. So it is skipped for
+ * subjects that no request has, and concurrent searches share one scan.
  */
 import { shared } from "../../base/async/shared.ts";
 import type { FoundRequests, RequestFilter, WaitingRequest } from "../inbox.ts";
@@ -89,7 +90,7 @@ export class RequestSearch {
     });
   }
 
-  /** Resolves when all that it has found, or missed, can be read from the store. */
+  /** The query may see revisions that are not durable yet, so this waits until reads show them. */
   async #find(text: string, values: (string | boolean | Buffer)[]): Promise<Found[]> {
     const { statements } = this.#database;
     const [json, isAhead] = await statements.row({ text, values, columns: ["text?", "boolean"] });

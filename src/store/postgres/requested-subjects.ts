@@ -1,5 +1,6 @@
 /**
- * The subjects that waiting requests may have, so that a call for another key scans no backlog.
+ * The subjects (task ids and keys of claims) that waiting requests may have, so that a search for
+ * any other subject need not scan them.
  *
  * An index in the database would slow down the application's transactions, and only the schema's
  * owner could create it. So each process keeps the subjects itself. Before every answer, it reads
@@ -21,7 +22,7 @@ interface Known {
   readonly revision: number;
 }
 
-/** See the head of this file. */
+/** This process's set of subjects, which is updated before each answer. */
 export class RequestedSubjects {
   readonly #database: Database;
   #known: Known | undefined;

@@ -1,9 +1,11 @@
 /**
  * # One tick serves all processes that listen
  *
- * A process that listens sends a stamp with its tick. If nothing else is due before the next tick,
- * the server announces `{revision} {stamp}`. Whoever receives that has learned all that a tick of
- * its own would show, and puts that tick off. Whoever receives nothing, for any reason, ticks.
+ * A tick is the statement that every process would run each two seconds (`inbox.ts`). A process
+ * that listens for notifications sends a stamp with it. If nothing else is due before the next
+ * tick, the server announces `{revision} {stamp}`. Whoever receives that has learned all that a
+ * tick of its own would show, and postpones that tick. Whoever receives nothing, for any reason,
+ * ticks.
  *
  * A stamp is a signed number, because any role can send notifications. It counts only if it exceeds
  * all numbers that this process has made or received. So a repeated one is ignored, and of two

@@ -39,7 +39,7 @@ const SLOW_MS = 30_000;
 const BYTES_PER_MS = { untilProbed: 200, untilGivenUp: 10 };
 const READ_ONLY_AGAIN_MS = 60_000;
 const PROBE_PAUSE_MS = 250;
-/** A statement that has just ended is absent too, and its answer gets this long to arrive. */
+/** The probe also misses a statement that has just ended, so its answer gets this long. */
 const ANSWER_MS = 700;
 /** The text of a request that only needs a connection. */
 const NO_STATEMENT = "";
@@ -80,14 +80,14 @@ interface Sent {
  * applied. It is never cancelled, because that would end a wait for replicas like a success.
  *
  * - **awaited**: it was sent.
- * - **overdue**: its connection is silent. The probe tells a slow statement, which is awaited
- *   further, from one that is lost, as after a failover.
+ * - **overdue**: its connection is silent. The probe (`probe.ts`) tells a slow statement, which is
+ *   awaited further, from one that is lost, as after a failover.
  * - **abandoned**: it was given up or its connection broke. The server does not notice that while
  *   it waits for a lock or a replica, so the statement keeps its slot in the pool until the probe
  *   no longer finds it. The probe asks the current server, so a former one does not count.
  */
 export class Statements {
-  /** Called when a connection was lost without a word from the server. */
+  /** Called when a connection was lost without an error from the server. */
   onLost: () => void = () => {};
   readonly #address: string;
   readonly #runtime: Runtime;
@@ -266,8 +266,8 @@ export class Statements {
    */
   #connectError(cause: unknown): StoreError {
     const error = postgresError(this.#address, cause, false);
-    const mayPass = error instanceof StoreDeniedError && this.#hasConnected;
-    return mayPass ? new StoreUnavailableError(error.message, "no", error) : error;
+    const mayBeTemporary = error instanceof StoreDeniedError && this.#hasConnected;
+    return mayBeTemporary ? new StoreUnavailableError(error.message, "no", error) : error;
   }
 
   /** Marks the statement as overdue after a short silence, and gives it up after a long one. */
@@ -285,7 +285,7 @@ export class Statements {
       const heardAt = () => connection.heardAt + overdueMs;
       cancel = limitSilence(clock, { ms: totalMs - overdueMs, heardAt }, giveUp);
       sent.state = "overdue";
-      // Those that have not answered meanwhile may be silent too, and each would cost a try.
+      // Idle connections that have not answered since may be dead too, and each would cost a try.
       this.#pool.closeIdle(OVERDUE_MS / 2);
       this.#startProbing();
     });
@@ -341,13 +341,13 @@ export class Statements {
 
   async #probe(): Promise<void> {
     const connection = await this.#pool.take("probe", OVERDUE_MS);
-    const asked = [...this.#sent].map((sent) => ({ sent, state: sent.state }));
+    const snapshot = [...this.#sent].map((sent) => ({ sent, state: sent.state }));
     const activityOf = await probe(connection).finally(() => {
       if (this.#closing.signal.aborted) void connection.close();
       this.#pool.release("probe", connection);
     });
     const now = this.#runtime.clock.monotonic();
-    for (const { sent, state } of asked) {
+    for (const { sent, state } of snapshot) {
       const activity = activityOf(sent.tag);
       if (state === "abandoned" && activity !== "running") this.#ended(sent);
       const isSilent = this.#sent.has(sent) && sent.connection.heardAt <= now - OVERDUE_MS;

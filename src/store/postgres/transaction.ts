@@ -1,7 +1,7 @@
 /**
  * Runs a statement in a transaction of the caller's library. None of them is imported: each is
  * recognized by its methods, and tested with its real code. Whether the statement really runs in a
- * transaction is for the server to say; see `deposit` in `sql/writing.ts`.
+ * transaction is for the server to say; see `deposit` in `sql/inbox.ts`.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 
@@ -137,7 +137,7 @@ export function transactionOf(given: unknown): CallerTransaction {
   return {
     run: async (sql, values) => answerIn(await run(tx, sql, values)),
     execute: async (sql) => run(tx, sql, []),
-    // Only a client of pg tells, and only while no ROLLBACK can be ahead of the statement.
+    // Only a client of pg reports its status, which holds only while no ROLLBACK can be queued.
     isSurelyOpen: () =>
       run === byQuery &&
       tx.readyForQuery === true &&

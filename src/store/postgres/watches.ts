@@ -47,14 +47,16 @@ interface WatchState {
 /**
  * # All watches of a store
  *
- * A watch is a position in the log. What moves it past a revision depends on the notification:
+ * A watch is a position in the log. Each commit sends a notification, usually with a *hint* that
+ * lists its keys. That decides how a watch gets past the revision:
  *
- * - **Its hint has no key of the range** (`hints.ts`): the watch moves on without a read. So it
+ * - **The hint has no key of the range** (`hints.ts`): the watch moves on without a read. So it
  *   keeps ahead of compaction. This process's own commits need no hint for that.
- * - **Its hint has only deletions and entries there**: they are delivered without a read.
- * - **Its hint has another such key, or there is no valid hint**: the log is read at once.
- * - **It has not come**, but an answer or a later hint shows that the revision exists: it is
- *   usually on its way, so the log is read only after {@link LATE_MAX}.
+ * - **The hint has the deletion or the new entry of each such key**: they are delivered without a
+ *   read.
+ * - **The hint has only the name of such a key, or is invalid or absent**: the log is read at once.
+ * - **The notification has not come**, but an answer or a later hint shows that the revision
+ *   exists: it is usually on its way, so the log is read only after {@link LATE_MAX}.
  *
  * No watch stays behind: every two seconds a tick publishes what a dead writer has left, and shows
  * the newest revision. A process that hears of no tick makes its own (`shared-ticks.ts`).
@@ -77,19 +79,20 @@ export class Watches implements SubscriptionOwner {
   readonly #states = new Map<Subscription, WatchState>();
   readonly #trust: HintTrust;
   readonly #recent: RecentKeys;
-  /** The last commit of this process, until the watches have had a round to follow it. */
-  #own: OwnCommit | undefined;
+  /** The last commit of this process, until the next pass over the watches. */
+  #ownCommit: OwnCommit | undefined;
   #listener: Listener | undefined;
   #cancelIdleTimer: CancelTimer = () => {};
   #cancelLateTimer: CancelTimer | undefined;
   /**
-   * Watches below this revision wait for no hint. It need not exist. It holds until a round has a
-   * watch that can read, because it may be the only trace of a commit without a hint.
+   * Watches below this revision read the log without waiting for a hint. The revision need not
+   * exist. It is reset only by a pass in which a watch can read, because it may be the only trace
+   * of a commit without a hint.
    */
-  #wanted: Revision = 0;
-  #isReading = false;
+  #readUpTo: Revision = 0;
+  #isCatchingUp = false;
   /** A read of the log has no answer yet. */
-  #isAsking = false;
+  #isQueryPending = false;
   #isClosed = false;
 
   constructor(database: Database, location: PostgresLocation, clock: Clock) {
@@ -105,12 +108,12 @@ export class Watches implements SubscriptionOwner {
     database.onServer = () => {
       this.#listener?.renew();
       this.#recent.clear();
-      this.#own = undefined;
-      this.#read(NEWEST);
+      this.#ownCommit = undefined;
+      this.#scheduleCatchUp(NEWEST);
     };
     database.onRevision = (revision) => {
       const expectsHint = this.isListening && database.secret.cipher() !== undefined;
-      this.#read(expectsHint ? 0 : revision);
+      this.#scheduleCatchUp(expectsHint ? 0 : revision);
     };
   }
 
@@ -136,17 +139,17 @@ export class Watches implements SubscriptionOwner {
     this.#cancelIdleTimer();
     this.#listener ??= new Listener(this.#location, this.#clock, (notification) => {
       if (notification) this.#notified(notification);
-      else this.#read(NEWEST);
+      else this.#scheduleCatchUp(NEWEST);
     });
     this.#followDuringRead([watch]);
     const { seen } = this.#database;
-    this.#read(after > seen ? NEWEST : seen);
+    this.#scheduleCatchUp(after > seen ? NEWEST : seen);
     return watch;
   }
 
   /** Saves reading a durable revision that this process has written, where possible. */
   committed(applied: readonly Part[], revision: Revision, hint: Hint | undefined): void {
-    if (this.#states.size > 0) this.#own = { revision, parts: applied };
+    if (this.#states.size > 0) this.#ownCommit = { revision, parts: applied };
     this.#noteRevision(revision, hint);
   }
 
@@ -157,14 +160,14 @@ export class Watches implements SubscriptionOwner {
 
   drained(watch: Subscription): void {
     watch.paused = false;
-    this.#read(this.#database.seen);
+    this.#scheduleCatchUp(this.#database.seen);
   }
 
   waiting(watch: Subscription): void {
     const state = this.#states.get(watch);
     if (!state?.awaitsConsumer) return;
     state.awaitsConsumer = false;
-    this.#read(this.#database.seen);
+    this.#scheduleCatchUp(this.#database.seen);
   }
 
   left(watch: Subscription): void {
@@ -192,7 +195,7 @@ export class Watches implements SubscriptionOwner {
     const { revision, signature, hint } = announced;
     if (this.#database.statements.awaitsCommitFrom(backend)) {
       // The answer may save the read, see `committed`.
-      if (hint === "") this.#wanted = Math.max(this.#wanted, revision);
+      if (hint === "") this.#readUpTo = Math.max(this.#readUpTo, revision);
       return;
     }
     if (hint === "" && revision >= this.#database.seen) this.onTick(signature);
@@ -205,45 +208,45 @@ export class Watches implements SubscriptionOwner {
 
   #noteRevision(revision: Revision, hint: Hint | undefined): void {
     if (hint) this.#recent.add(revision, hint);
-    if (this.#isAsking) this.#followDuringRead(this.#states.keys());
-    this.#read(hint ? 0 : revision);
+    if (this.#isQueryPending) this.#followDuringRead(this.#states.keys());
+    this.#scheduleCatchUp(hint ? 0 : revision);
   }
 
   /** Moves the watches on, at least to `wanted`, in a microtask, so that calls combine. */
-  #read(wanted: Revision): void {
-    this.#wanted = Math.max(this.#wanted, wanted);
-    if (this.#isReading || this.#states.size === 0) return;
-    this.#isReading = true;
+  #scheduleCatchUp(wanted: Revision): void {
+    this.#readUpTo = Math.max(this.#readUpTo, wanted);
+    if (this.#isCatchingUp || this.#states.size === 0) return;
+    this.#isCatchingUp = true;
     inMicrotask(this.#catchUp);
   }
 
   readonly #catchUp = async (): Promise<void> => {
     try {
-      for (let reads = this.#nextRound(); reads.length > 0; reads = this.#nextRound()) {
+      for (let reads = this.#nextPass(); reads.length > 0; reads = this.#nextPass()) {
         for (const read of reads) await this.#advance(read);
       }
-      this.#isReading = false;
+      this.#isCatchingUp = false;
     } catch {
-      this.#isAsking = false;
-      this.#wanted = NEWEST;
+      this.#isQueryPending = false;
+      this.#readUpTo = NEWEST;
       this.#clock.after(AGAIN_MS, this.#catchUp);
     }
   };
 
   /** Moves the watches as far as hints allow, and returns the reads that are due. */
-  #nextRound(): LogRead[] {
+  #nextPass(): LogRead[] {
     const { seen } = this.#database;
-    const wanted = this.#wanted;
+    const wanted = this.#readUpTo;
     const behind: Behind[] = [];
     for (const [watch, state] of this.#states) {
       if (watch.paused || state.awaitsConsumer) continue;
       this.#followHints(watch, state);
       const { position } = state;
       if (watch.paused) continue;
-      this.#wanted = 0;
+      this.#readUpTo = 0;
       if (position < Math.max(seen, wanted)) behind.push({ watch, position });
     }
-    this.#own = undefined;
+    this.#ownCommit = undefined;
     if (behind.length === 0) return [];
     const isDue = ({ watch, position }: Behind) =>
       position < Math.max(wanted, seen - LATE_MAX.revisions) ||
@@ -255,7 +258,7 @@ export class Watches implements SubscriptionOwner {
 
   /** A watch that needs no read does not wait for the read of another. */
   #followDuringRead(watches: Iterable<Subscription>): void {
-    if (!this.#isAsking) return;
+    if (!this.#isQueryPending) return;
     for (const watch of watches) {
       const state = this.#states.get(watch);
       if (state && !state.awaitsConsumer) this.#followHints(watch, state);
@@ -274,7 +277,7 @@ export class Watches implements SubscriptionOwner {
   }
 
   #knownEvents(range: KeyRange, revision: Revision): readonly WatchEvent[] | undefined {
-    const own = this.#own;
+    const own = this.#ownCommit;
     const hinted = this.#recent.eventsAt(range, revision);
     return hinted ?? (own?.revision === revision ? ownEvents(own, range) : undefined);
   }
@@ -282,7 +285,7 @@ export class Watches implements SubscriptionOwner {
   #awaitNotifications(until: Revision): void {
     this.#cancelLateTimer ??= this.#clock.after(LATE_MAX.ms, () => {
       this.#cancelLateTimer = undefined;
-      this.#read(until);
+      this.#scheduleCatchUp(until);
     });
   }
 
@@ -298,18 +301,18 @@ export class Watches implements SubscriptionOwner {
     const first = () => watches.filter((watch) => this.#states.get(watch)?.position === after);
     const failed = (error: StoreError) =>
       checksRoles && this.#trust.failed(error) ? undefined : this.#fail(first(), error);
-    this.#isAsking = true;
+    this.#isQueryPending = true;
     const [row] = (await read.catch(failed)) ?? [];
-    this.#isAsking = false;
+    this.#isQueryPending = false;
     // A read may still succeed without the check, or for the watches at later positions.
-    if (!row) return this.#read(NEWEST);
+    if (!row) return this.#scheduleCatchUp(NEWEST);
     const [reached, newest, changes, onlyWritersSign] = row;
     if (onlyWritersSign) this.#trust.checked(onlyWritersSign === "t");
     const proof = this.#database.admit(Number(newest), seen);
     if (proof) await proof;
     const events = eventsIn(changes, "base64");
     for (const watch of watches) this.#deliver(watch, events, Number(reached), Number(newest));
-    if (reached !== newest) this.#read(Number(newest));
+    if (reached !== newest) this.#scheduleCatchUp(Number(newest));
   }
 
   #deliver(

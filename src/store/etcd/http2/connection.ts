@@ -83,10 +83,8 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   /** The parts of an incomplete header block. */
   #block: Buffer[] = [];
   readonly #pingMonitor: PingMonitor;
-  /**
-   * Whether the server has asked us to reconnect after it had handled requests on this connection.
-   */
-  #moves = false;
+  /** Whether the server has handled requests on this connection, and then sent GOAWAY. */
+  #askedToReconnect = false;
   /** Bytes sent since the last empty SETTINGS frame; see {@link MARKER_BYTES}. */
   #unmarked = 0;
   movedAt: number = Number.NEGATIVE_INFINITY;
@@ -160,11 +158,11 @@ export class Http2Connection implements StreamOwner, PulseOwner {
       stream.ended = stream.whole && stream.unsent.length === 0;
       const flags = stream.ended ? FLAG.endStream : 0;
       this.#write(FRAME.data, flags, stream.id, next.subarray(0, length));
-      this.#mark(length);
+      this.#sendMarkerIfDue(length);
     }
   }
 
-  #mark(bytes: number): void {
+  #sendMarkerIfDue(bytes: number): void {
     this.#unmarked += bytes;
     if (this.#unmarked < MARKER_BYTES) return;
     this.#unmarked = 0;
@@ -334,9 +332,9 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     const debugText = payload.toString("latin1", 8);
     const text = `the server accepts no more requests${debugText === "" ? "" : ` (${debugText})`}`;
     const unseen = [...this.#streams.values()].filter(({ id }) => id > last);
-    const complains = payload.readUInt32BE(4) !== 0;
+    const hasErrorCode = payload.readUInt32BE(4) !== 0;
     // Reconnect at once only if the server accepted a request; it may be refusing all connections.
-    this.#moves = !complains && last > 0 && this.#nextId > 1;
+    this.#askedToReconnect = !hasErrorCode && last > 0 && this.#nextId > 1;
     this.#leave(text, [...unseen, ...this.#waiting]);
   }
 
@@ -345,7 +343,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     this.#state = "leaving";
     for (const stream of [...unsent]) {
       this.#forget(stream);
-      stream.exchange.onFailed({ text, sent: false, moves: this.#moves });
+      stream.exchange.onFailed({ text, sent: false, moves: this.#askedToReconnect });
     }
     this.#endIfLeft();
   }
@@ -383,7 +381,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     const unsent = [...this.#waiting];
     this.#streams.clear();
     this.#waiting.clear();
-    const moves = this.#moves;
+    const moves = this.#askedToReconnect;
     for (const { exchange } of sent) exchange.onFailed({ text, sent: true, moves });
     for (const { exchange } of unsent) exchange.onFailed({ text, sent: false, moves });
   }

@@ -11,7 +11,7 @@ import { decodeHuffman } from "./huffman.ts";
 export type Fields = ReadonlyMap<string, string>;
 
 /** The static table, from index 1 (appendix A), as `name` or `name=value`. */
-const KNOWN: readonly (readonly [name: string, value: string])[] = `
+const STATIC_TABLE: readonly (readonly [name: string, value: string])[] = `
   :authority :method=GET :method=POST :path=/ :path=/index.html :scheme=http :scheme=https
   :status=200 :status=204 :status=206 :status=304 :status=400 :status=404 :status=500
   accept-charset accept-encoding=gzip,deflate accept-language accept-ranges accept
@@ -29,9 +29,7 @@ const KNOWN: readonly (readonly [name: string, value: string])[] = `
     return [name, value];
   });
 
-/**
- * The representations of a field: the first bits of its first byte; the other bits begin a number.
- */
+/** A field's representation is in the high bits of its first byte. The low bits begin a number. */
 const INDEXED = { flag: 0x80, bits: 7 };
 const KEPT = { flag: 0x40, bits: 6 };
 const TABLE_SIZE = { flag: 0x20, bits: 5 };
@@ -46,7 +44,7 @@ const TEXT = { huffman: 0x80, bits: 7 };
 export function encodeFields(fields: Fields): Buffer {
   const pieces: Buffer[] = [Buffer.of(TABLE_SIZE.flag)];
   for (const [name, value] of fields) {
-    const index = KNOWN.findIndex(([each, text]) => each === name && text === value);
+    const index = STATIC_TABLE.findIndex(([each, text]) => each === name && text === value);
     if (index >= 0) pieces.push(encodeNumber(index + 1, INDEXED.bits, INDEXED.flag));
     else pieces.push(Buffer.of(SECRET.flag), encodeText(name), encodeText(value));
   }
@@ -104,23 +102,23 @@ class BlockReader {
   /** The next field; `undefined` for a change of the table's size. */
   field(): readonly [name: string, value: string] | undefined {
     const first = this.#block[this.#at] ?? 0;
-    if (first & INDEXED.flag) return known(this.#number(INDEXED.bits));
+    if (first & INDEXED.flag) return staticField(this.#number(INDEXED.bits));
     if ((first & (KEPT.flag | TABLE_SIZE.flag)) === TABLE_SIZE.flag) {
       this.#number(TABLE_SIZE.bits);
       return undefined;
     }
     const named = this.#number(first & KEPT.flag ? KEPT.bits : SECRET.bits);
-    const name = named === 0 ? this.#text() : known(named)[0];
+    const name = named === 0 ? this.#text() : staticField(named)[0];
     return [name, this.#text()];
   }
 
   #text(): string {
-    const shortened = ((this.#block[this.#at] ?? 0) & TEXT.huffman) !== 0;
+    const isHuffman = ((this.#block[this.#at] ?? 0) & TEXT.huffman) !== 0;
     const length = this.#number(TEXT.bits);
     const bytes = this.#block.subarray(this.#at, this.#at + length);
     if (bytes.length < length) throw new RangeError("A header field is truncated.");
     this.#at += length;
-    return shortened ? decodeHuffman(bytes) : Buffer.from(bytes).toString("latin1");
+    return isHuffman ? decodeHuffman(bytes) : Buffer.from(bytes).toString("latin1");
   }
 
   #number(bits: number): number {
@@ -143,8 +141,8 @@ class BlockReader {
   }
 }
 
-function known(index: number): readonly [name: string, value: string] {
-  const field = KNOWN[index - 1];
+function staticField(index: number): readonly [name: string, value: string] {
+  const field = STATIC_TABLE[index - 1];
   if (field === undefined) throw new RangeError(`Header field ${index} is not defined.`);
   return field;
 }

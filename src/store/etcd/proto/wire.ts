@@ -93,18 +93,14 @@ export function writeSafeInteger(writer: Writer, value: number): void {
   writer.int64(value);
 }
 
-/**
- * Writes decimal text as `int64` or `uint64`. @throws SyntaxError or RangeError when it is not.
- */
+/** Writes decimal text as `int64` or `uint64`. @throws SyntaxError or RangeError if invalid. */
 export function writeInt64Text(writer: Writer, text: string): void {
   const value = BigInt(text);
   if (value < -(2n ** 63n) || value >= 2n ** 64n) throw new RangeError(`${text} exceeds 64 bits.`);
   writer.uint64(BigInt.asUintN(64, value));
 }
 
-/**
- * The number of an enum's name. @throws RangeError for unknown names, which must never become 0.
- */
+/** The number of an enum's name. @throws RangeError for unknown names, instead of sending 0. */
 export function enumNumber(names: Readonly<Record<string, number>>, name: string): number {
   const value = Object.hasOwn(names, name) ? names[name] : undefined;
   if (value !== undefined) return value;

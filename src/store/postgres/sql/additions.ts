@@ -1,8 +1,9 @@
 /**
- * The parts of a schema that know tasks. The store works without them.
+ * The optional objects of a schema: the views, and the table and functions for requests. Unlike the
+ * rest, they know about tasks.
  *
- * Each is created as a whole or not at all. It is left out if one of its names is taken, so it
- * never replaces or uses an object of an application that shares the schema.
+ * Each addition is created as a whole or not at all. It is left out if one of its names is taken,
+ * so it never replaces or uses an object of an application that shares the schema.
  */
 
 import { quoted } from "../url.ts";

@@ -1,3 +1,4 @@
+/** SQL fragments and constants that the other files of this folder share. */
 /** The SQLSTATE codes that our functions raise, always before anything is committed. */
 export const RAISED = {
   isolation: "ET001",
@@ -13,9 +14,9 @@ export const RAISED = {
 } as const;
 
 /**
- * Plans must not depend on statistics, which are always out of date for tables that grow and shrink
- * within seconds. A statement that meets a locked table ends by itself. Each value is spelled as
- * the server shows it.
+ * The settings of our statements. Plans must not depend on statistics, which are always out of date
+ * for tables that grow and shrink within seconds. A wait for a locked table times out. Each value
+ * is spelled as the server shows it.
  */
 export const PINS = {
   enable_seqscan: "off",
@@ -38,8 +39,9 @@ const LACKS_PIN = eachPin((name, value) => `current_setting('${name}') <> '${val
 const SET_PINS = eachPin((name, value) => `set_config('${name}', '${value}', true)`, " || ");
 
 /**
- * PL/pgSQL that pins them until the transaction ends, for a procedure, which cannot be `PINNED`.
- * A direct connection has them already, and a transaction that changes no setting is cheaper.
+ * PL/pgSQL that sets the {@link PINS} until the transaction ends, for a procedure, which cannot be
+ * `PINNED`. A direct connection has them already, and a transaction that changes no setting is
+ * cheaper.
  */
 export const PIN_TRANSACTION: string = `if ${LACKS_PIN} then unused := ${SET_PINS}; end if;`;
 
@@ -56,7 +58,7 @@ export const LOCATION_SQL =
   "extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text";
 
 /**
- * The server that a commit expects is passed as its last read, under this number of no part.
+ * The server that a commit expects is passed as its last read, with this dummy part number.
  * compat(data): so `commit` keeps its parameters, and its older versions ignore the server.
  */
 export const SERVER_PART = -2;

@@ -1,10 +1,10 @@
 /**
  * # How a schema receives a copy
  *
- * A second row in the marker table closes the schema. Its version makes every release refuse to
- * open the store. A process that has it open already can neither read nor write, because `lock()`
- * then finds two rows. The row is inserted by the transaction that creates the tables, and deleting
- * it opens the store.
+ * `etask store copy` must have its target to itself. So a second row in the marker table closes the
+ * schema. Its version makes every release refuse to open the store. A process that has it open
+ * already can neither read nor write, because `lock()` then finds two rows. The row is inserted by
+ * the transaction that creates the tables, and deleting it opens the store.
  *
  * The row names the copy, the run and the server. Each statement of a run locks that row first, and
  * does nothing without it. So a late statement of a killed run cannot disturb the next run, and a

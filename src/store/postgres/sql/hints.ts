@@ -5,12 +5,12 @@ import { KEYS_END } from "./large-values.ts";
 import { MARKER_TABLE } from "./tables.ts";
 
 /**
- * A hint and its seal are passed as the first two reads of a commit, under this number of no part.
+ * A hint and its seal are passed as the first two reads of a commit, with this dummy part number.
  * compat(data): so `commit` keeps its parameters, and its older versions ignore them.
  */
 export const HINT_PART = -1;
 
-/** The number of the seal instead, if the hint has values and so needs their versions. */
+/** The seal's part number instead, if the hint has values and so needs their versions. */
 export const VERSIONS_PART = -3;
 
 /** The condition, in the procedure `commit`, that its hint needs versions. */

@@ -1,10 +1,11 @@
 /**
  * # How deposits are left and found
  *
- * While any transaction stays open, PostgreSQL keeps the deleted rows of the inbox, and a search of
- * the whole table steps over all of them. So a deposit records its transaction, and each connection
- * remembers a snapshot whose deposits are all taken in. A tick then looks only at the transactions
- * that have committed since.
+ * A deposit is a row that the user's transaction leaves for the store (`../../inbox.ts`). While any
+ * transaction stays open, PostgreSQL keeps the deleted rows of the inbox, and a search of the whole
+ * table steps over all of them. So a deposit records its transaction, and each connection remembers
+ * a snapshot whose deposits are all taken in. A tick then looks only at the transactions that have
+ * committed since.
  *
  * An upgrade cannot add that column to `inbox`, so it is in a table that inherits from `inbox`.
  * Statements on `inbox` cover both. A role without rights on that table uses `inbox` itself.

@@ -11,7 +11,7 @@
  * - New tables, views and functions get the owner and the grants of the existing ones.
  * - The marker row keeps its version, which the previous release requires.
  *
- * The same statement restores lost functions, and mends those of a schema that was renamed.
+ * The same statement restores lost functions, and repairs those of a schema that was renamed.
  */
 import { channelOf, quoted } from "../url.ts";
 import {
@@ -45,7 +45,7 @@ export function hasTablesSql(schema: string): string {
     where n.nspname = '${schema}' and c.relname = '${MARKER_TABLE}')`;
 }
 
-/** The version of the installed functions. It is no row, so that a dump without data has it. */
+/** The version of the installed functions. A function holds it, so a dump without data has it. */
 export function functionsVersionSql(schema: string): string {
   return `coalesce((select substring(p.prosrc from '[0-9]+')::int
     from pg_proc p join pg_namespace n on n.oid = p.pronamespace

@@ -92,10 +92,7 @@ create function ${s}.cancel(id text, options jsonb = null) returns text ${AS_OWN
 `;
 }
 
-/**
- * The condition that the schema `s` has these functions, but those of an earlier release;
- * compat(data).
- */
+/** The condition that the schema `s` has these functions from an earlier release; compat(data). */
 export function hasOldRequestFunctionsSql(s: string): string {
   return `exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespace
     where '"' || n.nspname || '"' = '${s}' and p.proname = 'request'

@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import type { RequestFilter } from "../../inbox.ts";
 
-/** That of the digest in a long key's stored form. */
+/** The length of the digest in a long key's stored form. */
 const DIGEST_LENGTH = 22;
 /** The options of a call from SQL follow its input and its name. Only PostgreSQL prints spaces. */
 const OPTIONS = '"options": {';

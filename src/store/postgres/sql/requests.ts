@@ -33,7 +33,7 @@ create index on ${s}.requests (xid);
 ${requestRoutinesSql(s)}`;
 }
 
-/** The functions among them. */
+/** The functions of {@link requestsSql}. */
 export function requestRoutinesSql(s: string): string {
   return `
 create function ${s}.leave_request(subject text, value bytea) returns void language plpgsql as $$

@@ -20,12 +20,12 @@ export const TABLES: readonly string[] = [
   "inbox",
 ];
 
-/** The same, and the tables that this release adds. */
+/** {@link TABLES}, and those that this release adds. */
 export const ALL_TABLES: readonly string[] = [...TABLES, INDEXED_INBOX];
 
 /**
- * Rows come and go all the time, so they are vacuumed by number, and at full speed. By default,
- * an idle store would be analyzed every few minutes, which writes WAL.
+ * Storage options for tables whose rows come and go all the time: they are vacuumed by number, and
+ * at full speed. By default, an idle store would be analyzed every few minutes, which writes WAL.
  */
 export const BUSY = `with (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off, autovacuum_analyze_threshold = 1000)`;

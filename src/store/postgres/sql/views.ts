@@ -1,7 +1,7 @@
 /**
  * # The views `tasks`, `steps` and `schedules`
  *
- * They repeat in SQL how the floors above read their records, and a test compares the two. Like
+ * They repeat in SQL how the layers above read their records, and a test compares the two. Like
  * every read, they are as of the durable revision.
  *
  * - Tables are read by the views themselves: in a function, the reader would need rights on them.
@@ -52,10 +52,7 @@ $lookups$;
 `;
 }
 
-/**
- * The condition that the schema `s` has our view `tasks`, but that of an earlier release;
- * compat(data).
- */
+/** The condition that the schema `s` has our view `tasks` from an earlier release; compat(data). */
 export function hasOldViewSql(s: string): string {
   return `exists (select from pg_class c join pg_proc p on p.prorettype = c.reltype
     join pg_namespace n on n.oid = c.relnamespace and n.oid = p.pronamespace

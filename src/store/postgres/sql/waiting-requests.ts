@@ -26,7 +26,7 @@ export function isUsedSql(s: string): string {
   return `pg_indexes_size(to_regclass('${s}.requests')) > 2 * current_setting('block_size')::int`;
 }
 
-/** The same, also if the table was rebuilt, as by a restore, and only entries tell of requests. */
+/** Like {@link isUsedSql}, but also true if a restore has rebuilt the table and left entries. */
 export function showsUseSql(s: string): string {
   return `${isUsedSql(s)} or exists (select from ${s}.entries where ${IS_REQUEST})
     or exists (select from ${s}.entries where key >= 'joined/' and key < 'joined0')`;
