@@ -162,12 +162,9 @@ export function checkedBytes(parts: readonly Part[], limits: AllLimits): number 
   }
   if (bytes > limits.commitBytesMax) {
     const bytesMax = limits.commitBytesMax;
-    throw tooLarge(`A commit can have at most ${bytesMax} bytes; got ${bytes}.`, {
-      of: "commit",
-      bytes,
-      bytesMax,
-      values: valuesIn(parts.flatMap(({ writes }) => writes)),
-    });
+    const message = `A commit can have at most ${bytesMax} bytes; got ${bytes}.`;
+    const values = valuesIn(parts.flatMap(({ writes }) => writes));
+    throw tooLarge(message, { of: "commit", bytes, bytesMax, values });
   }
   checkDisjoint(parts);
   return bytes;
@@ -189,15 +186,9 @@ function checkPart(part: Part, { valueBytesMax }: AllLimits): void {
   for (const write of writes) {
     if (write.op === "put" && write.value.byteLength > valueBytesMax) {
       const bytes = write.value.byteLength;
-      throw tooLarge(
-        `A value can have at most ${valueBytesMax} bytes; ${write.key} has ${bytes}.`,
-        {
-          of: "record",
-          bytes,
-          bytesMax: valueBytesMax,
-          values: valuesIn([write]),
-        },
-      );
+      const message = `A value can have at most ${valueBytesMax} bytes; ${write.key} has ${bytes}.`;
+      const values = valuesIn([write]);
+      throw tooLarge(message, { of: "record", bytes, bytesMax: valueBytesMax, values });
     }
   }
   if (witness !== undefined && !puts(writes, witness)) {

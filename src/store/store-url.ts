@@ -237,10 +237,7 @@ function endpoint(text: string): { host: string; port: number } {
   return { host, port };
 }
 
-function credentials(userInfo: string | undefined): {
-  username: string | undefined;
-  password: string | undefined;
-} {
+function credentials(userInfo: string | undefined): Pick<EtcdLocation, "username" | "password"> {
   if (userInfo === undefined) return { username: undefined, password: undefined };
   const colon = userInfo.indexOf(":");
   if (colon < 1) throw malformed("it needs USER:PASSWORD before the @");

@@ -110,7 +110,7 @@ function reasonIn(error: unknown): string {
 }
 
 /** The error number of the system or of LMDB, or 0. */
-export function errorNumber(error: unknown): number {
+function errorNumber(error: unknown): number {
   const code = error instanceof Error ? (error as { code?: unknown }).code : undefined;
   return typeof code === "number" ? code : 0;
 }

@@ -64,9 +64,7 @@ export function compactHistory(tables: Tables, revision: Revision): void {
 
 /** Whether there is history to remove: compacted, older than `historyMs`, or too large. */
 export function trimIsDue(tables: Tables, now: number, historyMs: number): boolean {
-  const keptMs = isOversized(tables, HISTORY_BYTES_MAX)
-    ? Math.min(historyMs, OVERSIZED_KEPT_MS)
-    : historyMs;
+  const keptMs = keptMsOf(tables, historyMs, HISTORY_BYTES_MAX);
   for (const { key, value } of tables.log.getRange({ limit: 1 })) {
     if (logRevision(key) <= compactRevision(tables)) return true;
     return logTime(value) < now - keptMs * TRIM_SLACK || excessRecords(tables) > 0;
@@ -84,7 +82,7 @@ export function trimHistory(
   historyMs: number,
   bytesMax: number = HISTORY_BYTES_MAX,
 ): boolean {
-  const keptMs = isOversized(tables, bytesMax) ? Math.min(historyMs, OVERSIZED_KEPT_MS) : historyMs;
+  const keptMs = keptMsOf(tables, historyMs, bytesMax);
   const compacted = compactRevision(tables);
   const tooMany = excessRecords(tables);
   const keys: Buffer[] = [];
@@ -109,9 +107,10 @@ function excessRecords(tables: Tables): number {
   return logStats(tables).entryCount - HISTORY_RECORDS_MAX;
 }
 
-function isOversized(tables: Tables, bytesMax: number): boolean {
+function keptMsOf(tables: Tables, historyMs: number, bytesMax: number): number {
   const { pageSize, treeLeafPageCount, overflowPages } = logStats(tables);
-  return (treeLeafPageCount + overflowPages) * pageSize > bytesMax;
+  const isOversized = (treeLeafPageCount + overflowPages) * pageSize > bytesMax;
+  return isOversized ? Math.min(historyMs, OVERSIZED_KEPT_MS) : historyMs;
 }
 
 /** LMDB's statistics of the log, which cost no read; the binding's types lack them. */

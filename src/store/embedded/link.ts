@@ -1,10 +1,11 @@
 import type { Worker } from "node:worker_threads";
+import { createDeferred } from "../../base/async/deferred.ts";
 import { startThread } from "../../base/thread.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
 import { createNotice } from "./notice.ts";
-import type { FromWriter, ToWriter, WriterOptions, Written } from "./requests.ts";
+import type { ToWriter, WriterOptions, Written } from "./requests.ts";
 import type { Tables } from "./tables.ts";
 import { WriteLoop } from "./write-loop.ts";
 import type { StoreWriter, WriterLink } from "./writer.ts";
@@ -16,14 +17,10 @@ const CLOSE_MS_MAX = 10_000;
 export async function startWriterThread(options: WriterOptions): Promise<Worker> {
   const worker = startThread("store/embedded/writer-thread", options);
   await new Promise<void>((resolve, reject) => {
-    const fail = (reason: unknown) =>
-      reject(
-        new StoreUnavailableError(
-          `The embedded store's writer thread did not start: ${String(reason)}`,
-          "no",
-          reason,
-        ),
-      );
+    const fail = (reason: unknown) => {
+      const text = `The embedded store's writer thread did not start: ${String(reason)}`;
+      reject(new StoreUnavailableError(text, "no", reason));
+    };
     worker.once("message", () => resolve());
     worker.once("error", fail);
     worker.once("exit", (code) => fail(`it exited with code ${code}.`));
@@ -41,7 +38,7 @@ export function threadLink(
   const send = (message: ToWriter, transfer: ArrayBuffer[] = []) =>
     worker.postMessage(message, transfer);
   const ended = new Promise<void>((resolve) => worker.once("exit", () => resolve()));
-  worker.on("message", ({ changed, answers }: FromWriter) => {
+  worker.on("message", ({ changed, answers }: Written) => {
     if (changed) onChange();
     writer.settle(answers);
   });
@@ -59,8 +56,9 @@ export function threadLink(
     close: async () => {
       worker.ref();
       send({ kind: "close" });
-      const { promise: late, cancel } = timer(clock, CLOSE_MS_MAX);
-      await Promise.race([ended, late]);
+      const late = createDeferred<void>();
+      const cancel = clock.after(CLOSE_MS_MAX, late.resolve);
+      await Promise.race([ended, late.promise]);
       cancel();
       // If the thread has not ended, it is stuck in a system call. Terminating it would wait for
       // that call too, so it is only unreferenced.
@@ -98,12 +96,4 @@ export function inlineLink(
       notice.close();
     },
   };
-}
-
-function timer(clock: Clock, ms: number): { promise: Promise<void>; cancel: () => void } {
-  let cancel = () => {};
-  const promise = new Promise<void>((resolve) => {
-    cancel = clock.after(ms, resolve);
-  });
-  return { promise, cancel };
 }

@@ -18,11 +18,8 @@ export const NOTICE_FILE = "etask.notice";
 
 /** Opens the notice of a directory for sending. */
 export function createNotice(directory: string): Notice {
-  const file = openSync(
-    `${directory}/${NOTICE_FILE}`,
-    constants.O_WRONLY | constants.O_CREAT,
-    0o600,
-  );
+  const flags = constants.O_WRONLY | constants.O_CREAT;
+  const file = openSync(`${directory}/${NOTICE_FILE}`, flags, 0o600);
   const byte = Buffer.from("!");
   return {
     send: () => {

@@ -95,9 +95,8 @@ function readPage(
   const entries: Entry[] = [];
   let more = false;
   let bytes = 0;
-  for (const [key, record] of undone
-    ? pastRecords(tables, range, undone)
-    : newestRecords(tables, range)) {
+  const records = undone ? pastRecords(tables, range, undone) : newestRecords(tables, range);
+  for (const [key, record] of records) {
     more = entries.length === limit || bytes >= PAGE_BYTES;
     if (more) break;
     const stored = decodeEntry(key, record);

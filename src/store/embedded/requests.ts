@@ -51,13 +51,10 @@ export interface WriterOptions {
 export type ToWriter =
   { readonly kind: "requests"; readonly requests: readonly Request[] } | { readonly kind: "close" };
 
-/** Outcome of a transaction. */
+/** Outcome of a transaction. The writing thread also sends one when it has opened the store. */
 export interface Written {
   /** Whether the store may have a newer revision. */
   readonly changed: boolean;
   /** Answers to the oldest open requests, in order. */
   readonly answers: readonly Answer[];
 }
-
-/** Messages from the writing thread. The first one says that it has opened the store. */
-export type FromWriter = Written;

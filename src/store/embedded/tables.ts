@@ -129,16 +129,8 @@ export function openDataFile(directory: string): DataFile {
   const binding = { noSubdir: true, overlappingSync: false } as const;
   const gate = openGate(directory);
   try {
-    const root = gate.enter(() =>
-      withFile(file, () =>
-        lmdb.open<Buffer, string>({
-          ...file,
-          ...binding,
-          encoding: "binary",
-          keyEncoder: textKeys,
-        }),
-      ),
-    );
+    const options = { ...file, ...binding, encoding: "binary", keyEncoder: textKeys } as const;
+    const root = gate.enter(() => withFile(file, () => lmdb.open<Buffer, string>(options)));
     return { directory, gate, root, inode: statSync(file.path).ino };
   } catch (error) {
     gate.close();

@@ -2,7 +2,7 @@ import { parentPort, workerData } from "node:worker_threads";
 import { systemClock } from "../../base/time/clock.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { createNotice } from "./notice.ts";
-import type { FromWriter, ToWriter, WriterOptions } from "./requests.ts";
+import type { ToWriter, WriterOptions, Written } from "./requests.ts";
 import { closeDataFile, openDataFile, openTables } from "./tables.ts";
 import { WriteLoop } from "./write-loop.ts";
 
@@ -15,7 +15,7 @@ import { WriteLoop } from "./write-loop.ts";
 function run({ directory, historyMs, tend }: WriterOptions): void {
   const port = parentPort;
   if (port === null) throw new Error("The writer thread was not started as a thread.");
-  const post = (message: FromWriter) => port.postMessage(message);
+  const post = (message: Written) => port.postMessage(message);
   const tables = openTables(openDataFile(directory));
   const notice = createNotice(directory);
   const loop = new WriteLoop(tables, {

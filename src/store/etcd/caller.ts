@@ -177,13 +177,8 @@ export class Caller {
       const timeoutMs = Math.max(1, Math.min(tryMs, endsAt - clock.monotonic()));
       const transport = endpoint.transport(call.purpose);
       try {
-        const route = {
-          transport,
-          endpoint: endpoint.name,
-          headers,
-          timeoutMs,
-          mostMs: this.#mostMs,
-        };
+        const mostMs = this.#mostMs;
+        const route = { transport, endpoint: endpoint.name, headers, timeoutMs, mostMs };
         const answer = await this.#send(call, route);
         pool.answered();
         return answer;

@@ -4,12 +4,8 @@ import { type Endpoint, EndpointPool } from "./endpoints.ts";
 import { type EtcdOptions, type ResolvedEtcdOptions, resolveEtcdOptions } from "./etcd-options.ts";
 import { memberAddress } from "./member-address.ts";
 import { type EtcdMetrics, readMetrics } from "./metrics.ts";
-import {
-  decodeMemberListResponse,
-  encodeMemberListRequest,
-  type Member,
-} from "./proto/generated/etcd.ts";
-import { type EtcdEndpointStatus, ServerStatusReader } from "./server-status.ts";
+import type { Member } from "./proto/generated/etcd.ts";
+import { type EtcdEndpointStatus, memberListCall, ServerStatusReader } from "./server-status.ts";
 
 export type { EtcdEndpointStatus };
 
@@ -94,13 +90,7 @@ class Survey {
   async #members(answering: readonly Endpoint[]): Promise<readonly Member[]> {
     for (const endpoint of answering) {
       try {
-        const { members } = await this.#caller.callAt(endpoint, {
-          method: "Cluster/MemberList",
-          request: encodeMemberListRequest({}),
-          decode: decodeMemberListResponse,
-          purpose: "kv",
-          repeatable: true,
-        });
+        const { members } = await this.#caller.callAt(endpoint, memberListCall());
         return members;
       } catch {
         // A server may refuse the list although the cluster is healthy.

@@ -7,14 +7,11 @@ import type { Endpoint, EndpointPool } from "./endpoints.ts";
 import type { EtcdAddress } from "./etcd-options.ts";
 import { hazardsOf, readsTogether, refusalOf } from "./hazards.ts";
 import { type MemberAddressRules, memberAddress } from "./member-address.ts";
-import {
-  decodeMemberListResponse,
-  encodeMemberListRequest,
-  type StatusResponse,
-} from "./proto/generated/etcd.ts";
+import type { StatusResponse } from "./proto/generated/etcd.ts";
 import {
   type EtcdEndpointStatus,
   isDenied,
+  memberListCall,
   type ServerStatusOptions,
   ServerStatusReader,
 } from "./server-status.ts";
@@ -170,13 +167,7 @@ export class Cluster {
   }
 
   async #memberAddresses(): Promise<EtcdAddress[]> {
-    const { header, members } = await this.#caller.call({
-      method: "Cluster/MemberList",
-      request: encodeMemberListRequest({}),
-      decode: decodeMemberListResponse,
-      purpose: "kv",
-      repeatable: true,
-    });
+    const { header, members } = await this.#caller.call(memberListCall());
     this.#clusterId = header?.clusterId ?? this.#clusterId;
     const urls = members.flatMap(({ isLearner, clientURLs }) => (isLearner ? [] : clientURLs));
     return urls.flatMap((url) => {

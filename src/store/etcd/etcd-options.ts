@@ -136,10 +136,8 @@ function resolveNamespace(given: string | undefined): string {
   );
 }
 
-function resolveCredentials({
-  username,
-  password,
-}: EtcdOptions): ResolvedEtcdOptions["credentials"] {
+function resolveCredentials(given: EtcdOptions): ResolvedEtcdOptions["credentials"] {
+  const { username, password } = given;
   if (username === undefined && password === undefined) return undefined;
   if (username && password !== undefined) return { name: username, password };
   throw new InvalidOptionsError("username and password must be given together.");

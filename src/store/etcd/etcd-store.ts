@@ -96,19 +96,10 @@ export class EtcdStore implements Store, StoreUpkeep {
       this.sharing = new EtcdSharing(options.namespace, this, whole, options.clock);
     }
     this.#leases = new LeaseRenewals(this.#pool, this.#caller, options);
-    this.#cluster = new Cluster(this.#pool, this.#caller, {
-      clock: options.clock,
-      discover: options.discover,
-      onlyLoopback: options.onlyLoopback,
-      tls: options.tls,
-      quotaBytes: options.quotaBytes,
-    });
+    this.#cluster = new Cluster(this.#pool, this.#caller, options);
     this.#watches = new WatchHub(this.#pool, this.#caller, {
+      ...options,
       proofs: this.#proofs,
-      clock: options.clock,
-      random: options.random,
-      tryMs: options.tryMs,
-      namespace: options.namespace,
       read: (key, revision) => this.#readKey(key, revision),
     });
   }

@@ -40,7 +40,7 @@ export function isLeaseId(lease: LeaseId): boolean {
 }
 
 /** The id to send for `lease`: for malformed ones, an id that does not exist. */
-export function leaseIdOf(lease: LeaseId): LeaseId {
+function leaseIdOf(lease: LeaseId): LeaseId {
   return isLeaseId(lease) ? lease : UNKNOWN_LEASE;
 }
 

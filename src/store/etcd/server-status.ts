@@ -1,7 +1,7 @@
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { StoreUsage } from "../upkeep.ts";
-import type { Caller } from "./caller.ts";
+import type { Caller, EtcdCall } from "./caller.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { hazardsOf } from "./hazards.ts";
 import { type EtcdMetrics, readMetrics } from "./metrics.ts";
@@ -13,6 +13,7 @@ import {
   encodeAlarmRequest,
   encodeMemberListRequest,
   encodeStatusRequest,
+  type MemberListResponse,
   type StatusResponse,
 } from "./proto/generated/etcd.ts";
 import { QUOTA_METRIC, type Quota, QuotaReader } from "./quota.ts";
@@ -111,13 +112,7 @@ export class ServerStatusReader {
   async #fromMetrics(endpoint: Endpoint): Promise<StatusResponse> {
     const [{ version, number }, { header }] = await Promise.all([
       this.#metricsOf(endpoint),
-      this.#caller.callAt(endpoint, {
-        method: "Cluster/MemberList",
-        request: encodeMemberListRequest({}),
-        decode: decodeMemberListResponse,
-        purpose: "kv",
-        repeatable: true,
-      }),
+      this.#caller.callAt(endpoint, memberListCall()),
     ]);
     const memberId = header?.memberId ?? "";
     const follows = number("etcd_server_has_leader") === 1 ? "another" : "0";
@@ -174,6 +169,13 @@ export interface ServerStatusOptions {
   readonly clock: Clock;
   readonly tls: TlsFiles | undefined;
   readonly quotaBytes: number | undefined;
+}
+
+/** The call that lists the members of the cluster. */
+export function memberListCall(): EtcdCall<MemberListResponse> {
+  const request = encodeMemberListRequest({});
+  const decode = decodeMemberListResponse;
+  return { method: "Cluster/MemberList", request, decode, purpose: "kv", repeatable: true };
 }
 
 /** Whether `error` is a permission error from etcd. */

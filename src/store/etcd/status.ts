@@ -197,9 +197,7 @@ export function storeError(
     case "tls":
       return new StoreDeniedError(
         `The TLS connection to etcd failed. ${tlsAdvice(text)} ${description}`,
-        {
-          cause,
-        },
+        { cause },
       );
     case "full":
       return new StoreFullError(

@@ -95,10 +95,8 @@ export class MemoryHistory {
   compact(revision: Revision): void {
     if (revision <= this.#compacted) return;
     this.#compacted = revision;
-    const forgotten = this.#log.splice(
-      0,
-      Math.max(0, this.#log.length - this.#revision + revision),
-    );
+    const count = Math.max(0, this.#log.length - this.#revision + revision);
+    const forgotten = this.#log.splice(0, count);
     for (const { events } of forgotten) for (const { key } of events) this.#prune(key);
   }
 

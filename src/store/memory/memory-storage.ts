@@ -16,8 +16,7 @@ import {
   RANGE_LIMIT_MAX,
 } from "../limits.ts";
 import { guardHolds, type Part, type Write } from "../part.ts";
-import type { KeyRange } from "../range.ts";
-import { inRange, prefixRange, withoutValue } from "../range.ts";
+import { inRange, type KeyRange, prefixRange, withoutValue } from "../range.ts";
 import type {
   Entry,
   Lease,

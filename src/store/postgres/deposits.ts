@@ -8,7 +8,7 @@ import { StoreRefusedError, StoreUnavailableError } from "../store-errors.ts";
 import { newestUpToSql, verdictOn } from "./continuity.ts";
 import type { Database } from "./database.ts";
 import { hasSqlState } from "./failure.ts";
-import { renamedText } from "./schema-warnings.ts";
+import { mendAdvice, renamedText } from "./schema-warnings.ts";
 import { formerNameSql } from "./sql/install.ts";
 import { hasRequestedSql } from "./sql/requests.ts";
 import { isRequestedSql } from "./sql/waiting-requests.ts";
@@ -195,8 +195,7 @@ export class Deposits {
 function needsUpgrade(schema: string): InvalidOptionsError {
   return new InvalidOptionsError(
     `With tx, signals, cancels, unique, throttle and debounce need an upgrade of schema ${schema}. ` +
-      "Restart etask after the schema's owner has run the output of: " +
-      `npx etask postgres sql --schema ${schema}`,
+      mendAdvice(schema),
   );
 }
 

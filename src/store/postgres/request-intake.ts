@@ -63,11 +63,8 @@ export class RequestIntake implements StoreRequests {
       bytes += value.byteLength;
       return index === 0 || (index < FOUND_MAX && bytes <= INTAKE.bytes);
     });
-    const text = takeAheadSql(
-      s,
-      first.map(({ number }) => number),
-    );
-    await statements.row({ text, columns: [], purpose: "write" });
+    const numbers = first.map(({ number }) => number);
+    await statements.row({ text: takeAheadSql(s, numbers), columns: [], purpose: "write" });
   }
 
   /** The poll of an idle store. It names no table, so it is safe to prepare. */

@@ -12,9 +12,9 @@
  * processes that tick at once, just one goes on. Numbers follow the clock, so that a new process
  * ignores old stamps; a wrong clock only changes who ticks.
  */
-import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../base/time/clock.ts";
 import type { HintSecret } from "./hint-secret.ts";
+import { isSameSignature } from "./hinted-entries.ts";
 
 /** Makes and checks the stamps of one store. */
 export class TickStamps {
@@ -42,8 +42,7 @@ export class TickStamps {
   accept(stamp: string): boolean {
     const number = Number.parseInt(stamp, 10);
     if (!(number > this.#highest)) return false;
-    const [given, right] = [Buffer.from(stamp), Buffer.from(this.#stampOf(number))];
-    if (given.length !== right.length || !timingSafeEqual(given, right)) return false;
+    if (!isSameSignature(stamp, this.#stampOf(number))) return false;
     this.#highest = number;
     return true;
   }

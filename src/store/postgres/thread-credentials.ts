@@ -133,14 +133,8 @@ export function readPgDefaults(): ClientSettings {
       ),
     );
   const tls = copyOfSsl(ssl);
-  return dataOf({
-    host,
-    port,
-    database,
-    user,
-    password,
-    ssl: tls && typeof tls === "object" ? dataOf(tls) : tls,
-  });
+  const tlsData = tls && typeof tls === "object" ? dataOf(tls) : tls;
+  return dataOf({ host, port, database, user, password, ssl: tlsData });
 }
 
 /** Applies the result of {@link readPgDefaults} in another thread. */

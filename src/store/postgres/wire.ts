@@ -122,13 +122,8 @@ export function eventsIn(text: string | null | undefined, encoding: Encoding): W
     else {
       const value = buffer.subarray(valueAt, valueAt + length);
       const lease = number(at + 32);
-      const own = {
-        key,
-        value,
-        createRevision: number(at + 8),
-        modRevision,
-        version: number(at + 24),
-      };
+      const createRevision = number(at + 8);
+      const own = { key, value, createRevision, modRevision, version: number(at + 24) };
       const entry = lease === 0 ? own : { ...own, lease: String(lease) };
       events.push({ type: "put", key, modRevision, entry });
     }
