@@ -7,7 +7,7 @@ import type { Fault } from "./targets/target.ts";
 /** Part of every key at which a run puts a damaged record. */
 const MARK = "damaged-";
 
-/** Places where workers, Beat and clients read. */
+/** Keys in the ranges that workers, Beat and clients read. */
 const KEYS: readonly ((n: number) => string)[] = [
   (n) => `ready/a/${n % 8}/0${MARK}${n}`,
   (n) => `ready/b/${n % 8}/9${MARK}${n}`,
@@ -59,7 +59,7 @@ export function isDamaged(key: string): boolean {
   return key.includes(MARK);
 }
 
-/** Puts one damaged record at each place, among the real ones. They stay there. */
+/** Puts one damaged record in each range, among the real ones. They stay there. */
 export function recordFaults(store: Store): Fault[] {
   let count = 0;
   return [

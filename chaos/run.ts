@@ -72,7 +72,7 @@ const LOOK_MS = 200;
 const PORTS = 21_000 + 10 * (process.pid % 1_000);
 const STORIES_MAX = 3;
 
-/** Makes one run on a place that the caller opens and closes. */
+/** Makes one run on a target that the caller opens and closes. */
 export async function runChaos(target: Target, options: RunOptions): Promise<Report> {
   await mkdir(options.directory, { recursive: true });
   const store = await target.openDirect();
@@ -173,7 +173,7 @@ class Run {
 
   /**
    * Waits for the end of the faults while an operator works: a restarted process becomes ready only
-   * when the store has room again.
+   * when the store has space again.
    */
   async #maintain(raging: Promise<void>): Promise<void> {
     let over = false;

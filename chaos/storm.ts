@@ -1,7 +1,7 @@
 /**
- * The time with faults. Several hands work in parallel, on the processes, on the store and on the
- * connections to it. Each causes a fault, lets it last, repairs it, waits, and continues with the
- * next one. The kinds of faults are shuffled again after each round, so that none is left out.
+ * The time with faults. Several injectors work in parallel, on the processes, on the store and on
+ * the connections to it. Each causes a fault, lets it last, repairs it, waits, and continues with
+ * the next one. The kinds of faults are shuffled again after each round, so that none is left out.
  */
 
 import { type Chance, chanceFor } from "../sim/engine/chance.ts";

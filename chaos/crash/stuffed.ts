@@ -1,7 +1,7 @@
 /**
  * A program whose files cannot grow for a while, as on a full disk: `stuffed.ts DIRECTORY ROUNDS`.
  *
- * It keeps writing for this many rounds; then there is room again. It succeeds if the store
+ * It keeps writing for this many rounds; then there is space again. It succeeds if the store
  * contains everything that was confirmed, and nothing else.
  */
 import assert from "node:assert/strict";

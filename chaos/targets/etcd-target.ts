@@ -31,7 +31,7 @@ import { makeUser, tokensLost, USER } from "./users.ts";
 
 const NOWHERE = "http://127.0.0.1:1";
 const NAMESPACE = "chaos";
-/** A quota with enough room for the data of a run. */
+/** A quota with enough space for the data of a run. */
 const QUOTA_BYTES = 25_165_824;
 const QUOTA_BYTES_PER_MS = 400;
 

@@ -12,7 +12,7 @@ const FILLING = Buffer.alloc(1_000_000);
 const FILLER = "filler/";
 
 /**
- * Fills etcd until it accepts no more writes, then makes room as described in
+ * Fills etcd until it accepts no more writes, then frees space as described in
  * `docs/operating/etcd.md`. `bare` is the cluster without any layer that would retry.
  */
 export function quotaReached(
@@ -59,9 +59,9 @@ const LOOKS_MAX = 20;
 const LOOK_MS = 500;
 
 /**
- * Makes room until no member is out of space, or so close to it that etask refuses new tasks. A
- * member that joined after the others had made room receives the old data again, and then blocks
- * the whole cluster once more.
+ * Frees space until no member is full, or so close to it that etask refuses new tasks. A member
+ * that joined after the others had freed space receives the old data again, and then blocks the
+ * whole cluster once more.
  */
 export async function endAlarms(members: readonly EtcdServer[], recorded: Revision): Promise<void> {
   for (let looks = 0, calm = 0; calm < 2 && looks < LOOKS_MAX; looks += 1) {

@@ -1,9 +1,9 @@
-/** M5: no line keeps a permit that another line waits for. */
+/** M5: no subqueue keeps a permit that another subqueue waits for. */
 import { isSubqueueKey, semaphoreOf, subqueueRange } from "../../src/task/keys/limit-keys.ts";
 import type { Journal, Waiting } from "./journal.ts";
 import { PROMPT_MS } from "./slot-check.ts";
 
-/** The judge of promises does not see a task whose limit never has room. */
+/** The judge of promises does not see a task whose limit never has an available permit. */
 export function checkHandovers(journal: Journal): void {
   const firstPassedAt = new WeakMap<Waiting, number>();
   journal.events.on("handover", (taken, taker, semaphore) => {

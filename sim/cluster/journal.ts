@@ -32,7 +32,7 @@ export interface Waiting {
 interface Events {
   /** Something has changed that may let a task start, or keep it from starting. */
   change: [];
-  /** A take has got a permit of this pool that was never free. */
+  /** A take has got a permit of this semaphore that was never free. */
   handover: [task: Waiting, taker: Member, semaphore: string];
 }
 
@@ -82,7 +82,9 @@ export class Journal {
     this.findings.push({ invariant, revision, subject, what: `${what}. ${workers}` });
   }
 
-  /** The facts of a task for a finding. Its ready key shows the queue, and the shard or line. */
+  /**
+   * The facts of a task for a finding. Its ready key shows the queue, and the shard or subqueue.
+   */
   describe({ spec, key, readyAt, holder }: Waiting): string {
     const last = this.ranOn.get(spec.id);
     const facts = [

@@ -25,7 +25,7 @@ export class Permits {
     this.#isResponsive = isResponsive;
   }
 
-  /** Whether the task's limits have room for it. */
+  /** Whether the task's limits have available permits. */
   allow({ id, limits = [] }: SpecRecord): boolean {
     return limits.every((limit) => {
       const { tasks, lent } = this.#semaphore(semaphoreOf(limit));
@@ -35,7 +35,7 @@ export class Permits {
     });
   }
 
-  /** Applies one revision. Returns the pools whose limit it exceeds. */
+  /** Applies one revision. Returns the semaphores whose limit it exceeds. */
   step(events: readonly WatchEvent[], steps: readonly TaskStep[]): string[] {
     for (const event of events) this.#applyPermit(event);
     for (const step of steps) this.#applyState(step);

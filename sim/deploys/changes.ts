@@ -52,7 +52,7 @@ export function versionedOf(name: string, isStrict: boolean, chance: Chance): Ve
 
 function changed(block: Block, author: Author, edits: readonly Edit[]): Block {
   const { chance } = author;
-  // Early places are likelier, because more workflows have passed them.
+  // Early positions are likelier, because more workflows have passed them.
   const at = Math.min(chance.below(block.length), chance.below(block.length + 2));
   const old = block[at];
   if (!old) return [author.work()];

@@ -89,7 +89,7 @@ export class FleetLimitCheck {
   }
 }
 
-/** Those of `others` that count under the limit of a run, if they leave no room for it. */
+/** Those of `others` that count under the limit of a run, if they leave no permit for it. */
 function holdersIfFull(limits: readonly Limit[], run: MethodRun, others: readonly MethodRun[]) {
   const limit = limits.find(({ kinds }) => kinds.includes(run.kind));
   if (!limit) return undefined;

@@ -1,4 +1,4 @@
-/** A node that has lost the program of its work, and the check that its pool survives it: A20. */
+/** A node that has lost the program of its work, and the check that its peers survive that: A20. */
 import { CommandNotFoundError } from "../../src/kinds/command/command-errors.ts";
 import { markNotStarted } from "../../src/kinds/rpc/start-failures.ts";
 import { chanceFor } from "../engine/chance.ts";

@@ -2,7 +2,9 @@
 import type { Journal, MethodRun } from "./journal.ts";
 import { mayRunOn, namesNode } from "./tasks.ts";
 
-/** A task that was put in line later than this may be passed by a call that is being admitted. */
+/**
+ * A task that joined the waitlist later than this may be passed by a call that is being admitted.
+ */
 const ADMISSION_MS = 50;
 
 /** Starts the check. Tasks are enqueued one after another, with ids that sort. */

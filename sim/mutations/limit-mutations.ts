@@ -280,7 +280,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
       ],
       steps: [
         { at: 100, act: order(9, { queue: "b", limit: { across: "few", running: 2 } }) },
-        // Whichever place a worker takes first, the higher place of one key is left.
+        // Whichever permit a worker takes first, the higher permit of one key is left.
         ...["x", "y"].flatMap((key, at) => {
           const limit = { across: "few", key, running: 2 };
           const moves = [["ignore the signal"], ["work"]] as const;

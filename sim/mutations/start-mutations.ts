@@ -1,7 +1,7 @@
 import { definePlan, order } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
-/** Bugs by which tasks wait beside free places. */
+/** Bugs by which tasks wait beside free slots. */
 export const START_MUTATIONS: readonly Mutation[] = [
   {
     name: "heard, and not taken",

@@ -312,7 +312,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
         find: "  const guards = othersOf(sleeper, id).map((other) =>",
         replace: "  const guards = othersOf({ ...sleeper, state: undefined }, id).map((other) =>",
       },
-      // As if the two ran on different workers, which do not take turns.
+      // As if the two ran on different workers, which share no mutex.
       {
         file: "src/broker/moves/parents.ts",
         find: "othersOf(seen, id).length === 0 ? end()",

@@ -113,7 +113,7 @@ export class Network {
   usedShare = 0;
   /** Whether users may compact the store. */
   mayCompact = true;
-  /** Most entries in a page of all lines of a queue, as if each were very large. */
+  /** Most entries in a page of all subqueues of a queue, as if each were very large. */
   subqueuesPage: number | undefined;
   /** Told of each commit that a process sends. */
   onCommit: (parts: readonly Part[]) => void = () => {};

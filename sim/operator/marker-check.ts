@@ -17,7 +17,9 @@ export interface Marker {
   readonly at: number;
 }
 
-/** A run of a task that was open at a mark, or a hook that its failure has started since. */
+/**
+ * A run of a task that was open at a no-undo marker, or a hook that its failure has started since.
+ */
 interface MarkedRun {
   readonly id: string;
   readonly marker: Marker;
@@ -33,7 +35,7 @@ export class MarkerCheck {
     this.#scene = scene;
   }
 
-  /** The first mark on or above the run to which an attempt belongs. */
+  /** The first marker on or above the run to which an attempt belongs. */
   markerOf({ id, fence }: Pick<TaskContext, "id" | "fence">): Marker | undefined {
     return this.#runs.find((run) => run.id === id && fence <= (run.endedAt ?? fence))?.marker;
   }

@@ -66,7 +66,7 @@ export class Scene {
     return state !== undefined && !isFinal(state.state);
   }
 
-  /** Such a task has a hook that a mark above it must stop. */
+  /** Such a task has a hook that a no-undo marker above it must stop. */
   isFailedChild(id: string): boolean {
     const { spec, state } = this.history.tasks.get(id) ?? {};
     return spec?.parent !== undefined && state?.state === "failed";

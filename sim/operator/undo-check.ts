@@ -1,4 +1,7 @@
-/** Checks that no undo or hook begins below a mark, and that a task shows what its undos did. */
+/**
+ * Checks that no undo or hook begins below a no-undo marker, and that a task shows what its undos
+ * did.
+ */
 import { readTree } from "../../src/backend/task-tree.ts";
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { Revision, WatchBatch } from "../../src/store/store.ts";
@@ -14,7 +17,7 @@ import type { MarkerCheck } from "./marker-check.ts";
 import type { Scene } from "./scene.ts";
 import { UNDONE_STEPS, type Work } from "./tasks.ts";
 
-/** Without faults, an answer that the store has sent before a mark arrives within this time. */
+/** Without faults, an answer that the store has sent before a marker arrives within this time. */
 const UNDER_WAY_MS = 5;
 const IN_DOUBT = "UndoInDoubt";
 
@@ -26,7 +29,7 @@ export class UndoCheck {
   readonly #finished = new Map<string, Revision>();
   /** The undos that have begun and have no recorded outcome, by the same keys. */
   readonly #begun = new Map<string, Work>();
-  /** The attempts that have begun an undo or a hook after a mark. */
+  /** The attempts that have begun an undo or a hook after a marker. */
   readonly #late = new Set<string>();
 
   constructor(scene: Scene, markers: MarkerCheck) {
@@ -58,7 +61,7 @@ export class UndoCheck {
     if (this.#markers.markerOf(ctx)) this.#checkTreeSoon(ctx.id);
   }
 
-  /** Only what a worker had cleared before the mark may begin after it. */
+  /** Only what a worker had cleared before the marker may begin after it. */
   #checkMarker({ is, ctx }: Work): void {
     const scene = this.#scene;
     const marker = this.#markers.markerOf(ctx);

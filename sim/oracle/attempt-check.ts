@@ -137,7 +137,7 @@ export class AttemptCheck {
     const parsed = parseTaskKey(key);
     if (parsed?.part === "progress") {
       const progress = decodeProgress(entry.value);
-      // The mark of a removal is no report.
+      // The marker of a removal is no report.
       if (progress.removing !== undefined || this.#movesLateResult(parsed.id, progress)) return;
       const { attempt, detail, bySteps } = progress;
       // While the task sleeps, its progress is written by those who end its steps.

@@ -64,7 +64,7 @@ export class FlowCheck {
     if (this.#ledger.lastRun(id, Object(next.result).fence)?.byHand) return;
     const prefix = `step/${id}#`;
     const done = [...this.#steps].filter(([key, { done }]) => done && key.startsWith(prefix));
-    // A name is the stage, the winners of earlier races, and the place in the stage.
+    // A name is the stage, the winners of earlier races, and the position in the stage.
     const names = done.map(([key]) => ownKey(key.slice(prefix.length)).replace(/^(\d)[^.]*/, "$1"));
     for (const [index, { waits, parts }] of (spec.input as FlowInput).stages.entries()) {
       for (const [at, { kind }] of parts.entries()) {

@@ -95,9 +95,9 @@ export class HistoryCheck {
   }
 
   /**
-   * Queues from which a worker with a free place takes. `zombies` names a worker for each place
-   * that is occupied in addition. Excludes queues with a limit of running tasks, and all of them
-   * while a task has to run alone. `spare`: how many places must stay free, if there are several.
+   * Queues from which a worker with a free slot takes. `zombies` names a worker for each slot that
+   * is occupied in addition. Excludes queues with a limit of running tasks, and all of them while a
+   * task has to run alone. `spare`: how many slots must stay free, if there are several.
    */
   openQueues(zombies: readonly string[], spare = 0): ReadonlySet<string> {
     const busy = [...zombies];

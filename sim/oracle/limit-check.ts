@@ -38,7 +38,7 @@ interface Take {
   readonly id: string;
   readonly fence: number;
   readonly worker: string;
-  /** The pools in which it uses a permit of its worker. */
+  /** The semaphores in which it uses a permit of its worker. */
   readonly lent: readonly string[];
   readonly permits: readonly string[];
   /** Those of them that it keeps until its end. */
@@ -52,7 +52,7 @@ interface Take {
 const ROUNDING_MS = 2;
 /** An unused permit is returned within this time: a lease has to end, and a rescuer to check. */
 const LEFT_MS_MAX = 90_000;
-/** A worker with a free place takes a task that waits for a free permit within this time. */
+/** A worker with a free slot takes a task that waits for a free permit within this time. */
 const IDLE_MS_MAX = 10_000;
 
 /** Checks permits and their holders. */
@@ -149,7 +149,7 @@ export class LimitCheck {
     return [...this.#permits.values()].some(({ perMs }) => perMs === undefined);
   }
 
-  /** Tasks that could start but do not, although a worker has a free place. */
+  /** Tasks that could start but do not, although a worker has a free slot. */
   stuck(at: number): string[] {
     this.#now = { ...this.#now, at };
     const open = this.#history.openQueues(this.zombies());

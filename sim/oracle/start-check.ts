@@ -1,5 +1,5 @@
 /**
- * A free place and a task that may start meet soon, or the worker says what is in the way.
+ * A free slot and a task that may start meet soon, or the worker says what is in the way.
  *
  * What is in the way is found here in the store alone: who runs what, and what is set for queues.
  * Left out is what the store does not tell or others judge: idle tasks, which depend on how busy a
@@ -31,7 +31,7 @@ export interface StartMoment {
   readonly at: number;
   /** Whether a worker lives: one that was killed is registered until its lease is over. */
   lives(worker: string): boolean;
-  /** The workers of handlers whose attempts are over: each may still take a place. */
+  /** The workers of handlers whose attempts are over: each may still occupy a slot. */
   readonly zombies: readonly string[];
   /** How much longer all may take. Default 0. */
   readonly slackMs?: number;
@@ -46,7 +46,7 @@ interface Busy {
 
 /** See the essay above. */
 export class StartCheck {
-  /** The longest that a task has waited beside a free place. */
+  /** The longest that a task has waited beside a free slot. */
   longestMs = 0;
   readonly #history: HistoryCheck;
   readonly #workers = new Map<string, WorkerRecord>();
@@ -130,7 +130,7 @@ export class StartCheck {
     );
   }
 
-  /** Workers with a free place. */
+  /** Workers with a free slot. */
   #free({ lives, zombies }: StartMoment): Busy[] {
     const running = [...this.#history.tasks.values()].filter(
       ({ state }) => state?.state === "running",

@@ -262,7 +262,7 @@ export class Capacity {
       if (limit.kind === "unfinished")
         return atLeast(count, unfinishedSpans(takes).map(withRequests));
       const counting = takes.map((take) => extended(startSpan(take), perMs + marginMs(take)));
-      // A budget reserves room for dearer tasks, so any use may be in the way.
+      // A budget reserves capacity for dearer tasks, so any use may be in the way.
       return atLeast(limit.cost === undefined ? count : 1, counting);
     });
   }

@@ -31,7 +31,7 @@ const OF_A_LEASE = ["end a lease", "delete a worker"];
 /** These delay nothing that the judge measures. */
 const HARMLESS = ["deploy", "lost history"];
 
-/** What a deadline waits for: a take, a rescue, a Beat's timer, or news for a user's watch. */
+/** What a deadline waits for: a take, a rescue, a Beat's timer, or an event for a user's watch. */
 export type Duty = "take" | "rescue" | "timer" | "watch";
 
 /** The ranges whose reads and watches only some duties need. Any duty may need other requests. */

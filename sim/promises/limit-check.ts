@@ -24,7 +24,7 @@ interface Use {
   readonly limit: Limit;
 }
 
-/** A use, with all earlier ones of its pool, and the numbers that may have applied to it. */
+/** A use, with all earlier ones of its semaphore, and the numbers that may have applied to it. */
 interface Start extends Use {
   readonly earlier: readonly Use[];
   readonly numbers: readonly LimitNumber[];
@@ -115,7 +115,8 @@ function checkRate(journal: Journal, start: Start, verdicts: Verdicts): void {
   const { run, limit, earlier, numbers, since } = start;
   if (costOf(start) === 0) return;
   const counted = [...earlier.filter((use) => use.run.phase.from > since), start];
-  // A refund makes room for later starts. A higher real cost may be stored too late to stop them.
+  // A refund frees capacity for later starts. A higher real cost may be stored too late to stop
+  // them.
   const paid = (use: Use) =>
     Math.min(costOf(use), (use === start ? NEVER : use.run.realCost) ?? NEVER);
   const units = counted.flatMap((use) => Array<number>(paid(use)).fill(use.run.from));

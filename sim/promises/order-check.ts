@@ -1,4 +1,4 @@
-/** Tasks start by priority, then age. Keys take turns, and keyed tasks alternate with others. */
+/** Tasks start by priority, then age. Keys go round-robin, and alternate with plain tasks. */
 import { valuesIn } from "./calls.ts";
 import {
   type Capacity,
@@ -99,7 +99,7 @@ function needsSamePermits(taken: Phase, left: Phase): boolean {
   );
 }
 
-/** All keys that may give a task its turn. The order of its limits plays no part. */
+/** All keys under which a task may be served. The order of its limits plays no part. */
 function keysOf(phase: Phase): string[] {
   return neededLimits(phase)
     .filter(({ kind, key }) => kind === "ready" || key !== undefined)
@@ -156,7 +156,9 @@ function isLeftToPeer(capacity: Capacity, { taken, left, worker }: Pass): boolea
   return semaphoresOf(left) !== "" && capacity.takes.some(isOfPeer);
 }
 
-/** A freed permit is left to the first worker of its line for a moment, even if that is dead. */
+/**
+ * A freed permit is left to the first worker of its subqueue for a moment, even if that is dead.
+ */
 function hasJustGotPermit({ taken, left, waited }: Pass): boolean {
   const isRecent = waited.from > left.from && waited.until - waited.from < UNRESPONSIVE_MS;
   return isRecent && semaphoresOf(left) !== "" && semaphoresOf(left) !== semaphoresOf(taken);
@@ -191,7 +193,7 @@ function wasSentLater({ journal: { orders } }: Capacity, { taken, left }: Pass):
 
 /**
  * While a task waits and nothing starts that shares a group with it, the tasks of no other groups
- * have two turns.
+ * are served twice.
  */
 function checkRoundRobin(
   capacity: Capacity,
@@ -218,7 +220,7 @@ function checkRoundRobin(
     for (const [index, pass] of its.entries()) {
       const { taken, waited } = pass;
       const from = its[index - weightOf(capacity, pass)]?.taken.from;
-      // A key without waiting tasks leaves the turns, and returns to them by age.
+      // A key without waiting tasks leaves the round-robin, and rejoins it by age.
       const waitedSince = taken.task.phases.find(({ next }) => next === taken)?.from ?? taken.from;
       if (from === undefined || from < Math.max(waited.from, waitedSince + TOGETHER_MS)) continue;
       const wasServed = ownStarts.some(
@@ -259,7 +261,7 @@ function enqueuedAt(capacity: Capacity, { id, parent, order, tick }: Task): numb
   return (order?.call ?? capacity.journal.calls.find(({ subject }) => subject === id))?.from ?? 0;
 }
 
-/** The tasks that a key starts in one turn. */
+/** The tasks that a key starts each time it is served. */
 function weightOf({ journal }: Capacity, { taken, waited }: Pass): number {
   const numbers = taken.limits
     .filter(({ kind }) => kind === "ready")

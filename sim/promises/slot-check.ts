@@ -35,7 +35,7 @@ export function checkFreeSlots(capacity: Capacity, verdicts: Verdicts): void {
 function excuseFor(capacity: Capacity, wait: Phase, worker: Process, span: Span): Excuse | false {
   const suspects = capacity.besideSuspect(worker);
   if (isSuspect(wait) || longest(without(span, suspects)) <= PROMPT_MS) return "crashing task";
-  // A worker waits for the turn of each peer that leaves the retry.
+  // A worker becomes eligible only after each peer that leaves the retry.
   const leaving = capacity.workersOf(wait).filter((each) => capacity.mayLeave(each, wait));
   const handoffMs = leaving.includes(worker)
     ? HANDOFF_MS

@@ -7,7 +7,7 @@ import type { Call, Journal, Run, RunEnd, Step, Task, Work } from "../promises/j
 import { askedBy, msOf } from "../promises/options.ts";
 import { around, jsonOf, type Method, observed, type Witness } from "./recorder.ts";
 
-/** For each kind of step, the place of its options among the arguments. */
+/** For each kind of step, the index of its options among the arguments. */
 const OPTIONS_AT = { step: 2, run: 2, map: 2, sleep: 2, waitFor: 1, callback: 1 } as const;
 
 /** One call of a handler while it is recorded. */

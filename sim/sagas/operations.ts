@@ -13,7 +13,7 @@ export interface Change {
   readonly in?: number;
 }
 
-/** A step by its name, or by its place among those that the plan of a retry lists. */
+/** A step by its name, or by its position among those that the plan of a retry lists. */
 export type StepChoice = string | number;
 
 /** An operation on one task. With `dies`, its caller is killed right after its first commit. */

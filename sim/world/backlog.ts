@@ -1,6 +1,6 @@
 /**
- * A backlog of all kinds of tasks in one queue, for few slots. Order, turns and limits show only
- * while many tasks wait.
+ * A backlog of all kinds of tasks in one queue, for few slots. Order, round-robin and limits show
+ * only while many tasks wait.
  */
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
@@ -25,7 +25,9 @@ export function withBacklog(plan: Plan, { hasFaults }: { readonly hasFaults: boo
   return withLateWorkers(withScenes(plan, hasFaults));
 }
 
-/** Short pages make a backlog seem so large that these workers read only the keys of its lines. */
+/**
+ * Short pages make a backlog seem so large that these workers read only the keys of its subqueues.
+ */
 function withLateWorkers(plan: Plan): Plan {
   const chance = chanceFor(plan.seed, "late workers");
   if (!chance.happens(LATE_WORKERS)) return plan;

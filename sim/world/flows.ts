@@ -54,7 +54,7 @@ const RELAY_MOVES: readonly Move[] = [...OWN_MOVES, "succeed", "succeed", "succe
 
 /** What a program may use. */
 export interface Means {
-  /** Number of tasks that a single step may have, where there is room for them. */
+  /** Number of tasks that a single step may have, if they fit. */
   readonly crowd: number;
   /** Whether functions may have an undo. */
   readonly undos?: boolean;

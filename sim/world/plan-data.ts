@@ -77,7 +77,7 @@ export interface Plan {
   readonly codec?: boolean | undefined;
   /** Whether the store and the apps allow larger values than etcd. */
   readonly large?: boolean;
-  /** Most entries in a page of all lines of a queue. Beyond it, a starting worker makes stubs. */
+  /** Most entries in a page of a queue's subqueues. Beyond it, a new worker reads only keys. */
   readonly subqueuesPage?: number;
   /** The layout that an earlier release has given the store. Default: the store is empty. */
   readonly layout?: number;

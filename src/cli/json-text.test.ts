@@ -16,7 +16,7 @@ test("text: UTF-8 and UTF-16 are read, with and without a byte-order mark", () =
   expect(read(Buffer.from(""))).toBe("");
 });
 
-test("text: another encoding is refused, with the place, and never read with \ufffd in it", () => {
+test("text: another encoding is refused, with the position, and never read with \ufffd in it", () => {
   const latin1 = Buffer.from('{\n  "a": "é"\n}', "latin1");
   const message = "x.json must be UTF-8 or UTF-16; line 2, column 9 is neither. Save it as UTF-8.";
   expect(() => read(latin1)).toThrow(expect.objectContaining({ code: "INVALID_OPTIONS", message }));
@@ -58,7 +58,7 @@ test("JSON: a large number that comes out as it was typed is one", () => {
   expect(parseJson("--input", JSON.stringify(values))).toEqual(values);
 });
 
-test("JSON: a number that would be rounded is refused with its place, and what to write", () => {
+test("JSON: a number that would be rounded is refused with its position, and what to write", () => {
   const text = '{\n  "text": "3544790567247868102",\n  "account": 3544790567247868102\n}';
   expect(() => parseJson("--input", text)).toThrow(
     "--input has a number that would lose precision at line 3, column 14: JavaScript cannot " +

@@ -12,9 +12,9 @@
  * clients close, and nothing awaits them: the caller must not let such rejections end the process.
  *
  * **Cleanup.** After each case, even a late or interrupted one, its clients are closed, which waits
- * for their commits, and then its prefix is emptied. A killed process cannot do that. Its mark, the
- * key `selftest/{nonce}`, expires with its lease, and the next selftest removes all keys below a
- * missing mark.
+ * for their commits, and then its prefix is emptied. A killed process cannot do that. Its marker,
+ * the key `selftest/{nonce}`, expires with its lease, and the next selftest removes all keys below
+ * a missing marker.
  */
 
 import { within } from "../base/async/within.ts";

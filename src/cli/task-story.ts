@@ -97,7 +97,7 @@ export class TaskStory implements Disposable {
     this.#logger[level]?.(`${name}  ${text}`, { id, ...facts });
   }
 
-  /** Counts a line, and returns whether this period has room for it. */
+  /** Counts a line, and returns whether it fits into this period. */
   #admits(kind: LineKind): boolean {
     this.#cancelTimer ??= this.#clock.after(PERIOD_MS, () => this.#endPeriod());
     const count = (this.#lines.get(kind) ?? 0) + 1;

@@ -65,13 +65,13 @@ export function isReasoning({ type }: Typed): boolean {
   return type.startsWith("reasoning");
 }
 
-/** The part with a mark that keeps it from pages. The SDK's validation keeps this field. */
+/** The part with a marker that keeps it from pages. The SDK's validation keeps this field. */
 export function hidden<Part extends Typed>(part: Part): Part {
   const { providerMetadata } = Object(part);
   return { ...part, providerMetadata: { ...providerMetadata, etask: { hidden: true } } };
 }
 
-/** A stored message as a model gets it: without the marks of {@link hidden}. */
+/** A stored message as a model gets it: without the markers of {@link hidden}. */
 export function unmarked<Message>(message: Message): Message {
   const { parts } = Object(message);
   if (!Array.isArray(parts)) return message;

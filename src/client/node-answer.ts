@@ -50,7 +50,7 @@ export interface NodeGroup {
   readonly counts: NodeCounts;
   /** By name. If there are too many, those that most need attention. */
   readonly rows: readonly NodeRow[];
-  /** If `rows` leaves some out: all of them in brief, up to 2,000 in one answer. */
+  /** If `rows` leaves some out: a summary of each node, up to 2,000 in one answer. */
   readonly brief: readonly Pick<NodeRow, "name" | "status">[];
 }
 

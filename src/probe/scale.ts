@@ -15,7 +15,7 @@ export interface Scale {
   readonly queue: string;
   /**
    * Tasks for which workers are needed: running ones and, unless the queue is paused, those that
-   * are waiting or soon due. Idle tasks are not counted, because they run when there is room
+   * are waiting or soon due. Idle tasks are not counted, because they run when there is headroom
    * anyway, nor are tasks that wait for a limit or for their steps, because more workers would not
    * help them.
    */

@@ -104,7 +104,7 @@ async function printMatches<Item extends { readonly id: string }>(
     encrypted ||= page.encrypted === true;
     searched += page.looked?.count ?? 0;
     if (cursor === undefined || left === 0) break;
-    // An embedded store can answer without giving signal handlers a turn.
+    // An embedded store can answer without a turn of the event loop, which signal handlers need.
     await nextTurn(clock);
     if (stop.signal.aborted) break;
     const among = searched > 0 ? ` in ${searched.toLocaleString("en")} tasks` : "";

@@ -1,8 +1,8 @@
 /**
  * `POST api/act`, by which the page acts. Each action is an operation of the table, under an older
- * name and with one form of answer. No field is ever ignored: it may be the one that was meant to
- * prevent harm, such as `dryRun` or `revision`.
- * compat(api): the route and these names were released.
+ * name and with one response format. No field is ever ignored: it may be the one that was meant to
+ * prevent harm, such as `dryRun` or `revision`. compat(api): the route and these names were
+ * released.
  */
 import { fieldsOf, type OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";

@@ -62,7 +62,7 @@ export function withValues(given: object): OperationInput {
   return Object.fromEntries(Object.entries(given).filter(hasValue));
 }
 
-/** Performs the operation `name`, or its form for many tasks. */
+/** Performs the operation `name`, or its variant for many tasks. */
 export async function actOnTasks(
   requester: Requester,
   name: string,

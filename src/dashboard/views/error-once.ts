@@ -1,7 +1,7 @@
 import type { FindingFacts } from "../../diagnosis/finding.ts";
 import { failureText, type TaskFailure } from "../../task/failure.ts";
 
-/** Removes from a finding's message the parts of its error that its lead has already named. */
+/** Removes from a finding's message the parts of its error that its prefix has already named. */
 export function withErrorOnce(message: string, quotes: FindingFacts["quotes"]): string {
   if (!quotes?.prefix || !message.startsWith(quotes.prefix)) return message;
   const { prefix, error } = quotes;
@@ -12,7 +12,7 @@ export function withErrorOnce(message: string, quotes: FindingFacts["quotes"]): 
   const [quoted = "", start = ""] = / "(.*?)…?"(?=[^"]*$)/s.exec(prefix) ?? [];
   const end = [`: ${start}`, `: ${start}.`].find((each) => start && rest.endsWith(each));
   if (end) return prefix + after.replace(whole, () => rest.slice(0, -end.length));
-  // The lead has only the beginning of the error's message, so the whole message takes its place.
+  // The prefix has only the beginning of the error's message, so the whole message takes its place.
   const heading = rest.includes(start) ? prefix.replace(quoted, "") : prefix;
   return heading + after.replace(whole, () => rest);
 }

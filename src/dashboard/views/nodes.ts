@@ -37,7 +37,7 @@ const USUAL_LABELS = ["rack", "zone", "region"];
 const LABELS_MAX = 50;
 /** Most groups of a page, and most nodes that are all listed. */
 const PAGE_MAX = 100;
-/** With more nodes: the rows that the groups share, and the nodes that are named in brief. */
+/** With more nodes: the rows that the groups share, and the nodes that get a summary. */
 const ROWS_MAX = 200;
 const BRIEF_MAX = 2_000;
 
