@@ -84,7 +84,7 @@ export async function readAgentConfig(name: string): Promise<AgentConfig> {
   return { file, settings };
 }
 
-/** The notes that flags would get about their units, for the fields that are `inUse`. */
+/** Notes about durations that may be misread, such as a bare number, in fields that are `inUse`. */
 export function unitNotes(file: ConfigFile, inUse: (path: FieldPath) => boolean): string[] {
   return file.fields.flatMap((field) => {
     const { path, value } = field;

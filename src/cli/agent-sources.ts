@@ -1,4 +1,4 @@
-/** Merges the flags of `etask agent` with its file, and reports each error where it was made. */
+/** Merges the flags of `etask agent` with its file, and names the flag or line in each error. */
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
 import { type AgentConfig, type AgentSettings, settingError, unitNotes } from "./agent-config.ts";
@@ -48,7 +48,7 @@ export class AgentSources {
     return this.#config && this.isInFile(path) ? this.#config.file.within(path, read) : read();
   }
 
-  /** Adds to an error about a method where that is defined. */
+  /** Adds to an error about a method the flag or the line that defines the method. */
   methodError(name: string, error: unknown): unknown {
     const path = ["methods", name];
     if (!this.#config || !this.isInFile(path)) return settingError(`--method ${name}`, error);

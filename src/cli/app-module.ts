@@ -98,7 +98,7 @@ export async function loadApp(
     );
   }
   const options = {
-    ...surroundingsIn(exported),
+    ...middlewareOptionsIn(exported),
     ...own,
     tasks: [...new Set([...(own.tasks ?? []), ...tasks])],
     schedules: [...new Set([...(own.schedules ?? []), ...schedules])],
@@ -106,11 +106,11 @@ export async function loadApp(
   const isWhole =
     tasks.every((task) => own.tasks?.includes(task)) &&
     schedules.every((schedule) => own.schedules?.includes(schedule)) &&
-    Object.keys(surroundingsIn(exported)).every((option) => option in own);
+    Object.keys(middlewareOptionsIn(exported)).every((option) => option in own);
   return { options, app, isWhole, warning };
 }
 
-/** A recorded app is found from any subfolder, so its relative store must not depend on that. */
+/** Resolves a relative store against the `package.json` that names the app, not the subfolder. */
 function inPackage(
   store: AppOptions["store"],
   recordedIn: string | undefined,
@@ -162,18 +162,18 @@ function tasksIn(name: string, value: unknown): readonly AppTask[] {
   if (isTask(value)) return [value];
   if (!Array.isArray(value)) return [];
   if (value.length > 0 && value.every(isTask)) return value;
-  const stranger = value.find((each) => !isTask(each));
+  const nonTask = value.find((each) => !isTask(each));
   // A list without any task is an unrelated export.
   if (value.some(isTask) || name === "tasks") {
     throw new InvalidOptionsError(
-      `The app module's array ${name} must contain only tasks; it contains ${shown(stranger)}.`,
+      `The app module's array ${name} must contain only tasks; it contains ${shown(nonTask)}.`,
     );
   }
   return [];
 }
 
 /** Ignores unrelated exports with these names, such as a web framework's middleware. */
-function surroundingsIn({
+function middlewareOptionsIn({
   telemetry,
   middleware,
 }: Record<string, unknown>): Pick<AppOptions, "telemetry" | "middleware"> {

@@ -47,7 +47,7 @@ export interface Cli {
   readonly random: Random;
   /** The program's exit code. If the command throws, the code for its error is used if higher. */
   exitCode: number;
-  /** Set by a command that loads the recorded app without storing its limits and schedules. */
+  /** Set if the app module came from `package.json`; its limits and schedules are not stored. */
   recordedApp?: RecordedApp;
 }
 
@@ -58,7 +58,7 @@ export interface GlobalOptions extends StoreChoice {
 
 /**
  * The options of a command that needs only the store and codec of `--app`. Opening the app would
- * store its schedules and limits, which a look must not do.
+ * store its schedules and limits, which a read-only command must not do.
  */
 export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Promise<T> {
   const { app: file, ...others } = given;
@@ -244,7 +244,7 @@ export async function withApp<T>(
   use: (app: App) => Promise<T>,
 ): Promise<T> {
   const note = (text: string) => cli.output.note(text);
-  // The code at hand may not be the deployed one, so only `--app` stores its limits and schedules.
+  // The local code may not be the deployed one, so only `--app` stores its limits and schedules.
   const flags: AppFlags = (own) => ({ ...own, [FOR_COMMAND]: options.recordedIn !== undefined });
   const module =
     options.app === undefined ? undefined : await loadForCommand(cli, options.app, options, flags);

@@ -26,7 +26,7 @@ export interface FlagField extends Field {
   readonly fields?: FlagFields;
 }
 
-/** Such fields by their names. */
+/** The fields of a command by their names. */
 export type FlagFields = Readonly<Record<string, FlagField>>;
 
 /** For each field type, the placeholder shown in help and the function that parses a value. */

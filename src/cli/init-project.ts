@@ -36,7 +36,7 @@ export interface InitReport {
 }
 
 /** Returns the new text of a file, given its current text or `undefined` if it does not exist. */
-type Wanted = (before: string | undefined) => string;
+type FileUpdate = (before: string | undefined) => string;
 
 /** Files that npm, git and users put into a folder before there is code. */
 const NO_CODE =
@@ -72,15 +72,15 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   // An earlier `etask init` may have recorded this file in the other language.
   const isTheApp = stemOf(recorded ?? tasks) === stemOf(tasks);
   const worker = isTheApp ? "etask worker" : `etask worker --app ${tasks}`;
-  const handOver = `${typescript ? "tsx" : "node"} --import etask/env ${producer}`;
+  const runProducer = `${typescript ? "tsx" : "node"} --import etask/env ${producer}`;
   const scripts: readonly Member[] = [
     ["scripts", scriptName(manifest, "worker", worker), worker],
-    ["scripts", scriptName(manifest, "producer", producer), handOver],
+    ["scripts", scriptName(manifest, "producer", producer), runProducer],
   ];
   const missing = await missingPackages(folder, manifest, typescript);
   const members = [...scripts, ...missing];
   const wanted = members.filter(([group, name]) => isOurs(group, manifest[group]?.[name]));
-  const files: Readonly<Record<string, Wanted>> = {
+  const files: Readonly<Record<string, FileUpdate>> = {
     [tasks]: (before) => before ?? taskFile(style),
     [producer]: (before) => before ?? producerFile(style, tasks.slice(code.length)),
     ...(typescript && { "tsconfig.json": (before) => before ?? TSCONFIG }),
@@ -198,7 +198,7 @@ function withStoreIgnored(before = "node_modules/\n"): string {
 /** Computes all texts before it writes the first file. */
 async function write(
   folder: string,
-  files: Readonly<Record<string, Wanted>>,
+  files: Readonly<Record<string, FileUpdate>>,
 ): Promise<InitReport["files"]> {
   const made = await Promise.all(
     Object.entries(files).map(async ([path, wanted]) => {

@@ -22,14 +22,14 @@ import {
 import { performPlanned } from "./planned-change.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 
-/** What such a command adds to its operations. */
+/** The texts, flags and checks that a command adds to its two operations. */
 export interface ChangePresentation extends Presentation {
   /** What has happened to the tasks, such as "cancelled". */
   readonly done: string;
   readonly filterFlags?: FlagNames;
   /** Checks the options before the store is opened. */
   readonly check?: (options: OperationInput) => void;
-  /** Changes the matching tasks and prints, in place of the usual. */
+  /** Changes the matching tasks and prints, in place of `changeMatching`. */
   readonly many?: (run: CommandRun) => Promise<void>;
 }
 
@@ -76,7 +76,7 @@ export function changeCommand(
   };
 }
 
-/** A flag with several values would take the ids after it for more of them. */
+/** Gives filter flags one value each, because a list would swallow the task ids after it. */
 function singleValued({ state, ...others }: InputFields): InputFields {
   return { ...eachWith(others, { list: false }), ...(state && { state }) };
 }

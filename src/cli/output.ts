@@ -68,7 +68,7 @@ export class Output {
     this.#deps.stdout.write(text);
   }
 
-  /** Writes the same to stderr, for help that was not requested. */
+  /** Writes etask's own text to stderr, for help that was not requested. */
   textAside(text: string): void {
     this.#deps.stderr.write(text);
   }
@@ -131,21 +131,21 @@ export class Output {
 
   /** Writes a note to stderr; `facts` appear only in JSON, for programs. */
   note(message: string, facts: Readonly<Record<string, unknown>> = {}): void {
-    if (this.#json) this.#complain(jsonLine({ level: "note", message, ...facts }));
-    else this.#complain(printable(message));
+    if (this.#json) this.#writeStderr(jsonLine({ level: "note", message, ...facts }));
+    else this.#writeStderr(printable(message));
   }
 
   /** Writes an error to stderr: the message, then a hint and the error code. */
   error(message: string, { code, hint, failure, stack }: ErrorFacts): void {
     if (this.#json) {
-      this.#complain(jsonLine({ level: "error", code, message, hint, failure, stack }));
+      this.#writeStderr(jsonLine({ level: "error", code, message, hint, failure, stack }));
       return;
     }
     const paint = (colour: Colour, text: string) => paintOn(this.#deps, "stderr", colour, text);
-    this.#complain(`${paint("bad", "etask:")} ${printable(message)}`);
+    this.#writeStderr(`${paint("bad", "etask:")} ${printable(message)}`);
     const suffix = [hint, code && `(${code})`].filter((text) => text !== undefined).join(" ");
-    if (suffix !== "") this.#complain(paint("faint", `hint: ${suffix}`));
-    if (stack !== undefined) this.#complain(stack.split("\n").map(printable).join("\n"));
+    if (suffix !== "") this.#writeStderr(paint("faint", `hint: ${suffix}`));
+    if (stack !== undefined) this.#writeStderr(stack.split("\n").map(printable).join("\n"));
   }
 
   /** Colours text if stdout shows colours. */
@@ -163,7 +163,7 @@ export class Output {
     }
   }
 
-  #complain(text: string): void {
+  #writeStderr(text: string): void {
     this.#deps.stderr.write(`${text}\n`);
   }
 }

@@ -55,7 +55,7 @@ export function isInstalled(folder: string, manifest: Manifest, name: string): b
   );
 }
 
-/** The package manager of the project or its workspace: another would break what it installed. */
+/** The package manager that the project or its workspace uses. Another would break its install. */
 export function packageManagerOf(folder: string): string {
   for (const each of projectFolders(folder) ?? [folder]) {
     const [named] = String(looseJsonAt(join(each, "package.json")).packageManager).split("@");

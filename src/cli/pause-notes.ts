@@ -17,7 +17,7 @@ type Run = Pick<CommandRun, "cli" | "app">;
 /** Most new tasks whose queues are looked up. */
 const TASKS_MAX = 20;
 
-/** Says so if the pause of `queue` stops nothing that the user can have meant. Never throws. */
+/** Warns if `queue` is probably a mistake: a task's name, or an unused queue. Never throws. */
 export async function noteUselessPause({ cli, app }: Run, queue: string): Promise<void> {
   const text = await uselessPauseText(app, queue, cli.clock.now()).catch(() => undefined);
   if (text === undefined) return;
@@ -25,7 +25,7 @@ export async function noteUselessPause({ cli, app }: Run, queue: string): Promis
   cli.output.note(`To undo this pause, run: etask queues resume ${queue}`, { queue });
 }
 
-/** Says so if new tasks are in a paused queue. Never throws. */
+/** Warns if new tasks are in a paused queue. Never throws. */
 export async function notePausedQueues(run: Run, ids: readonly string[]): Promise<void> {
   const { store } = run.app.services;
   try {

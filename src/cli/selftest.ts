@@ -111,7 +111,7 @@ function summary(all: number, passed: number, failed: number): Finding {
 async function tryCase(
   run: StoreCase,
   prefix: string,
-  janitor: Store,
+  cleanupStore: Store,
   { clock, open, signal }: SelftestOptions,
 ): Promise<string | undefined> {
   const clients: Store[] = [];
@@ -139,7 +139,7 @@ async function tryCase(
   const ended = await within(running, { ms: CASE_MS_MAX, clock, signals: [signal] });
   over.abort();
   await Promise.all(clients.map((client) => client.close()));
-  await deleteRange(janitor, prefixRange(prefix));
+  await deleteRange(cleanupStore, prefixRange(prefix));
   return ended ? ended.wrong : `timed out after ${CASE_MS_MAX / 1_000} s`;
 }
 

@@ -59,7 +59,7 @@ export function addTaskOptions(command: Command): FlagReader {
   const help = "header that the handler reads from ctx.headers; repeatable";
   command.option("--header <key=value>", help, collectOption);
   const none = new Option("--no-unique", "no deduplication key, whatever the definition has");
-  // A flag of its own, so that it can be combined with those that exclude --unique.
+  // Not the negation of --unique, so it can be combined with the flags that exclude --unique.
   none.negate = false;
   command.addOption(none.conflicts("unique"));
   return async (given, cli) => {

@@ -50,7 +50,7 @@ export class TaskStory implements Disposable {
     this.#logger = logger;
     this.#clock = clock;
     this.#unsubscribe = [
-      followStory((entry) => this.#tell(entry)),
+      followStory((entry) => this.#print(entry)),
       listen("etask:task:step-retry", (retry) => {
         const text = `step ${retry.step} failed, next try in ${timeText(retry.delayMs)}`;
         this.#fail("warn", retry, text, retry.failure);
@@ -63,7 +63,7 @@ export class TaskStory implements Disposable {
     this.#endPeriod();
   }
 
-  #tell(entry: StoryEntry): void {
+  #print(entry: StoryEntry): void {
     const text = textOf(entry);
     if (entry.is === "log") this.#log(entry, entry.text);
     else if ("failure" in entry && entry.failure)
@@ -117,7 +117,7 @@ export class TaskStory implements Disposable {
   }
 }
 
-/** The same for an error and for the failures that it causes in the workflows above. */
+/** A key that an error shares with the failures that it causes in its parent workflows. */
 function keyOf({ id }: Subject, failure: Failure): string {
   const { name, message } = insideSteps(failure);
   return JSON.stringify([id.split("/")[0], name, message]);

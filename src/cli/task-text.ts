@@ -101,9 +101,9 @@ export function printTask(output: Output, task: TaskView, now: number): void {
     { id: task.id, name: task.name, state: task.state, ...timesOf(task, now) },
     LABEL_WIDTH,
   );
-  output.facts(fateOf(task), LABEL_WIDTH);
+  output.facts(outcomeOf(task), LABEL_WIDTH);
   for (const attempt of task.attempts) output.line(attemptText(attempt));
-  output.facts(orderOf(task), LABEL_WIDTH);
+  output.facts(optionsOf(task), LABEL_WIDTH);
 }
 
 function timesOf(task: TaskView, now: number): Facts {
@@ -118,7 +118,7 @@ function timesOf(task: TaskView, now: number): Facts {
   };
 }
 
-function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
+function outcomeOf({ progress, error, cancel, ...task }: TaskView): Facts {
   return {
     reason: task.reason,
     error: error && failureLines(error),
@@ -143,7 +143,7 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
   };
 }
 
-function orderOf(task: TaskView): Facts {
+function optionsOf(task: TaskView): Facts {
   const { headers, schedule, throttle, debounce } = task;
   return {
     input: jsonText(task.input),
@@ -209,9 +209,9 @@ function attemptText({ attempt, outcome, worker, agent, error, ...times }: Attem
   return `${`#${attempt}`.padEnd(LABEL_WIDTH)}${outcome} ${when} on ${where}${code}${why}`;
 }
 
-function cancelText({ at, forced, ...messageAt }: NonNullable<TaskView["cancel"]>): string {
+function cancelText({ at, forced, ...author }: NonNullable<TaskView["cancel"]>): string {
   const end = forced ? " (forced: the handler did not stop in time)" : "";
-  return `requested at ${at.toISOString()}${byWhom(messageAt)}${end}`;
+  return `requested at ${at.toISOString()}${byWhom(author)}${end}`;
 }
 
 function fromNow(time: Date, now: number): string {

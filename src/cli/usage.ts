@@ -39,7 +39,7 @@ function loadingHint(cause: unknown): string {
   return remedyOf(cause)?.hint ?? "Set ETASK_DEBUG=1 to see the stack trace.";
 }
 
-/** Our flags for the words of other queues. */
+/** Flags that users know from other task queues, and etask's equivalents. */
 const OWN_FLAGS = new Map([
   ["--data", "--input"],
   ["--delay", "--in"],
@@ -112,7 +112,7 @@ function exampleFor(message: string, command: Command): string {
   const examples = [...help.matchAll(/^ {2}\$ (.+)$/gm)].map(([, example = ""]) => example);
   const option = /(?<![^ '])--[a-z-]+/.exec(message)?.[0];
   const fitting = examples
-    // The user's shell may have spoiled JSON in just these quotes.
+    // After a JSON error, skip examples in single quotes, which this shell may not support.
     .filter((each) => !(message.includes("must be JSON") && each.includes("'{")))
     .find((each) => !option || each.split(" ").includes(option));
   if (fitting !== undefined) return `For example: ${fitting}`;

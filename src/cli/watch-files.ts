@@ -20,7 +20,7 @@ const VARIABLES = {
 
 /** Asks the child to stop. A signal would not do: on Windows it ends a process at once. */
 const STOP_MESSAGE = "etask:stop";
-/** Says that the child listens for that. Until then it has nothing to finish, and may be stuck. */
+/** The child now handles `STOP_MESSAGE`. Before, it has nothing to finish, and may be stuck. */
 const LISTENING_MESSAGE = "etask:listening";
 
 /** Whether {@link watchFiles} started this command, so that its code is the newest there is. */

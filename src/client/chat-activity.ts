@@ -1,7 +1,7 @@
 /**
- * The state of a page's chats. It belongs to the SDK's `Chat`, not to a transport: a component may
- * create a transport in each render, and `useChat` calls the newest. Two `Chat`s may have one id,
- * and a call does not name its `Chat`, so a new transport recognizes that by the call's messages.
+ * Keeps the state of each SDK `Chat` outside of the transports, because a component may create a
+ * new transport in each render. A call from the SDK names only the chat's id, which two `Chat`s may
+ * share, so a new transport finds the right state by the message objects in the call.
  */
 
 import type { ChatFollower } from "./chat-follower.ts";
@@ -18,15 +18,15 @@ export interface DurableChatOptions {
   readonly headers?: ChatHeaders | (() => ChatHeaders | Promise<ChatHeaders>);
 }
 
-/** What is going on in one chat. */
+/** The state of one `Chat`. A "view" is a `TurnView`, which streams one turn to the page. */
 export interface ChatActivity {
   readonly chatId: string;
-  /** Those of the transport that the SDK has called last. */
+  /** The options of the transport that the SDK has called last. */
   options: DurableChatOptions;
   readonly shown: ShownHistory;
   /** The SDK's objects for the messages that it has sent. */
   readonly sent: WeakSet<object>;
-  /** Its requests and views that are in progress. */
+  /** The requests and views that are in progress. */
   readonly busy: Set<object>;
   sends: number;
   lastSend?: Promise<unknown>;
@@ -46,7 +46,7 @@ const UNFOLLOWED_MAX = 100;
 /** In the order of their last use. */
 const recent = new Set<ChatActivity>();
 
-/** The state of a chat in which nothing has happened. */
+/** The initial state of a chat. */
 export function createActivity(chatId: string, options: DurableChatOptions): ChatActivity {
   const shown = new ShownHistory();
   return { chatId, options, shown, sent: new WeakSet(), busy: new Set(), sends: 0 };

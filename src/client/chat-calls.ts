@@ -13,7 +13,7 @@ export interface AddedOutput {
   readonly answer: BrowserOutput;
 }
 
-/** The calls of one reading of a turn that have no result in its stream. */
+/** The tool calls that have no result in the part of a turn's stream that was read so far. */
 export class OpenCalls {
   readonly #calls = new Map<unknown, { readonly input: ChatChunk; id?: string }>();
   /** By tool call: the id of its approval. */

@@ -1,4 +1,7 @@
-/** Keeps a chat on a page equal to the server's: its history, and the turns of other tabs. */
+/**
+ * Keeps a page's chat in sync with the server. It watches the chat's turns, and reloads the
+ * messages when they differ from what the page has shown, as after a message from another tab.
+ */
 
 import type { OpenedChat } from "./chat-requests.ts";
 import { waitOrAbort } from "./events.ts";
@@ -28,9 +31,9 @@ export interface ChatSource {
   isBusy(): boolean;
   /** Changes whenever the page sends something. */
   sends(): number;
-  /** The page's messages are replaced by these. */
+  /** Called when the loaded chat replaces the page's messages. */
   onShown(opened: OpenedChat): void;
-  /** Whether the page's error must outlast this load, because it is the reason for it. */
+  /** Whether the page's error caused this reload, and so must stay visible after it. */
   keepsError(opened: OpenedChat): boolean;
 }
 
@@ -42,7 +45,7 @@ export class ChatFollower {
   readonly #source: ChatSource;
   readonly #stop = new AbortController();
   /** The newest turn, as the page knows it. */
-  #known: { readonly id: string; readonly ended: boolean } | undefined;
+  #shownTurn: { readonly id: string; readonly ended: boolean } | undefined;
   #isOutdated = true;
   #isLoading = false;
   #isResuming = false;
@@ -67,10 +70,10 @@ export class ChatFollower {
 
   /** The id of the turn that is in progress, as far as the page knows. */
   get openTurn(): string | undefined {
-    return this.#known?.ended === false ? this.#known.id : undefined;
+    return this.#shownTurn?.ended === false ? this.#shownTurn.id : undefined;
   }
 
-  /** Whether it has called `resumeStream`, and the SDK has yet to call a transport. */
+  /** Whether `resumeStream` has been called, and the SDK has yet to call a transport. */
   get isResuming(): boolean {
     return this.#isResuming;
   }
@@ -95,7 +98,7 @@ export class ChatFollower {
 
   /** Notes which turn the page has been shown, and whether it has seen its end. */
   know(id: string, ended: boolean): void {
-    this.#known = { id, ended };
+    this.#shownTurn = { id, ended };
   }
 
   /** What was loaded for the `resumeStream` that is beginning. */
@@ -110,7 +113,7 @@ export class ChatFollower {
     if (this.signal.aborted) return;
     const { messages, turn } = opened;
     this.#source.onShown(opened);
-    this.#known = turn;
+    this.#shownTurn = turn;
     this.#lastId = messages.at(-1)?.id;
     if (this.#chat.setMessages) this.#chat.setMessages([...messages] as never[]);
     else this.#chat.messages = [...messages];
@@ -120,7 +123,7 @@ export class ChatFollower {
     this.#onTurn?.(turn && listed);
   }
 
-  /** Loads the chat if that is due. Never rejects: `resumeStream` reports errors to the chat. */
+  /** Loads the chat if it is outdated. Never rejects: `resumeStream` reports errors to the chat. */
   async update(isOutdated = false): Promise<void> {
     this.#isOutdated ||= isOutdated;
     if (!this.#isOutdated || this.#isLoading || this.#source.isBusy()) return;
@@ -134,12 +137,12 @@ export class ChatFollower {
     if (this.#source.isBusy() || sends !== this.#source.sends()) return this.update(true);
     const turn = opened?.turn;
     const hasMovedOn = turn
-      ? turn.id !== this.#known?.id
+      ? turn.id !== this.#shownTurn?.id
       : opened?.messages.at(-1)?.id !== this.#lastId;
     const keepsError = !opened || this.#source.keepsError(opened);
-    if (!keepsError && this.#known && hasMovedOn) this.#chat.clearError?.();
-    const isTold = this.#known?.ended && this.#known.id === turn?.id;
-    if (opened && (!turn || (turn.ended && (!turn.failed || isTold)))) this.show(opened);
+    if (!keepsError && this.#shownTurn && hasMovedOn) this.#chat.clearError?.();
+    const hasSeenEnd = this.#shownTurn?.ended && this.#shownTurn.id === turn?.id;
+    if (opened && (!turn || (turn.ended && (!turn.failed || hasSeenEnd)))) this.show(opened);
     else {
       this.#opened = opened;
       this.#isResuming = true;
@@ -153,13 +156,16 @@ export class ChatFollower {
       try {
         for await (const { items } of this.#source.turns(this.signal)) {
           const turn = items.find(({ ended }) => !ended) ?? items[0];
-          void this.update(turn?.id !== this.#known?.id || turn?.ended !== this.#known?.ended);
-          // Only the server can tell whether later turns have been removed.
-          this.#unreported = turn?.ended && turn.id !== this.#known?.id ? turn : undefined;
+          void this.update(
+            turn?.id !== this.#shownTurn?.id || turn?.ended !== this.#shownTurn?.ended,
+          );
+          // Later turns may have been removed, so an unknown ended turn is reported only after a
+          // reload.
+          this.#unreported = turn?.ended && turn.id !== this.#shownTurn?.id ? turn : undefined;
           if (!this.#unreported) this.#onTurn?.(turn);
         }
       } catch {
-        // Loading the chat meets the same refusal, and shows it.
+        // The reload fails with the same error, and reports it to the page.
         void this.update(true);
         await waitOrAbort(RETRY_MS, this.signal);
       }

@@ -8,7 +8,7 @@ import { type ChatChunk, outputChunk, subjectOf } from "./chat-stream.ts";
 export interface PageAnswer {
   /** The chunk with which the turn will show it. */
   readonly chunk: ChatChunk;
-  /** The fields of its request. Absent if the server has it. */
+  /** The request body that sends the answer. Absent if the server already has the answer. */
   readonly fields?: { readonly approval: object } | { readonly result: object } | undefined;
 }
 
@@ -32,7 +32,7 @@ export function rewriteOf(
 }
 
 /**
- * The answers in an assistant's message, of which at least one is new. The server has `answered`.
+ * The page's answers in an assistant's message. `answered` are those that the server already has.
  *
  * @throws an `AbortError` if the server has them all. After any other end of a request, the SDK
  * would either send again or never again.

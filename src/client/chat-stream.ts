@@ -94,7 +94,10 @@ export function isResult({ type, preliminary }: ChatChunk): boolean {
   return type.startsWith("tool-output-") && !preliminary;
 }
 
-/** Turns the events of a turn into chunks for the SDK, which knows neither parts nor children. */
+/**
+ * Converts a turn's events into chunks for the SDK. A retry resets a "part" of the stream, which
+ * the SDK can follow only in its last step. A child task's text becomes a preliminary tool output.
+ */
 export class ChatLog {
   #entries: { readonly part: string; readonly chunk: ChatChunk }[] = [];
   /** By part: the beginning of a value that is written in pieces. */
@@ -114,14 +117,11 @@ export class ChatLog {
   /** Until the message starts: the app's chunks, which the SDK would put into another message. */
   #early: { readonly part: string; readonly chunk: ChatChunk }[] | undefined = [];
 
-  /**
-   * The chunks that bring a reader of all earlier ones up to date. `undefined` if none can: the SDK
-   * takes back only its last step, so the reader must start again.
-   */
+  /** The chunks to send for an event; `undefined` if the reader must start again after a reset. */
   add(event: StreamEvent): ChatChunk[] | undefined {
     if (event.type === "reset") return this.#reset(event.part);
     const { part, step } = event as { part: string; step?: string };
-    const chunk = this.#whole(part, event.value);
+    const chunk = this.#joinPieces(part, event.value);
     if (!chunk) return [];
     if (step === undefined) return unpacked(chunk).flatMap((each) => this.#addOwn(part, each));
     const isCard = isData(chunk) && this.#calls.has(step);
@@ -161,7 +161,7 @@ export class ChatLog {
     return [...own.filter(({ type }) => type !== "etask-child"), ...previews];
   }
 
-  #whole(part: string, value: unknown): ChatChunk | undefined {
+  #joinPieces(part: string, value: unknown): ChatChunk | undefined {
     if (typeof value === "string") return { type: "etask-text", delta: value };
     const chunk = typeof Object(value).type === "string" ? (value as ChatChunk) : undefined;
     if (chunk?.type !== "etask-piece") return chunk;

@@ -124,7 +124,7 @@ export class DurableChatTransport {
     activity.editError = undefined;
     activity.shown.addMessages(messages);
     if (message) activity.sent.add(message);
-    // If an output is refused, the last view must still notice that of another tab.
+    // If the server refuses this output, the last view must keep reading to notice another tab's.
     if (!answers || !hasOutput(answers)) this.#leaveClosedView(activity);
     const sent = this.#whileBusy(activity, () =>
       answers ? this.#answer(call, answers) : this.#send(call, message),
@@ -183,7 +183,7 @@ export class DurableChatTransport {
     try {
       if (!turn) throw new FollowError(404, TOO_LATE);
       for (const { fields } of answers.filter((answer) => answer.fields)) {
-        // After another answer, the stream shows the one that counts.
+        // 409: another answer came first, and the stream will show that one.
         await this.#ask(call, "answer", { body: { turn: turn.id, ...fields } }).catch((error) => {
           if (error.status !== 409) throw error;
         });
@@ -228,7 +228,7 @@ export class DurableChatTransport {
     const tokens = this.#tokens(call, signal, token);
     const query = { stream: CHAT_STREAM, id };
     activity.lastView = new TurnView({
-      // It does not start over like `followStream`: after a loss, the whole chat is loaded again.
+      // Unlike `followStream`, this does not start over after lost events: the chat is reloaded.
       events: readerOfFrames(() => subscribe(this.#options.api, tokens, query, { signal })),
       answered: activity.answered,
       own,
@@ -271,7 +271,7 @@ export class DurableChatTransport {
     return this.#chats.get(chatId) ?? this.#adopt(chatId);
   }
 
-  /** Makes this the chat's transport. `found` may be the activity of an earlier render's. */
+  /** Makes this the chat's transport. `found` may come from the transport of an earlier render. */
   #adopt(chatId: string, found = this.#chats.get(chatId)): ChatActivity {
     const activity = found ?? createActivity(chatId, this.#options);
     activity.options = this.#options;

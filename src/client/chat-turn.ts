@@ -1,4 +1,7 @@
-/** Shows one turn in `useChat`: a stream of chunks until the turn ends or needs a person. */
+/**
+ * Streams one turn to `useChat` until the turn ends, or pauses for an approval or a browser tool.
+ * After the page has answered, a new view reads the turn from its start, and skips to that pause.
+ */
 
 import { OpenCalls } from "./chat-calls.ts";
 import { isAddition } from "./chat-parts.ts";
@@ -18,23 +21,23 @@ export interface TurnReading {
   readonly events: StreamReader;
   /** Answers that are known to be in the stream, or on their way there. */
   readonly answered: readonly ChatChunk[];
-  /** Those that the page has just given. It already shows the turn up to the pause for them. */
+  /** The answers that the page has just given. It already shows the turn up to their pause. */
   readonly own: readonly ChatChunk[];
   /** The `addingParts` of the view that has shown the turn up to that pause. */
   readonly shownParts?: ReadonlySet<string> | undefined;
-  /** Whether somebody loads the chat again when the page is outdated. */
+  /** Whether a `ChatFollower` reloads the chat when the page is outdated. */
   isFollowed(): boolean;
   /** What the page gets after all other chunks. */
   lastChunks(): readonly ChatChunk[];
   /** The page gets no more chunks, and the chat may be loaded again. */
   onClosed(): void;
-  /** The turn has ended, or has gone on in a way that the page cannot be told in chunks. */
+  /** The turn has ended, or has changed in a way that only a reload can show. */
   onOutdated(hasEnded: boolean): void;
   /** Ends `events`. */
   disconnect(): void;
 }
 
-/** One reading of a turn's stream. */
+/** One pass over a turn's stream. It may go on after `stream` has closed, to notice changes. */
 export class TurnView {
   readonly stream: ReadableStream<ChatChunk>;
   readonly calls: OpenCalls = new OpenCalls();
@@ -43,15 +46,15 @@ export class TurnView {
   readonly #reading: TurnReading;
   readonly #answered: Map<unknown, ChatChunk>;
   /** The approvals and outputs that were requested, and are not in the stream so far. */
-  readonly #open = new Set<unknown>();
+  readonly #unanswered = new Set<unknown>();
   #page: ReadableStreamDefaultController<ChatChunk> | undefined;
   #batch: ChatChunk[] = [];
-  #skips: boolean;
+  #isSkipping: boolean;
 
   constructor(reading: TurnReading) {
     this.#reading = reading;
     this.#answered = new Map(reading.answered.map((chunk) => [subjectOf(chunk), chunk]));
-    this.#skips = reading.own.length > 0;
+    this.#isSkipping = reading.own.length > 0;
     this.stream = new ReadableStream({
       start: (page) => {
         this.#page = page;
@@ -62,7 +65,7 @@ export class TurnView {
       },
     });
     void this.#read()
-      .catch((error) => this.#lose(error))
+      .catch((error) => this.#fail(error))
       .finally(() => {
         this.#close([INTERRUPTED]);
         reading.disconnect();
@@ -84,19 +87,19 @@ export class TurnView {
     const log = new ChatLog();
     for await (const event of events) {
       const chunks = log.add(event);
-      if (!chunks && this.#page && !this.#skips) return this.#lose(new Error(OUTDATED), true);
+      if (!chunks && this.#page && !this.#isSkipping) return this.#fail(new Error(OUTDATED), true);
       // A tool that has failed beside a waiting one loses its data parts during the wait.
       if (!this.#page && event.type === "reset" && chunks?.length !== 0) return onOutdated(false);
       if (this.#page && event.type === "reset") this.addingParts.delete(event.part);
       else if (this.#page && chunks?.some(isAddition)) this.addingParts.add(event.part);
-      const wasSkipping = this.#skips;
+      const wasSkipping = this.#isSkipping;
       for (const chunk of chunks ?? []) {
         if (this.#page) this.#show(chunk);
         else if (this.#isAnswer(chunk) && !this.#answered.has(subjectOf(chunk))) {
           return onOutdated(false);
         }
       }
-      if (wasSkipping && !this.#skips && this.#hasMissedReset()) return onOutdated(false);
+      if (wasSkipping && !this.#isSkipping && this.#hasMissedReset()) return onOutdated(false);
       if (!this.#page && !isFollowed()) return;
     }
     if (!events.ended) return;
@@ -107,45 +110,46 @@ export class TurnView {
     onOutdated(isShown);
   }
 
-  /** A page that answers at once has left the last view before that could read the reset. */
+  /** Whether the page answered so quickly that the previous view missed the reset of a part. */
   #hasMissedReset(): boolean {
     const { shownParts = [], isFollowed } = this.#reading;
     return isFollowed() && [...shownParts].some((part) => !this.addingParts.has(part));
   }
 
   #isAnswer(chunk: ChatChunk): boolean {
-    const isOutput = isResult(chunk) && this.#open.has(chunk.toolCallId);
+    const isOutput = isResult(chunk) && this.#unanswered.has(chunk.toolCallId);
     return isOutput || chunk.type === "tool-approval-response";
   }
 
   #show(chunk: ChatChunk): void {
-    if (chunk.type === "tool-approval-request") this.#open.add(chunk.approvalId);
-    if (this.#isAnswer(chunk)) this.#open.delete(subjectOf(chunk));
+    if (chunk.type === "tool-approval-request") this.#unanswered.add(chunk.approvalId);
+    if (this.#isAnswer(chunk)) this.#unanswered.delete(subjectOf(chunk));
     const asked = browserCallsIn(chunk).map(({ toolCallId }) => toolCallId);
-    for (const id of asked) this.#open.add(id);
-    const isNew = !this.#skips;
+    for (const id of asked) this.#unanswered.add(id);
+    const isNew = !this.#isSkipping;
     for (const each of this.calls.add(chunk)) if (isNew) this.#send(each);
     if (chunk.type !== "finish") return;
-    if (this.#reading.own.some((each) => this.#open.has(subjectOf(each)))) this.#skips = false;
-    if (this.#skips) return;
-    if (isNew && asked.length > 0) void this.#ask(asked);
+    if (this.#reading.own.some((each) => this.#unanswered.has(subjectOf(each))))
+      this.#isSkipping = false;
+    if (this.#isSkipping) return;
+    if (isNew && asked.length > 0) void this.#requestOutputs(asked);
     else this.#pause([]);
   }
 
-  async #ask(toolCallIds: readonly string[]): Promise<void> {
+  async #requestOutputs(toolCallIds: readonly string[]): Promise<void> {
     // A page that is catching up is about to read the outputs that another one has sent.
     await waitOrAbort(0);
-    const open = toolCallIds.filter((id) => this.#open.has(id));
+    const open = toolCallIds.filter((id) => this.#unanswered.has(id));
     if (open.length > 0) this.#pause(open.filter((id) => !this.#answered.has(id)));
   }
 
   /** Ends the page's stream if an answer is missing, and lets the page run these calls. */
   #pause(toolCallIds: readonly string[]): void {
-    const known = [...this.#open].flatMap((id) => this.#answered.get(id) ?? []);
-    if (known.length === this.#open.size) return;
-    const hasCalls = [...this.#open].some((id) => this.calls.request(id));
+    const answers = [...this.#unanswered].flatMap((id) => this.#answered.get(id) ?? []);
+    if (answers.length === this.#unanswered.size) return;
+    const hasCalls = [...this.#unanswered].some((id) => this.calls.request(id));
     const requests = toolCallIds.flatMap((id) => this.calls.request(id) ?? []);
-    this.#close([...known, ...(hasCalls ? this.calls.denials() : []), ...requests]);
+    this.#close([...answers, ...(hasCalls ? this.calls.denials() : []), ...requests]);
     // Loading the chat would drop the outputs that are not sent yet, and run their calls again.
     if (!hasCalls) this.#reading.onClosed();
   }
@@ -173,7 +177,7 @@ export class TurnView {
   }
 
   /** If the turn was removed (404) or its cursor is refused (410), the chat has what is left. */
-  #lose(error: Error & { status?: number }, isOutdated = false): void {
+  #fail(error: Error & { status?: number }, isOutdated = false): void {
     const canReload = isOutdated || error.status === 404 || error.status === 410;
     if (canReload && this.#reading.isFollowed()) this.#reading.onOutdated(false);
     else this.#close([{ type: "error", errorText: error.message }]);

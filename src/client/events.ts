@@ -1,4 +1,4 @@
-/** Follows a changing answer over any number of connections. */
+/** Reads server-sent events, and reconnects whenever the connection ends. */
 
 /** Options for following an answer. */
 export interface FollowOptions {

@@ -15,7 +15,7 @@ export type StreamFrame<Chunk = unknown> =
   | { readonly type: "open" }
   | { readonly type: "end"; readonly state: StreamReader<Chunk>["ended"] };
 
-/** A reader that holds more parts than this gets the refusal instead of their resets. */
+/** Most parts that are remembered. With more, a refused cursor throws instead of resetting them. */
 const PARTS_MAX = 10_000;
 
 /**
@@ -44,7 +44,7 @@ export async function* startingOver<Chunk>(
     } catch (error) {
       if (Object(error).status !== 410 || !cursor || parts.size > PARTS_MAX) throw error;
     }
-    // They keep the refused cursor, so a caller that resumes from one of them is told again.
+    // The resets carry the refused cursor, so a caller that resumes from one gets the 410 again.
     for (const [part, { task, step }] of parts) {
       yield { type: "reset", part, task, ...(step !== undefined && { step }), cursor };
     }

@@ -185,7 +185,7 @@ export class DashboardClient {
   ): AsyncGenerator<DashboardAnswers[Name][1], void> {
     for await (const { answer, refused } of this.followAll([[name, query ?? {}]], options)) {
       if (!refused) yield answer as DashboardAnswers[Name][1];
-      else if (isPassing(refused)) options.onLost?.(refused);
+      else if (isTransient(refused)) options.onLost?.(refused);
       else throw refused;
     }
   }
@@ -201,7 +201,7 @@ export class DashboardClient {
     checkClientOptions("follow", options, ["signal", "onLost"]);
     const { signal } = options;
     const headers = { accept: "text/event-stream" };
-    // Servers end streams routinely. The caller is to notice neither repeated answers nor lines.
+    // Servers end streams routinely. A reconnect must not repeat answers or log lines.
     const queries = looks.map(([, query]) => query);
     const known = new Map<number, string>();
     const connect: Connect = (signal, isPoll) => {
@@ -316,10 +316,10 @@ export function createClient(options: ClientOptions = {}): DashboardClient {
 }
 
 function isFinal(error: unknown): boolean {
-  return error instanceof DashboardError && !isPassing(error);
+  return error instanceof DashboardError && !isTransient(error);
 }
 
-/** The store may return, and so may a server behind a proxy. */
-function isPassing({ status }: DashboardError): boolean {
+/** Whether another try may succeed: the store, or a server behind a proxy, may come back. */
+function isTransient({ status }: DashboardError): boolean {
   return status >= 500 || status === 429;
 }

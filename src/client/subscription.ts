@@ -1,4 +1,4 @@
-/** Follows one task, list or stream of the feed, over any number of tokens. */
+/** Follows one task, list or stream of the task feed, and renews its token when that expires. */
 
 import type { FollowOptions } from "./events.ts";
 import type { NotFollowed } from "./feed-answers.ts";

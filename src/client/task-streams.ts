@@ -42,7 +42,7 @@ class Refused extends Error {
 /** The followers of one address. */
 class TaskStreams {
   readonly #url: string;
-  /** With what each has heard last, as JSON: a new connection begins with the same again. */
+  /** Each follower's last value as JSON, to drop the repeat with which a new connection begins. */
   readonly #followers = new Map<Follower, string>();
   #stop = new AbortController();
   #isJoining = false;
@@ -51,7 +51,7 @@ class TaskStreams {
     this.#url = url;
   }
 
-  /** All that join at the same time share the next connection. */
+  /** Followers that join at the same time share the next connection. */
   join(follower: Follower): void {
     this.#followers.set(follower, "");
     if (this.#isJoining) return;
@@ -87,10 +87,10 @@ class TaskStreams {
 
   async #follow(group: readonly Follower[], mayHold: boolean): Promise<void> {
     const { signal } = this.#stop;
-    let asked = group;
+    let connected = group;
     const connect: Connect = async (signal, isPoll) => {
-      asked = group.filter((each) => this.#followers.has(each));
-      const tokens = asked.map(({ token }) => (isPoll ? polling(token) : token));
+      connected = group.filter((each) => this.#followers.has(each));
+      const tokens = connected.map(({ token }) => (isPoll ? polling(token) : token));
       const authorization = `Bearer ${tokens.join(" ")}`;
       const headers = { accept: "text/event-stream", authorization };
       const response = await fetch(this.#url, { headers, signal });
@@ -101,25 +101,25 @@ class TaskStreams {
     };
     const isFinal = (error: unknown) => error instanceof Refused && error.refusal.status < 500;
     const onLost = (why: Error) => {
-      for (const each of asked) if (this.#followers.has(each)) each.lost(why);
+      for (const each of connected) if (this.#followers.has(each)) each.lost(why);
     };
     try {
       for await (const data of followEvents(connect, isFinal, { signal, onLost }, mayHold)) {
-        // The next connection has taken over, from the cursors as they were then.
+        // A newer connection has taken over, and delivers this event again.
         if (signal.aborted) return;
         const event = JSON.parse(data) as FollowedTask | FeedEvent;
-        this.#notify(asked, "of" in event ? event : { of: 0, task: event });
-        if (!asked.some((each) => this.#followers.has(each))) return;
+        this.#notify(connected, "of" in event ? event : { of: 0, task: event });
+        if (!connected.some((each) => this.#followers.has(each))) return;
       }
     } catch (error) {
       const isRefused = error instanceof Refused;
       const refused = isRefused ? error.refusal : { status: 502, message: String(error) };
-      for (const [of] of asked.entries()) this.#notify(asked, { of, refused });
+      for (const [of] of connected.entries()) this.#notify(connected, { of, refused });
     }
   }
 
-  #notify(asked: readonly Follower[], { of, task, list, stream, refused }: FeedEvent): void {
-    const follower = asked[of];
+  #notify(connected: readonly Follower[], { of, task, list, stream, refused }: FeedEvent): void {
+    const follower = connected[of];
     const value = task ?? list ?? stream;
     const text = JSON.stringify(value ?? refused);
     if (!follower || !(value ?? refused) || !this.#followers.has(follower)) return;

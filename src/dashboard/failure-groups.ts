@@ -28,7 +28,7 @@ export interface FailureSearch extends RangeMs {
   readonly text: string;
 }
 
-/** The test of a search. Apply it to each group's `last` too, or it finds what was redacted. */
+/** A search as a predicate. Also test each group's `last`, or redacted text could be found. */
 export function failureTest(search: FailureSearch): (letter: DeadLetter) => boolean {
   const text = search.text.toLowerCase();
   return ({ name, error, failedAt }) =>
@@ -44,7 +44,7 @@ export async function groupFailures(
   letters: readonly DeadLetter[],
   { redact, redacts }: Redaction,
 ): Promise<FailureGroup[]> {
-  const groups = gathered(letters.map((letter) => groupOf(letter, [letter])));
+  const groups = mergeGroups(letters.map((letter) => groupOf(letter, [letter])));
   if (!redacts) return groups;
   // Reading every task would cost too much, so the newest one represents its group.
   const shown = await readBounded(
@@ -55,7 +55,7 @@ export async function groupFailures(
       return seen ? [groupOf(seen, own)] : [];
     },
   );
-  return gathered(shown.flat());
+  return mergeGroups(shown.flat());
 }
 
 function groupOf(last: DeadLetter, letters: readonly DeadLetter[]): FailureGroup {
@@ -71,7 +71,7 @@ export function groupMessage({ message, cause }: DeadLetter["error"]): string {
 }
 
 /** Merges groups with the same key. */
-function gathered(groups: readonly FailureGroup[]): FailureGroup[] {
+function mergeGroups(groups: readonly FailureGroup[]): FailureGroup[] {
   const found = new Map<string, { key: string; last: DeadLetter; letters: DeadLetter[] }>();
   for (const { key, last, letters } of groups) {
     const known = found.get(key);

@@ -96,12 +96,12 @@ export function createDashboard<Own = OwnRequest>(
   const label =
     options.label === undefined ? undefined : requireText("label", options.label, LABEL_LENGTH_MAX);
   const appOf = appOnUse("createDashboard", app);
-  const asked = authorize === "local" ? localRights : (authorize as Authorize<unknown>);
+  const rightsOf = authorize === "local" ? localRights : (authorize as Authorize<unknown>);
   let responder: Responder | undefined;
   const answer = async (request: Request, own: unknown, isWatched: boolean) => {
     try {
       const open = await appOf();
-      responder ??= new Responder(open, new Viewer(open, systemClock, redact), asked, label);
+      responder ??= new Responder(open, new Viewer(open, systemClock, redact), rightsOf, label);
     } catch (error) {
       return failedAnswer(error);
     }

@@ -16,7 +16,7 @@ import type { Clock } from "../base/time/clock.ts";
 import { refusedWith } from "./refusal.ts";
 import type { Viewed } from "./viewer.ts";
 
-/** How often new answers are looked for; the viewer decides how often they are made. */
+/** How often the `Viewer` is polled. It decides how often an answer is recomputed. */
 const TICK_MS = 300;
 const LIFE_MS = 300_000;
 /** The life of a stream whose server is not watched: half of the 10 s that Docker waits. */
@@ -149,9 +149,10 @@ export function shortLived<Value>(
 }
 
 /**
- * The answer to each of `looks`, and again whenever it changes: `{ look, answer }` with the index
- * of the look, or `{ look, refused }`. Even a watched stream ends after some minutes, so that
- * rights are checked again when the client reconnects. With an `ms` of 0, each is answered once.
+ * Polls `looks`, the views that a client follows, and yields each change: `{ look, answer }` with
+ * the index of the look, or `{ look, refused }`. Even a watched stream ends after some minutes, so
+ * that rights are checked again when the client reconnects. With an `ms` of 0, each is answered
+ * once.
  */
 export async function* liveAnswers(
   looks: readonly ((signal: AbortSignal) => Promise<Viewed>)[],
@@ -159,24 +160,24 @@ export async function* liveAnswers(
   signal: AbortSignal,
   ms: number,
 ): AsyncGenerator<string, void> {
-  const known: string[] = [];
+  const lastTexts: string[] = [];
   const sent: string[] = [];
-  const rests = looks.map(() => 0);
+  const ticksToSkip = looks.map(() => 0);
   const endsAt = clock.monotonic() + ms;
   while (!signal.aborted) {
     const asked = looks.map((look, n) => {
-      const rest = rests[n] ?? 0;
-      rests[n] = rest - 1;
+      const rest = ticksToSkip[n] ?? 0;
+      ticksToSkip[n] = rest - 1;
       if (rest > 0) return undefined;
       return look(signal).then(({ text }): LiveEvent => ({ as: "answer", text }), refusalOf);
     });
     for (const [look, each] of asked.entries()) {
       if (!each) continue;
       const { as, text, fault } = await each;
-      if (as === "refused") rests[look] = TICKS_REFUSED;
+      if (as === "refused") ticksToSkip[look] = TICKS_REFUSED;
       // Usually the very same string, which others have received as well.
-      if (known[look] === text) continue;
-      known[look] = text;
+      if (lastTexts[look] === text) continue;
+      lastTexts[look] = text;
       const content = text.replace(MOMENT, "");
       if (sent[look] === content) continue;
       sent[look] = content;

@@ -41,7 +41,7 @@ export async function serveNode(
   response: NodeResponse,
   parsed?: unknown,
 ): Promise<void> {
-  // Those of HTTP/2 do the same, and differ in their types only.
+  // An HTTP/2 response has the same methods, and differs only in its type.
   const reply = ("raw" in response ? response.raw : response) as ServerResponse;
   // Otherwise Fastify would answer, too.
   if ("hijack" in response) response.hijack?.();
@@ -163,8 +163,8 @@ async function send(
   if (headers.vary) headers.vary = [response.getHeader("vary") ?? [], headers.vary].flat().join();
   const head = { ...headers, ...(cookies[0] && { "set-cookie": cookies }) };
   if (upload && answer.body && !isEventStream(answer) && !("stream" in response)) {
-    // The end may close the connection, and a client that still writes would lose the answer. With
-    // its length, the answer is complete before the end.
+    // `end` may close the connection, and a client that is still uploading would lose the answer.
+    // With a Content-Length, the client has the whole answer before `end`.
     const bytes = Buffer.from(await answer.arrayBuffer().catch(() => new ArrayBuffer(0)));
     response.writeHead(answer.status, { ...head, "content-length": bytes.length });
     response.write(bytes);

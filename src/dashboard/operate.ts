@@ -1,4 +1,4 @@
-/** Performs an operation of the table for a user, within that user's rights. */
+/** Performs one of `OPERATIONS` for a user, within that user's rights. */
 
 import type { App } from "../app/app.ts";
 import type { InputFields } from "../app/operations/fields.ts";
@@ -137,7 +137,7 @@ async function requireWholeInputs(
 }
 
 /**
- * Only its definition or the request can say where a task belongs.
+ * Checks that the task's definition or the request names a queue.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) if neither does.
  */

@@ -34,7 +34,9 @@ export interface Redaction {
 
 /** Combines the server's `redact` with the user's rights. */
 export function redactionFor({ rights, user }: Visitor, redact: Redact | undefined): Redaction {
-  const cut = redact ? (task: TaskView) => cutBy(redact, task, user) : (task: TaskView) => task;
+  const cut = redact
+    ? (task: TaskView) => applyRedact(redact, task, user)
+    : (task: TaskView) => task;
   const altersInput =
     redact &&
     ((task: TaskView) =>
@@ -84,7 +86,7 @@ export function requireUnredacted(
     try {
       if (isDeepStrictEqual(redact({ ...task, result: copyJson(value) }).result, value)) return;
     } catch {
-      // It expects a result of another shape, and so means to change it.
+      // `redact` expects a result of another shape, so assume that it would hide something.
     }
     throw hidden();
   };
@@ -94,11 +96,11 @@ export function requireUnredacted(
   return check;
 }
 
-function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskView {
+function applyRedact(redact: Redact, task: TaskView, user: string | undefined): TaskView {
   // Works on a copy, because some functions modify their argument.
-  const cutWith = (error: TaskFailure | undefined) =>
+  const redactWith = (error: TaskFailure | undefined) =>
     redact({ ...task, error: error && withoutFields(error) }, user);
-  const cut = cutWith(task.error);
+  const cut = redactWith(task.error);
   if (typeof cut?.id !== "string" || !Array.isArray(cut.attempts)) {
     throw new TypeError(
       `redact must return the task without the removed parts; got ${shown(cut)}.`,
@@ -107,13 +109,13 @@ function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskVi
   const hides = (node: string | undefined) =>
     node !== undefined && redact({ ...task, agent: node }, user).agent !== node;
   const shownOf = (whole: TaskFailure | undefined, part: TaskFailure | undefined) => {
-    const left = leftOf(whole && withoutFields(whole), part);
+    const left = withoutLeaks(whole && withoutFields(whole), part);
     return left && hides(left.node) ? withoutNode(left) : left;
   };
   const error = shownOf(task.error, cut.error);
   const attempts = cut.attempts.map((attempt) =>
     attempt.error
-      ? { ...attempt, error: shownOf(attempt.error, cutWith(attempt.error).error) }
+      ? { ...attempt, error: shownOf(attempt.error, redactWith(attempt.error).error) }
       : attempt,
   );
   const late = cut.lateResult && {
@@ -147,7 +149,7 @@ function withoutFields({ fields: _hidden, cause, ...error }: TaskFailure): TaskF
  * A stack starts with the message, and a cause often repeats it. So if the message was changed,
  * stack and causes are dropped unless they were changed, too.
  */
-function leftOf(
+function withoutLeaks(
   whole: TaskFailure | undefined,
   cut: TaskFailure | undefined,
 ): TaskFailure | undefined {

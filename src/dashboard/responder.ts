@@ -34,7 +34,7 @@ import { VIEWS } from "./views/views.ts";
 
 const STREAMS_MAX = 200;
 const READS_MAX = 10;
-/** Most of them wait for a task. */
+/** Most operations in progress. It is high because many of them only wait for a task. */
 const OPERATIONS_MAX = 10_000;
 const IDS_PUBLISHED = 20;
 
@@ -240,8 +240,8 @@ function requireOwnPage({ method, headers, url }: Request, isAct = false): void 
 }
 
 /**
- * Browsers send it with requests of the same site only. It tells the page's own requests where a
- * proxy has replaced the host, and where there is no `Sec-Fetch-Site`, as over plain HTTP.
+ * Browsers send this cookie only with same-site requests. It identifies the page's own requests if
+ * a proxy has replaced the host and there is no `Sec-Fetch-Site`, as over plain HTTP.
  */
 const OWN_COOKIE = "etask-page=own";
 

@@ -1,5 +1,5 @@
 /**
- * Reads views for all users at once.
+ * Caches the answers of the dashboard's views, and shares them between users.
  *
  * Ten people on one page cost as much as one: concurrent requests share an answer, and followers
  * share it for some time. This time grows with the cost of the answer and with the number of
@@ -16,10 +16,10 @@ import { type Redact, type Redaction, redactionFor } from "./redaction.ts";
 import type { View } from "./views/view.ts";
 import { viewDepsAt } from "./views/view.ts";
 
-const KEPT_MAX = 100;
-const KEPT_BYTES_MAX = 32 * 1_048_576;
+const ENTRIES_MAX = 100;
+const CACHE_BYTES_MAX = 32 * 1_048_576;
 
-/** All followed answers together may use one part in this many of the time, in equal shares. */
+/** Recomputing all followed answers may take at most 1/50 of the time, in equal shares. */
 const COST_FACTOR = 50;
 /** The same for the answers that show progress, which have a share of their own. */
 const PROGRESS_COST_FACTOR = 4;
@@ -34,7 +34,7 @@ export interface ViewRequest {
   readonly visitor: Visitor;
 }
 
-/** The answer to a look. */
+/** A view's answer. */
 export interface Viewed {
   /** As JSON. */
   readonly text: string;
@@ -42,10 +42,10 @@ export interface Viewed {
   readonly after: object | undefined;
 }
 
-interface Kept {
+interface Entry {
   readonly answer: Promise<Viewed>;
   readonly showsProgress: boolean;
-  /** How many wait for it, and what ends the reading if none does. */
+  /** The number of requests that wait for the answer. When none is left, `stop` aborts. */
   waiting: number;
   readonly stop: AbortController;
   /** Monotonic time of its completion; 0 until then. */
@@ -54,12 +54,12 @@ interface Kept {
   bytes: number;
 }
 
-/** Caches and shares the answers of views. */
+/** The cache of one dashboard. */
 export class Viewer {
   readonly #app: App;
   readonly #clock: Clock;
   readonly #redact: Redact | undefined;
-  readonly #kept = new Map<string, Kept>();
+  readonly #cache = new Map<string, Entry>();
 
   constructor(app: App, clock: Clock, redact?: Redact) {
     this.#app = app;
@@ -81,14 +81,14 @@ export class Viewer {
   /** The answer for a follower, who asks again and again. */
   follow(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
     const { pace = PACE_MS_DEFAULT, fresh = 0 } = look.view;
-    const kept = this.#read(look, ({ tookMs, showsProgress }) => {
+    const entry = this.#read(look, ({ tookMs, showsProgress }) => {
       // The past does not change any more.
       if (look.query.has("at")) return PACE_MS_MAX;
-      const peers = [...this.#kept.values()].filter((each) => each.showsProgress === showsProgress);
+      const peers = [...this.#cache.values()].filter((one) => one.showsProgress === showsProgress);
       const share = (showsProgress ? PROGRESS_COST_FACTOR : COST_FACTOR) * peers.length * tookMs;
       return Math.min(Math.max(pace, fresh, share), PACE_MS_MAX);
     });
-    return waitFor(kept, signal);
+    return waitFor(entry, signal);
   }
 
   /** What the visitor may see of tasks. */
@@ -98,40 +98,40 @@ export class Viewer {
 
   /** Drops all answers after an action, so that its user sees the effect. */
   forget(): void {
-    for (const [key, { madeAt }] of this.#kept) if (madeAt > 0) this.#kept.delete(key);
+    for (const [key, { madeAt }] of this.#cache) if (madeAt > 0) this.#cache.delete(key);
   }
 
-  #read(look: ViewRequest, ageMsMax: (known: Kept) => number): Kept {
+  #read(look: ViewRequest, ageMsMax: (cached: Entry) => number): Entry {
     const { name, query, visitor } = look;
     const payloads = visitor.rights.has("payloads");
     // Without a `redact`, all users with the same rights see the same.
     const key = JSON.stringify([name, payloads, this.#redact && { of: visitor.user }, `${query}`]);
     const askedAt = this.#clock.monotonic();
-    const known = this.#kept.get(key);
+    const cached = this.#cache.get(key);
     const isUsable =
-      known &&
-      !known.stop.signal.aborted &&
-      (known.madeAt === 0 || askedAt - known.madeAt < ageMsMax(known));
-    if (isUsable) return known;
+      cached &&
+      !cached.stop.signal.aborted &&
+      (cached.madeAt === 0 || askedAt - cached.madeAt < ageMsMax(cached));
+    if (isUsable) return cached;
     const stop = new AbortController();
     const making = this.#make(look, payloads, stop.signal);
     const answer = whileAvailable(this.#app.checkedStore, this.#clock, making);
     const showsProgress = look.view.showsProgress?.(query) ?? false;
-    const kept: Kept = { answer, showsProgress, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
-    this.#kept.delete(key);
-    this.#kept.set(key, kept);
+    const entry = { answer, showsProgress, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
+    this.#cache.delete(key);
+    this.#cache.set(key, entry);
     answer.then(
       ({ text }) => {
-        kept.madeAt = this.#clock.monotonic();
-        kept.tookMs = kept.madeAt - askedAt;
-        kept.bytes = text.length;
+        entry.madeAt = this.#clock.monotonic();
+        entry.tookMs = entry.madeAt - askedAt;
+        entry.bytes = text.length;
         this.#trim();
       },
       () => {
-        if (this.#kept.get(key) === kept) this.#kept.delete(key);
+        if (this.#cache.get(key) === entry) this.#cache.delete(key);
       },
     );
-    return kept;
+    return entry;
   }
 
   async #make(
@@ -148,25 +148,25 @@ export class Viewer {
   #trim(): void {
     const oldest = this.#clock.monotonic() - PACE_MS_MAX;
     let bytes = 0;
-    for (const kept of this.#kept.values()) bytes += kept.bytes;
-    for (const [key, kept] of this.#kept) {
-      const fits = this.#kept.size <= KEPT_MAX && bytes <= KEPT_BYTES_MAX;
-      if (kept.madeAt === 0 || (fits && kept.madeAt > oldest)) continue;
-      bytes -= kept.bytes;
-      this.#kept.delete(key);
+    for (const entry of this.#cache.values()) bytes += entry.bytes;
+    for (const [key, entry] of this.#cache) {
+      const fits = this.#cache.size <= ENTRIES_MAX && bytes <= CACHE_BYTES_MAX;
+      if (entry.madeAt === 0 || (fits && entry.madeAt > oldest)) continue;
+      bytes -= entry.bytes;
+      this.#cache.delete(key);
     }
   }
 }
 
 /** The answer. When the last one who waits for it goes away, no more is read for it. */
-function waitFor(kept: Kept, signal?: AbortSignal): Promise<Viewed> {
-  kept.waiting += 1;
+function waitFor(entry: Entry, signal?: AbortSignal): Promise<Viewed> {
+  entry.waiting += 1;
   const forget = signal
     ? onAbort(signal, () => {
-        kept.waiting -= 1;
-        if (kept.waiting === 0) kept.stop.abort();
+        entry.waiting -= 1;
+        if (entry.waiting === 0) entry.stop.abort();
       })
     : () => {};
-  kept.answer.then(forget, forget);
-  return kept.answer;
+  entry.answer.then(forget, forget);
+  return entry.answer;
 }

@@ -38,7 +38,7 @@ const LEADING: MetricName = "etask_beat_leading";
 
 const FINDINGS: MetricName = "etask_findings";
 
-/** A finding has already lasted too long, so its rule only waits for a second look. */
+/** A finding is reported only once it has lasted, so its alert waits just for a second sample. */
 const ofFindings = (level: string) => ({
   when: `max by (code, queue) (${FINDINGS}{severity="${level}",code!="${UNALERTED}"}) > 0`,
   lasting: "15s",

@@ -66,7 +66,7 @@ export class TracingMiddleware implements Middleware {
     });
     const own = trace.setSpan(context.active(), span);
     try {
-      const { id, count } = await context.with(own, next, undefined, this.#written(own));
+      const { id, count } = await context.with(own, next, undefined, this.#headersOf(own));
       if (id !== undefined) span.setAttribute("messaging.message.id", id);
       else span.setAttribute("messaging.batch.message_count", count);
     } catch (error) {
@@ -81,16 +81,16 @@ export class TracingMiddleware implements Middleware {
     next: (headers: MoreHeaders) => Promise<AttemptReport>,
   ): Promise<void> {
     const { id, name, queue, schedule, worker, fence, generation } = attempt;
-    const made = propagation.extract(ROOT_CONTEXT, attempt.headers);
-    const maker = trace.getSpanContext(made);
-    const before = attempt.trace === undefined ? undefined : { traceparent: attempt.trace };
+    const enqueueContext = propagation.extract(ROOT_CONTEXT, attempt.headers);
+    const enqueueSpan = trace.getSpanContext(enqueueContext);
+    const workflowTrace = attempt.trace === undefined ? undefined : { traceparent: attempt.trace };
     const isChild = this.#options.context === "parent";
-    const parent = isChild ? made : ROOT_CONTEXT;
+    const parent = isChild ? enqueueContext : ROOT_CONTEXT;
     const span = this.#tracer.startSpan(
       `process ${name}`,
       {
         kind: SpanKind.CONSUMER,
-        links: maker ? [{ context: maker }] : [],
+        links: enqueueSpan ? [{ context: enqueueSpan }] : [],
         attributes: {
           ...attributesOf("process", "process", { name, queue, schedule }),
           "messaging.message.id": id,
@@ -100,14 +100,14 @@ export class TracingMiddleware implements Middleware {
           "etask.fence": fence,
         },
       },
-      before ? propagation.extract(ROOT_CONTEXT, before) : parent,
+      workflowTrace ? propagation.extract(ROOT_CONTEXT, workflowTrace) : parent,
     );
-    const own = trace.setSpan(this.#options.baggage ? made : ROOT_CONTEXT, span);
+    const own = trace.setSpan(this.#options.baggage ? enqueueContext : ROOT_CONTEXT, span);
     const { outcome, error, waitedMs } = await context.with(
       own,
       next,
       undefined,
-      this.#written(own),
+      this.#headersOf(own),
     );
     span.setAttribute("etask.outcome", outcome);
     if (waitedMs !== undefined) span.setAttribute("etask.wait_ms", waitedMs);
@@ -123,7 +123,7 @@ export class TracingMiddleware implements Middleware {
     return this.#options.tracerProvider.getTracer("etask", VERSION, { schemaUrl: SCHEMA_URL });
   }
 
-  #written(from: Context): MoreHeaders {
+  #headersOf(from: Context): MoreHeaders {
     const headers: Record<string, string> = {};
     propagation.inject(from, headers);
     const { [BAGGAGE]: baggage = "", ...rest } = headers;

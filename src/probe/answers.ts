@@ -32,7 +32,7 @@ export class Answers implements Disposable {
   readonly #metrics: AppMetrics;
   readonly #scales = new Map<string, SparingReader<Scale>>();
   /** Whether a check of the store is under way, and since when it has not answered. */
-  #asking = false;
+  #isChecking = false;
   #silentSince: number | undefined;
   #isReadOnly = false;
   #isReplaced = false;
@@ -83,7 +83,7 @@ export class Answers implements Disposable {
     const { ownWorkers } = this.#app;
     if (ownWorkers.some(({ stopping }) => stopping))
       return answerText(503, "The worker is stopping.");
-    await within(this.#ask(), { ms: ANSWER_MS_MAX, clock: this.#clock });
+    await within(this.#checkStore(), { ms: ANSWER_MS_MAX, clock: this.#clock });
     if (this.#isReadOnly) return answerText(503, "The database is read-only.");
     if (ownWorkers.some(({ id }) => id === undefined)) {
       return answerText(503, "The worker has not started.");
@@ -94,9 +94,9 @@ export class Answers implements Disposable {
   }
 
   /** Concurrent requests share a single check of the store. */
-  async #ask(): Promise<void> {
-    if (this.#asking) return;
-    this.#asking = true;
+  async #checkStore(): Promise<void> {
+    if (this.#isChecking) return;
+    this.#isChecking = true;
     this.#silentSince ??= this.#clock.monotonic();
     try {
       const store = this.#app.checkedStore;
@@ -106,14 +106,14 @@ export class Answers implements Disposable {
     } catch {
       // The store is still silent.
     } finally {
-      this.#asking = false;
+      this.#isChecking = false;
     }
   }
 
-  async #scale(asked: URLSearchParams): Promise<WebAnswer> {
+  async #scale(params: URLSearchParams): Promise<WebAnswer> {
     try {
-      const queue = requireQueue(asked.get("queue") ?? undefined);
-      const soon = soonMs(asked.get("soon"));
+      const queue = requireQueue(params.get("queue") ?? undefined);
+      const soon = soonMs(params.get("soon"));
       const scale = await this.#reader(queue, soon).read(ANSWER_MS_MAX);
       if (scale) {
         return { status: 200, type: "application/json", body: `${JSON.stringify(scale)}\n` };
@@ -121,8 +121,8 @@ export class Answers implements Disposable {
       return answerText(503, "The store has not responded yet.");
     } catch (error) {
       const message = messageOf(error);
-      const isAsked = isEtaskError(error) && error.code === "INVALID_OPTIONS";
-      return answerText(isAsked ? 400 : 503, message);
+      const isBadRequest = isEtaskError(error) && error.code === "INVALID_OPTIONS";
+      return answerText(isBadRequest ? 400 : 503, message);
     }
   }
 

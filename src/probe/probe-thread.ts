@@ -1,4 +1,4 @@
-/** The thread that `serve-probe.ts` starts. */
+/** The probe's HTTP server thread. It answers `/livez`, and asks the main thread for the rest. */
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { parentPort, workerData } from "node:worker_threads";
@@ -12,14 +12,14 @@ const ANSWER_MS_MAX = 950;
 const METRICS_MS_MAX = 3_000;
 const DAY_MS = 86_400_000;
 const BUSY = "A handler has blocked the event loop.";
-const ASKED_MAX = 100;
+const PENDING_MAX = 100;
 const REQUEST_MS_MAX = 5_000;
 const CONNECTIONS_MAX = 100;
 
 const port = parentPort;
 if (!port) throw new Error("probe-thread.ts must be run as a worker thread.");
 const ask = (question: ProbeQuestion) => port.postMessage(question);
-const asked = new Map<number, (answer: WebAnswer) => void>();
+const pending = new Map<number, (answer: WebAnswer) => void>();
 let count = 0;
 
 /** The last metrics, so that a busy process still reports some. */
@@ -36,7 +36,7 @@ function isFor(name: string, url: string): boolean {
 }
 
 function answerTo(url: string): Promise<WebAnswer> {
-  if (asked.size >= ASKED_MAX) return Promise.resolve(answerForBusy(url));
+  if (pending.size >= PENDING_MAX) return Promise.resolve(answerForBusy(url));
   return new Promise((resolve) => {
     count += 1;
     const id = count;
@@ -45,10 +45,10 @@ function answerTo(url: string): Promise<WebAnswer> {
     const cancel = systemClock.after(ms, () => end(answerForBusy(url)));
     const end = (answer: WebAnswer) => {
       cancel();
-      asked.delete(id);
+      pending.delete(id);
       resolve(answer);
     };
-    asked.set(id, (answer) => {
+    pending.set(id, (answer) => {
       if (isFor("metrics", url)) metrics = answer;
       end(answer);
     });
@@ -56,13 +56,13 @@ function answerTo(url: string): Promise<WebAnswer> {
   });
 }
 
-/** Since when the main thread has not answered a trivial question. */
-let owedSince: number | undefined;
+/** When the ping that the main thread has yet to answer was sent. */
+let pingedAt: number | undefined;
 let isReplaced = false;
 
 /**
- * A busy process is alive. Only a request that names the longest acceptable time learns of one that
- * hangs.
+ * A busy process is alive. With `?busy=DURATION`, it counts as dead once its main thread has been
+ * blocked for that long.
  */
 function answerToLivez(url: string): WebAnswer {
   if (isReplaced) return REPLACED;
@@ -70,11 +70,11 @@ function answerToLivez(url: string): WebAnswer {
   if (given === null) return answerText(200, "ok");
   try {
     const maxMs = durationMs("busy", given as never, 1_000, DAY_MS);
-    if (owedSince === undefined) {
-      owedSince = systemClock.monotonic();
+    if (pingedAt === undefined) {
+      pingedAt = systemClock.monotonic();
       ask({ ping: true });
     }
-    const busyMs = systemClock.monotonic() - owedSince;
+    const busyMs = systemClock.monotonic() - pingedAt;
     if (busyMs < maxMs) return answerText(200, "ok");
     return answerText(503, `${BUSY.slice(0, -1)} for ${Math.round(busyMs / 1_000)} s.`);
   } catch (error) {
@@ -97,8 +97,8 @@ server.on("error", (error: NodeJS.ErrnoException) => {
   ask({ failed: { code: error.code ?? "", message: error.message } });
 });
 port.on("message", (reply: ProbeReply) => {
-  if ("answer" in reply) asked.get(reply.id)?.(reply.answer);
-  else if ("pong" in reply) owedSince = undefined;
+  if ("answer" in reply) pending.get(reply.id)?.(reply.answer);
+  else if ("pong" in reply) pingedAt = undefined;
   else if ("replaced" in reply) isReplaced = true;
   else {
     server.close(() => port.close());

@@ -40,7 +40,7 @@ export function soonMs(given: string | null): number | undefined {
   return given === null ? undefined : durationMs("soon", given as never, 0, TEN_YEARS_MS);
 }
 
-/** An autoscaler asks again and again, so a round ends when it asks for a queue a second time. */
+/** The reads of an autoscaler's polling round, which ends when a queue is asked for again. */
 function readsFor(app: App, queue: string): RepeatedReads {
   const round = rounds.get(app) ?? {
     reads: new RepeatedReads(app.checkedStore),

@@ -14,7 +14,7 @@ import { failingText, printForgotten, printNode, stateText } from "../node-text.
 import { addOperations } from "../operation-commands.ts";
 import type { Output } from "../output.ts";
 
-const AWAY_SHOWN_MAX = 20;
+const NAMES_SHOWN_MAX = 20;
 
 const EXAMPLES = `
 Examples:
@@ -53,7 +53,7 @@ export function addAgents(program: Command, cli: Cli): void {
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
   addOperations(agents, cli, {
-    // `list` shows them.
+    // `etask agents list` shows the nodes.
     nodes: false,
     get: { examples: ["node-7"], render: printNode },
     drain: {
@@ -85,10 +85,10 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
         readFailingNodes(app.checkedStore),
       ]),
   );
-  const withOff = options.all === true || options.label !== undefined;
+  const withOffline = options.all === true || options.label !== undefined;
   const live = new Map(agents.map((agent) => [agent.name, agent]));
   const rows = nodes
-    .filter((node) => withOff || live.has(node.name) || (!output.json && isRebooting(node)))
+    .filter((node) => withOffline || live.has(node.name) || (!output.json && isRebooting(node)))
     .map((node) => ({ node, agent: live.get(node.name), failing: failures.get(node.name) }));
   if (output.json) {
     for (const { node, agent, failing } of rows)
@@ -98,17 +98,17 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   const now = cli.clock.now();
   const titles = ["NAME", "ADDRESS", "LABELS", "VERSION", "METHODS", "RUNNING", "SINCE", "STATE"];
   const cells = rows.map((row) => rowOf(row, now));
-  output.table(titles, cells, withOff ? "No matching nodes." : "No live agents.");
+  output.table(titles, cells, withOffline ? "No matching nodes." : "No live agents.");
   for (const { node, failing } of rows) {
     if (failing) output.note(failingText(node, failing));
   }
-  printMore(output, nodes, withOff, now);
+  printNodeNotes(output, nodes, withOffline, now);
 }
 
-function printMore(
+function printNodeNotes(
   output: Output,
   nodes: readonly NodeView[],
-  withOff: boolean,
+  withOffline: boolean,
   now: number,
 ): void {
   for (const { name, unreachable } of nodes) {
@@ -118,7 +118,7 @@ function printMore(
   if (plain.length > 0) {
     const names = firstFew(
       plain.map(({ name }) => name),
-      AWAY_SHOWN_MAX,
+      NAMES_SHOWN_MAX,
     );
     output.note(
       `These agents do not record their calls, so limits may be exceeded during a deploy: ${names}`,
@@ -131,7 +131,7 @@ function printMore(
   const names = off.map((node) =>
     node.offSince ? `${node.name} for ${ageText(now - timeOf(node))}` : node.name,
   );
-  if (!withOff && off.length > 0) output.note(`Offline: ${firstFew(names, AWAY_SHOWN_MAX)}`);
+  if (!withOffline && off.length > 0) output.note(`Offline: ${firstFew(names, NAMES_SHOWN_MAX)}`);
 }
 
 function labelsOf(pairs: readonly string[]): Record<string, string> {

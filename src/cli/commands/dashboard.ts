@@ -75,8 +75,8 @@ async function serve(cli: Cli, options: Options): Promise<void> {
       ...(label && { label }),
       // The page itself contains no data, so only requests to its API need the token.
       authorize: (request) => {
-        if (token === undefined && !isOurs(request, hosts)) return strange(request);
-        if (isAllowed(request, token)) return rights;
+        if (token === undefined && !isAllowedHost(request, hosts)) return hostRefused(request);
+        if (hasToken(request, token)) return rights;
         return /\/api\/[^/]+$/.test(new URL(request.url).pathname) ? refused() : false;
       },
     });
@@ -110,12 +110,12 @@ function refused(): Response {
  * Guards against DNS rebinding: a site can point its own name to this machine, and its pages would
  * then count as ours. It cannot do so with an IP address.
  */
-function isOurs({ url }: Request, hosts: readonly string[]): boolean {
+function isAllowedHost({ url }: Request, hosts: readonly string[]): boolean {
   const { hostname } = new URL(url);
   return isIP(hostname.replace(/^\[|\]$/g, "")) > 0 || hosts.includes(hostname);
 }
 
-function strange({ url }: Request): Response {
+function hostRefused({ url }: Request): Response {
   const { hostname } = new URL(url);
   const message =
     `The host name ${hostname} is not allowed. If it is yours, start the dashboard with ` +
@@ -124,7 +124,7 @@ function strange({ url }: Request): Response {
 }
 
 /** Compares hashes in constant time, so that response times reveal nothing about the token. */
-function isAllowed({ headers }: Request, token: string | undefined): boolean {
+function hasToken({ headers }: Request, token: string | undefined): boolean {
   if (token === undefined) return true;
   return timingSafeEqual(digestOf(bearerOf(headers)), digestOf(token));
 }

@@ -43,7 +43,7 @@ Examples:
 
 /** Column width of the names of checks. */
 const WIDTH = 9;
-/** After this time, a store that has not opened is asked why. */
+/** If the store has not opened after this time, its servers are checked for the cause. */
 const OPENING_MS = 3_000;
 
 const COLOURS: Readonly<Record<Finding["level"], Colour>> = {
@@ -67,13 +67,16 @@ export function addDoctor(program: Command, cli: Cli): void {
     .action((_options, command: Command) => doctor(cli, command.optsWithGlobals<DoctorOptions>()));
 }
 
-async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): Promise<void> {
+async function doctor(
+  cli: Cli,
+  { selftest: selftestFlag, ...given }: DoctorOptions,
+): Promise<void> {
   const { output } = cli;
   const options: StoreUse =
-    typeof tried === "string" ? { store: tried } : await storeAlone(cli, given);
+    typeof selftestFlag === "string" ? { store: selftestFlag } : await storeAlone(cli, given);
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
-  if (!tried && isMissing(url)) {
+  if (!selftestFlag && isMissing(url)) {
     printFinding(
       cli,
       warning("store-missing", "the store does not exist yet", MISSING_STORE_ADVICE),
@@ -85,7 +88,7 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
   try {
     const checking = withStore(cli, options, async (store) => {
       opened = true;
-      const findings = tried ? tryStore(store, url, cli) : examine(store, url, cli);
+      const findings = selftestFlag ? runSelftest(store, url, cli) : examine(store, url, cli);
       for await (const finding of findings) {
         printFinding(cli, finding);
         if (finding.level === "error") cli.exitCode = EXIT.failed;
@@ -137,7 +140,7 @@ async function checkServers(store: string | StoreConfig): Promise<Finding[]> {
  * Runs the selftest, but not on a store that is nearly full. The probe before it fails at once if
  * the store cannot be written to.
  */
-async function* tryStore(store: Store, url: string, cli: Cli): AsyncGenerator<Finding, void> {
+async function* runSelftest(store: Store, url: string, cli: Cli): AsyncGenerator<Finding, void> {
   const space = await checkSpace(store, cli.clock.now());
   yield* space;
   if (space.some(({ level }) => level === "error")) return;

@@ -76,8 +76,8 @@ function settingsOf(given: OperationInput): OperationInput {
       "A retry policy is set as a whole: add --retry-attempts to the other --retry options.",
     );
   }
-  const isApart = succeeded !== undefined || failed !== undefined;
-  if (isApart && settings.retention !== undefined) {
+  const isPerOutcome = succeeded !== undefined || failed !== undefined;
+  if (isPerOutcome && settings.retention !== undefined) {
     throw new InvalidOptionsError(
       "--retention cannot be combined with --retention-succeeded or --retention-failed.",
     );
@@ -85,6 +85,6 @@ function settingsOf(given: OperationInput): OperationInput {
   return {
     ...settings,
     retry: attempts === null ? null : retry,
-    ...(isApart && { retention: { succeeded, failed } }),
+    ...(isPerOutcome && { retention: { succeeded, failed } }),
   };
 }

@@ -86,10 +86,10 @@ async function onlyStream({ clock }: Cli, app: App, id: string, stop: AbortSigna
 /** Returns the last cursor. */
 async function printEvents(output: Output, events: AsyncIterable<StreamEvent<unknown>>) {
   let cursor: string | undefined;
-  let isInLine = false;
+  let isMidLine = false;
   const endLine = () => {
-    if (isInLine) output.line("");
-    isInLine = false;
+    if (isMidLine) output.line("");
+    isMidLine = false;
   };
   try {
     for await (const event of events) {
@@ -103,7 +103,7 @@ async function printEvents(output: Output, events: AsyncIterable<StreamEvent<unk
         output.record(event.value);
       } else if (event.value !== "") {
         output.text(event.value.replaceAll("\r", "").replace(/[^\n\t]+/g, printable));
-        isInLine = !event.value.endsWith("\n");
+        isMidLine = !event.value.endsWith("\n");
       }
       await output.flushed();
     }

@@ -53,7 +53,7 @@ async function watch(cli: Cli, options: WatchArguments, filter: OperationInput):
   const { output } = cli;
   const given = after === undefined ? undefined : wholeNumber("--after", after);
   using stop = catchStopSignals(cli.clock);
-  await untilThere(cli, global, stop.signal);
+  await untilStoreExists(cli, global, stop.signal);
   if (stop.signal.aborted) return;
   await withApp(cli, global, async (app) => {
     let revision = given ?? (await currentRevision(app.checkedStore));
@@ -71,7 +71,7 @@ async function watch(cli: Cli, options: WatchArguments, filter: OperationInput):
 }
 
 /** Waits until the store exists: a watch does not create it, and may start first. */
-async function untilThere(cli: Cli, global: GlobalOptions, stop: AbortSignal): Promise<void> {
+async function untilStoreExists(cli: Cli, global: GlobalOptions, stop: AbortSignal): Promise<void> {
   const url = storeUrlOf(cli, global);
   if (!isMissing(url)) return;
   cli.output.note(`The store ${redactStoreUrl(url)} does not exist yet. Waiting for it.`);

@@ -90,7 +90,7 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   }
   if (watch) {
     const files = [options.app, ...envFile, ...(envFilesFor(options)?.paths ?? [])];
-    // Whoever has changed a task wants to see the new one run.
+    // By default a restart does not wait for running tasks, so the new code runs at once.
     await watchFiles(cli, files, drain === undefined ? ["--drain", "0"] : []);
     return;
   }

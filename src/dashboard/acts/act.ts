@@ -1,5 +1,5 @@
 /**
- * `POST api/act`, by which the page acts. Each action is an operation of the table, under an older
+ * `POST api/act`, for the dashboard's buttons. Each action is one of `OPERATIONS`, under an older
  * name and with one response format. No field is ever ignored: it may be the one that was meant to
  * prevent harm, such as `dryRun` or `revision`. compat(api): the route and these names were
  * released.

@@ -52,7 +52,9 @@ export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted 
   };
 }
 
-/** Fields that are passed on even if empty: such an input is valid, such a tag an error. */
+/**
+ * Fields that are kept even if empty: an empty input is valid, and an empty tag must be refused.
+ */
 const KEPT = ["input", "tag", "tags"];
 
 /** The fields that have a value. Forms send an empty text for none. */

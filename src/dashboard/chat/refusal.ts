@@ -23,7 +23,7 @@ export class ChatRefusedError extends Error {
   }
 }
 
-/** The application's other errors are for its log, even if they look like the request's fault. */
+/** Calls the application's code. Only its 4xx errors with `expose` reach the page. */
 export async function guarded<Result>(call: () => Result | Promise<Result>): Promise<Result> {
   try {
     return await call();

@@ -19,7 +19,7 @@ import {
 } from "./turns.ts";
 import { isUpToDate, isVersion } from "./version.ts";
 
-/** The chat that a request has been admitted to. */
+/** The chat that `authorize` has opened for a request, with the app and the handler's options. */
 export interface ChatScene {
   readonly app: App;
   readonly chat: ChatKey;
@@ -35,7 +35,7 @@ export interface Sent {
   readonly regeneration: string | undefined;
   /** Whether the stored message is to get this content. */
   readonly isEdited: boolean;
-  /** Whether later questions may go. */
+  /** Whether the user's later messages may be deleted. */
   readonly isEdit: boolean;
 }
 
@@ -91,7 +91,7 @@ async function startTurn(scene: ChatScene, sent: Sent, options: TurnOptions, loc
   const regenerate = stored !== undefined && regeneration !== undefined;
   const message = await messageOf(scene, sent, regenerate ? stored : undefined);
   await lock.confirm();
-  // Only the enqueue stops the turn before this one, because `start` may refuse.
+  // The previous turn is not cancelled here, because `start` may refuse. Its enqueue replaces it.
   await guarded(() => given.start({ chat, message, options, body, regenerate }));
   return options.id;
 }

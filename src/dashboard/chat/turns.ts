@@ -1,4 +1,4 @@
-/** The turns of a chat: the tasks that have its tag. */
+/** A turn is the task that answers one message of a chat. All turns of a chat have its tag. */
 
 import type { App } from "../../app/app.ts";
 import { isEtaskError } from "../../base/errors.ts";
@@ -55,7 +55,7 @@ export function isTurnOf(chat: ChatKey, messageId: string, id: string): boolean 
   return id.startsWith(turnOptions(chat, messageId).id);
 }
 
-/** In this order, an answer is among the messages unless its turn is reported as running. */
+/** Reads the turns first, so that a turn that has ended has its answer among the messages. */
 export async function readChat(
   app: App,
   chat: ChatKey,

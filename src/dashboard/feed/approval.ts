@@ -51,10 +51,10 @@ export async function answerApproval(
   const chunks = (await approvalChunks(app, taskId)).filter((each) => each.approvalId === id);
   if (chunks.length === 0) return "unknown";
   const response = chunks.find(({ type }) => type === "tool-approval-response");
-  const outcomeBeside = (first: unknown) =>
+  const outcomeAfter = (first: unknown) =>
     isDeepStrictEqual(answerIn(Object(first)), answer) ? "accepted" : "closed";
-  if (response) return outcomeBeside(response);
-  return outcomeBeside(await signalOnce(app, taskId, { name: approvalSignal(id), id }, answer));
+  if (response) return outcomeAfter(response);
+  return outcomeAfter(await signalOnce(app, taskId, { name: approvalSignal(id), id }, answer));
 }
 
 /** Resolves to the value that was sent first under this id; `undefined` if it is too late. */

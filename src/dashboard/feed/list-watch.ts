@@ -22,7 +22,7 @@ export class ListWatch {
   readonly #topics = new Map<ListListener, ReadonlySet<string>>();
   #watch: SharedWatch<ListListener> | undefined;
 
-  /** Replaces what a listener hears of. Once this resolves, it misses no change. */
+  /** Sets the tag and the ids that a listener follows. Once this resolves, it misses no change. */
   listen(app: App, listener: ListListener, tag: string, ids: readonly string[]): Promise<void> {
     this.#watch ??= this.#watchOf(app);
     this.#setTopics(listener, new Set([`tag ${tag}`, ...ids.map((id) => `id ${id}`)]));

@@ -23,8 +23,8 @@ import { covers, type Grant } from "./grant.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody, streamRefusalOf } from "./refusal.ts";
 
 /**
- * Returns the source of a task's states, which ends with the task. If a request to create or
- * restart the task takes long, it counts as queued meanwhile.
+ * Returns the source of a task's states, which ends with the task. While a request from a user's
+ * transaction has yet to create or restart the task, the task is shown as queued.
  *
  * @throws TaskNotFoundError unless the grant covers the task; so does the source.
  */
@@ -197,8 +197,8 @@ function requireCovered(grant: Grant, id: string, found: Located<StoredTask | un
 }
 
 /**
- * A grant for exactly this task, if the given one covers it: its id must have meant the task when
- * it was signed. A generated id has never meant another one, even if its producer's clock is ahead.
+ * Narrows a grant to this task; `undefined` if it does not cover it. Ids can be reused, so the task
+ * must not be newer than the grant. Generated ids are never reused, so their time is not compared.
  */
 function grantFor(
   grant: Grant,

@@ -128,7 +128,7 @@ async function* eventsOf(
   }
 }
 
-/** The values of all, as they come. `Promise.race` would keep each while any source is silent. */
+/** Merges sources. `Promise.race` would leak every value for as long as one source is silent. */
 async function* merged(all: readonly AsyncIterator<string>[]): AsyncGenerator<string, void> {
   const settled: [AsyncIterator<string>, Promise<IteratorResult<string>>][] = [];
   const wakeup = new Wakeup();

@@ -76,7 +76,7 @@ function periodOf({ query, now }: ViewDeps) {
   const hasMinutes = start - (end - start) >= now - MINUTES_KEPT_MS;
   const unitMs = hasMinutes ? MINUTE_MS : HOUR_MS;
   const to = Math.ceil(end / unitMs) * unitMs;
-  // A range that ends now has as many minutes as it is long. Any other is widened.
+  // A range of minutes that ends now keeps its length. Any other is widened to whole units.
   const round = hasMinutes && !range.until ? Math.ceil : Math.floor;
   return { from: round(Math.max(0, start) / unitMs) * unitMs, to, unitMs };
 }

@@ -39,9 +39,9 @@ const LABELS_MAX = 50;
 const PAGE_MAX = 100;
 /** With more nodes: the rows that the groups share, and the nodes that get a summary. */
 const ROWS_MAX = 200;
-const BRIEF_MAX = 2_000;
+const SUMMARIES_MAX = 2_000;
 
-interface Seen {
+interface NodeState {
   readonly node: NodeView;
   readonly status: NodeStatus;
   readonly calls: readonly CallOfNode[];
@@ -62,7 +62,7 @@ export const NODES: View = {
     const nodes = (await nodesWith(store, live)).sort((a, b) => compare(a.name, b.name));
     const found = nodes.length > 0 ? await readCallsOfNodes(store, live) : undefined;
     const failures = await readFailingNodes(store);
-    const selected = nodes.filter(selects).map((node): Seen => {
+    const selected = nodes.filter(selects).map((node): NodeState => {
       const calls = found?.calls.get(node.name) ?? [];
       const failing = failures.get(node.name);
       return { node, calls, failing, status: statusOf(node, calls.length, failing) };
@@ -116,7 +116,7 @@ function statusOf(node: NodeView, calls: number, failing?: NodeFailures): NodeSt
   return calls > 0 ? "working" : "idle";
 }
 
-function countsOf(nodes: readonly Pick<Seen, "status">[]): NodeCounts {
+function countsOf(nodes: readonly Pick<NodeState, "status">[]): NodeCounts {
   const counts = { down: 0, failing: 0, rebooting: 0, drained: 0, working: 0, idle: 0 };
   for (const { status } of nodes) counts[status] += 1;
   return counts;
@@ -160,7 +160,7 @@ function labelsOf(nodes: readonly NodeView[]): string[] {
   return [...values.keys()].sort((a, b) => rank(a) - rank(b) || compare(a, b)).slice(0, LABELS_MAX);
 }
 
-function groupsOf(nodes: readonly Seen[], by: string): [value: string, nodes: Seen[]][] {
+function groupsOf(nodes: readonly NodeState[], by: string): [value: string, nodes: NodeState[]][] {
   const groups = groupBy(nodes, ({ node }) => labelOf(node, by));
   return [...groups].sort(([a], [b]) => Number(!a) - Number(!b) || compare(a, b));
 }
@@ -176,11 +176,11 @@ async function pageOf(
   const page = only ? all : all.slice(offset, end);
   const fits = page.reduce((sum, [, nodes]) => sum + nodes.length, 0) <= PAGE_MAX;
   const groups: NodeList["groups"][number][] = [];
-  let briefLeft = BRIEF_MAX;
+  let summariesLeft = SUMMARIES_MAX;
   for (const [value, nodes] of page) {
     const listed = only?.slice(offset, end) ?? (fits ? nodes : urgent(nodes, page.length));
-    const others = listed.length < nodes.length ? nodes.slice(0, briefLeft) : [];
-    briefLeft -= others.length;
+    const others = listed.length < nodes.length ? nodes.slice(0, summariesLeft) : [];
+    summariesLeft -= others.length;
     const brief = others.map(({ node, status }) => ({ name: node.name, status }));
     const rows = await mapConcurrent(listed, (each) => rowOf(deps, each));
     groups.push({ value, counts: countsOf(nodes), rows, brief });
@@ -189,14 +189,14 @@ async function pageOf(
 }
 
 /** The nodes of a group that get a row when that many groups share the rows. */
-function urgent(nodes: readonly Seen[], groups: number): Seen[] {
+function urgent(nodes: readonly NodeState[], groups: number): NodeState[] {
   const first = STATUSES.filter((status) => status !== "idle")
     .flatMap((status) => nodes.filter((each) => each.status === status))
     .slice(0, Math.floor(ROWS_MAX / groups));
   return first.sort((a, b) => compare(a.node.name, b.node.name));
 }
 
-async function rowOf({ store, redact }: ViewDeps, seen: Seen): Promise<NodeRow> {
+async function rowOf({ store, redact }: ViewDeps, seen: NodeState): Promise<NodeRow> {
   const { node, status, calls, failing } = seen;
   const facts = { status, failing, running: calls.length, labelsText: labelsText(node.labels) };
   const row = { ...node, ...facts } as unknown as NodeRow;

@@ -31,7 +31,7 @@ import { rowOf } from "./task-row.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** Most steps within steps that are named. */
-const BELOW_MAX = 5;
+const DEPTH_MAX = 5;
 
 /** For which step each workflow waits, and for what that step waits; by the id of the workflow. */
 async function stepsAwaited(
@@ -40,7 +40,7 @@ async function stepsAwaited(
 ): Promise<ReadonlyMap<string, string>> {
   const judge = createJudge(store, now, await viewWork(store, now));
   const awaitedBy = async ({ id, asleep, waitsFor }: TaskView, depth = 0): Promise<string[]> => {
-    if (!asleep || waitsFor === undefined || depth === BELOW_MAX) return [];
+    if (!asleep || waitsFor === undefined || depth === DEPTH_MAX) return [];
     const step = await readOutline(store, `${id}/${waitsFor}`);
     if (!step) return [waitsFor];
     const view = viewOf(step);
@@ -59,7 +59,7 @@ const LIMIT_MAX = 200;
 
 type TabPage = Omit<QueryPage, "revision">;
 
-interface Asked {
+interface PageRequest {
   readonly limit: number;
   readonly cursor: string | undefined;
   readonly text: string | undefined;
@@ -68,13 +68,13 @@ interface Asked {
 /** `GET api/tasks` */
 export const TASKS: View = {
   right: "read",
-  // A search is too expensive for that, but the rows that it has found are not.
+  // A text search is too expensive to refresh that often, but rereading its rows by id is not.
   showsProgress: (query) => !query.get("text") || query.has("ids"),
   read: async (deps): Promise<TaskList> => {
     const { query } = deps;
     const text = (name: string) => query.get(name) || undefined;
     const tab = requireOneOf("tab", text("tab") ?? "recent", TABS);
-    const asked: Asked = {
+    const asked: PageRequest = {
       limit: requireInteger("limit", Number(text("limit") ?? LIMIT_DEFAULT), 1, LIMIT_MAX),
       cursor: text("cursor"),
       text: text("text"),
@@ -84,7 +84,7 @@ export const TASKS: View = {
     const hasTop = tab === "recent" && !query.has("tag");
     const isTop = hasTop && !isSearch && !asked.cursor && ids.length === 0;
     const top = isTop ? text("top") : undefined;
-    // Nobody looks through thousands of tasks again for rows that are there already.
+    // With `ids`, the client already has the search's rows, so the search is not repeated.
     const found: TabPage & Partial<Found> =
       isSearch && ids.length > 0
         ? { items: [], cursor: undefined }
@@ -94,7 +94,7 @@ export const TASKS: View = {
     const isShort = cursor !== undefined && tasks.length < asked.limit;
     const latest = top && first ? (await listTab(deps, tab, asked)).items : [];
     const known = latest.findIndex(({ id }) => id === first?.id);
-    const shown = ids.length === 0 ? tasks : await sameTasks(deps, ids, tasks);
+    const shown = ids.length === 0 ? tasks : await tasksById(deps, ids, tasks);
     const awaited = tab === "workflows" ? await stepsAwaited(deps, shown) : undefined;
     return {
       rows: shown.map((task) => {
@@ -105,7 +105,11 @@ export const TASKS: View = {
       complete: cursor === undefined ? !partial : tasks.length >= asked.limit / 2,
       top: hasTop && first ? cursorFrom(first) : undefined,
       newer:
-        ids.length === 0 ? (known === -1 ? latest.length : known) : othersIn(tasks, ids, asked),
+        ids.length === 0
+          ? known === -1
+            ? latest.length
+            : known
+          : countNewAmong(tasks, ids, asked),
       looked: isSearch || asked.cursor || isShort ? looked : undefined,
       unsorted,
       encrypted: found.encrypted,
@@ -120,7 +124,7 @@ function requireIds(ids: readonly string[]): readonly string[] {
 }
 
 /** The tasks of an earlier page, in their order; most of them are usually in the list still. */
-async function sameTasks(
+async function tasksById(
   { store }: ViewDeps,
   ids: readonly string[],
   listed: readonly TaskView[],
@@ -133,11 +137,11 @@ async function sameTasks(
   return found.flat();
 }
 
-/** How many tasks have come among those of a page. What follows a full page is on the next one. */
-function othersIn(
+/** Counts the new tasks among the `ids` of a page. Those after a full page are on the next. */
+function countNewAmong(
   listed: readonly TaskView[],
   ids: readonly string[],
-  { limit }: Pick<Asked, "limit">,
+  { limit }: Pick<PageRequest, "limit">,
 ): number {
   const last = listed.findLastIndex(({ id }) => ids.includes(id));
   const among = ids.length < limit || last === -1 ? listed : listed.slice(0, last);
@@ -158,7 +162,7 @@ const TABS = Object.keys(ORDERS) as readonly TaskTab[];
 const BY_NODE = ["node", "agent"];
 const FILTERS = ["prefix", "queue", "name", ...BY_NODE, "state", "error", "since", "until", "tag"];
 
-/** The tabs that take the tasks of a tag from its index, each with the test for its own. */
+/** With a tag, these tabs read the tag's index, and select their tasks with this test. */
 const IN_TAB: Readonly<Partial<Record<TaskTab, Query["fits"]>>> = {
   waiting: (_, { state }) => state === "pending",
   scheduled: (_, { state }) => state === "scheduled",
@@ -166,7 +170,7 @@ const IN_TAB: Readonly<Partial<Record<TaskTab, Query["fits"]>>> = {
   workflows: isOpenWorkflow,
 };
 
-function listTab(deps: ViewDeps, tab: TaskTab, asked: Asked): Promise<TabPage> {
+function listTab(deps: ViewDeps, tab: TaskTab, asked: PageRequest): Promise<TabPage> {
   const { store, clock, query, redact } = deps;
   const inTab = query.has("tag") ? IN_TAB[tab] : undefined;
   const range = resolveRange(rangeIn(query), clock.now());
@@ -194,7 +198,7 @@ function filterOf({ query, payloads }: ViewDeps): TaskFilter {
 /** The tasks in a group of errors, newest failure first. */
 async function inGroup(
   deps: ViewDeps,
-  { cursor, limit }: Asked,
+  { cursor, limit }: PageRequest,
   range: RangeMs,
   fits: Query["fits"],
 ): Promise<TabPage> {

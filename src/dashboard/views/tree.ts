@@ -27,11 +27,11 @@ export const TASK_TREE: View = {
     const id = requireId(deps.query.get("id") ?? "");
     const tree = await deps.app.tasks.tree(id, deps.past);
     if (!tree) throw new NotFound(`There is no task ${id}.`);
-    const { whole, isAll } = nearest(tree);
+    const { expanded, isAll } = nearest(tree);
     const then = storeAsOf(deps.app.services.store, deps.clock, tree.revision);
     const why = await whyOf(then, deps.clock, tree.task.id, deps.redact);
     return {
-      ...branchOf(tree, whole, deps),
+      ...branchOf(tree, expanded, deps),
       partial: tree.partial === true || !isAll,
       why: why as unknown as TreeAnswer["why"],
       ...momentOf({ revision: tree.revision, now: deps.now }),
@@ -40,29 +40,29 @@ export const TASK_TREE: View = {
 };
 
 /** The tasks whose steps are included: those nearest to the root. */
-function nearest(root: TaskTree): { whole: ReadonlySet<TaskTree>; isAll: boolean } {
-  const [whole, found] = [new Set<TaskTree>(), [root]];
+function nearest(root: TaskTree): { expanded: ReadonlySet<TaskTree>; isAll: boolean } {
+  const [expanded, found] = [new Set<TaskTree>(), [root]];
   let parts = 0;
   for (const tree of found) {
     const below = tree.steps.flatMap(({ kind, tasks }) => (kind === "tasks" ? [] : tasks));
     parts += tree.steps.length + below.length;
-    if (whole.size > 0 && parts > PARTS_MAX) return { whole, isAll: false };
-    whole.add(tree);
+    if (expanded.size > 0 && parts > PARTS_MAX) return { expanded, isAll: false };
+    expanded.add(tree);
     found.push(...below);
   }
-  return { whole, isAll: true };
+  return { expanded, isAll: true };
 }
 
 function branchOf(
   tree: TaskTree,
-  whole: ReadonlySet<TaskTree>,
+  expanded: ReadonlySet<TaskTree>,
   deps: ViewDeps,
   isItem = false,
 ): TreeBranch {
-  const steps = whole.has(tree) ? tree.steps : [];
+  const steps = expanded.has(tree) ? tree.steps : [];
   return {
     task: taskOf(tree, deps, isItem),
-    steps: steps.map((step) => stepOf(step, tree, whole, deps)),
+    steps: steps.map((step) => stepOf(step, tree, expanded, deps)),
     unread: tree.unread,
     ...(tree.loserContinues && { loserContinues: true }),
   };
@@ -121,7 +121,7 @@ function tryOf(
 function stepOf(
   { error, tasks, at, endedAt, until, resolved, tries, ...step }: StepView,
   { task }: TaskTree,
-  whole: ReadonlySet<TaskTree>,
+  expanded: ReadonlySet<TaskTree>,
   deps: ViewDeps,
 ): TreeStep {
   // For `redact`, the error of a step function belongs to the task with the step.
@@ -136,6 +136,6 @@ function stepOf(
     ...(tries && { tries: tries.map((each) => tryOf(each, task, deps)) }),
     tasks: tasks
       .slice(0, EXAMPLES_MAX)
-      .map((each) => branchOf(each, whole, deps, step.kind === "tasks")),
+      .map((each) => branchOf(each, expanded, deps, step.kind === "tasks")),
   };
 }

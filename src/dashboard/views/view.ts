@@ -15,7 +15,7 @@ export interface ViewDeps extends Redaction {
   /** The present store, or its state at `revision`. */
   readonly store: PlainStore;
   readonly revision: Revision;
-  /** The same moment for what the app offers; nothing for the present. */
+  /** The `at` option for calls of the app; empty for the present. */
   readonly past: AtOption;
   /** The time that is shown: now, unless the past was asked for. */
   readonly now: number;

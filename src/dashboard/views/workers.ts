@@ -43,7 +43,7 @@ export const WORKERS: View = {
     );
     const { items: lost } = await app.workers.lost(past);
     const withNodes = deps.query.get("nodes") !== "false";
-    // How busy they are would take a call to each.
+    // Without their numbers of running calls, which would take a request to each agent.
     const agents = (withNodes ? await readAgents(store) : []) as unknown as WorkerList["agents"];
     return {
       rows: rows as unknown as readonly WorkerRow[],
@@ -59,7 +59,7 @@ export const WORKERS: View = {
   },
 };
 
-/** Those that have run for longest come first: one that hangs is among them. */
+/** A worker's longest-running tasks with their names, so that a task that hangs is shown. */
 function namesOf(
   store: Store,
   held: readonly { readonly id: string; readonly takenAt: Date | undefined }[],
