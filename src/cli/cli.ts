@@ -187,13 +187,9 @@ export async function withStore<T>(
   const warning =
     storeWarningOf(url, options) ?? (isUnnamed ? otherAppWarning(url, cli.env) : undefined);
   if (warning !== undefined) cli.output.note(warning);
+  const target = staysMissing(cli, options, url) ? "memory:" : (options.storeConfig ?? url);
   // No separate thread for writes: it takes time to start, and a command waits for them anyway.
-  const store = await openStore(
-    staysMissing(cli, options, url) ? "memory:" : (options.storeConfig ?? url),
-    {
-      inline: true,
-    },
-  );
+  const store = await openStore(target, { inline: true });
   try {
     return await use(store);
   } finally {

@@ -91,10 +91,8 @@ function optionOf(
   { type, help, label = TYPES[type][0], list, choices, scope }: Field,
 ): Option {
   const value = type === "boolean" ? "" : ` <${label}${list ? "..." : ""}>`;
-  const option = new Option(
-    flag + value,
-    help + (type === "json" ? "; JSON, @FILE, or - for stdin" : list ? "; takes several" : ""),
-  );
+  const note = type === "json" ? "; JSON, @FILE, or - for stdin" : list ? "; takes several" : "";
+  const option = new Option(flag + value, help + note);
   if (type === "texts") option.argParser(collectOption).description += "; repeatable";
   if (scope) option.argParser(onlyOnce);
   return choices ? option.choices(choices) : option;

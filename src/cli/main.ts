@@ -14,13 +14,8 @@ for (const stream of [stdout, stderr]) {
   });
 }
 const runtime = { clock: systemClock, random: systemRandom };
-const exitCode = await runCli(process.argv.slice(2), {
-  ...runtime,
-  stdin,
-  output,
-  env,
-  exitCode: 0,
-});
+const cli = { ...runtime, stdin, output, env, exitCode: 0 };
+const exitCode = await runCli(process.argv.slice(2), cli);
 await output.flushed();
 // Handles that an app module left open must not keep the process alive.
 process.exit(exitCode);

@@ -43,16 +43,11 @@ export function changeCommand(
     const ofMany = fieldsOf(operationOf(`${name}Many`));
     const command = commandFor(group, name, shown);
     command.argument("[ids...]", "task ids; omit to select by filters");
-    const readFilter = addFlags(
-      command,
-      singleValued(ofMany.filter?.fields ?? {}),
-      shown.filterFlags,
-    );
+    const filterFields = singleValued(ofMany.filter?.fields ?? {});
+    const readFilter = addFlags(command, filterFields, shown.filterFlags);
     command.option("--all", "select all tasks that the command applies to");
-    const readBulk = addFlags(
-      command,
-      onlyFields(ofMany, [...Object.keys(BULK), "skipWarnings", "skipCautions"]),
-    );
+    const bulkFields = onlyFields(ofMany, [...Object.keys(BULK), "skipWarnings", "skipCautions"]);
+    const readBulk = addFlags(command, bulkFields);
     const readOwn = addFlags(command, own, shown.flags);
     const readSeen = addFlags(command, SEEN);
     shown.moreFlags?.(command);

@@ -31,10 +31,8 @@ export async function* retryPages(
   run: CommandRun,
   options: OperationInput,
 ): AsyncGenerator<RetryManyReport> {
-  const {
-    cli: { clock },
-    input,
-  } = run;
+  const { input } = run;
+  const { clock } = run.cli;
   const given = Object(input.filter);
   // Relative times must not shift while the command runs.
   const times = ["since", "until"].filter((name) => name in given);
@@ -65,14 +63,8 @@ export async function retryMatching(run: CommandRun): Promise<void> {
   if (isStopped && retried.cursor !== undefined) cli.exitCode = EXIT.failed;
   if (cli.output.json) {
     const { ids, skipped, cursor, warned } = retried;
-    const report = {
-      retried: ids.length,
-      skipped,
-      ids,
-      more: cursor !== undefined,
-      cursor,
-      dryRun,
-    };
+    const more = cursor !== undefined;
+    const report = { retried: ids.length, skipped, ids, more, cursor, dryRun };
     return cli.output.record({ ...report, ...((skipWarnings || skipCautions) && { warned }) });
   }
   for (const task of retried.warned) cli.output.note(skippedLine(task));

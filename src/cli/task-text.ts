@@ -97,10 +97,8 @@ function wordsOf(value: unknown): string[] {
 
 /** Prints all details of a task: its state and times, reasons, each attempt, then its options. */
 export function printTask(output: Output, task: TaskView, now: number): void {
-  output.facts(
-    { id: task.id, name: task.name, state: task.state, ...timesOf(task, now) },
-    LABEL_WIDTH,
-  );
+  const { id, name, state } = task;
+  output.facts({ id, name, state, ...timesOf(task, now) }, LABEL_WIDTH);
   output.facts(outcomeOf(task), LABEL_WIDTH);
   for (const attempt of task.attempts) output.line(attemptText(attempt));
   output.facts(optionsOf(task), LABEL_WIDTH);
@@ -228,8 +226,7 @@ export function jsonText(value: unknown): string | undefined {
 export function printActions(output: Output, { actions, dropped }: ActionLog): void {
   if (dropped > 0) output.line(`earlier actions that are no longer kept: ${dropped}`);
   for (const { action, at, detail, ...author } of actions) {
-    output.line(
-      printable(`${at.toISOString()}  ${action}${detail ? ` (${detail})` : ""}${byWhom(author)}`),
-    );
+    const what = detail ? `${action} (${detail})` : action;
+    output.line(printable(`${at.toISOString()}  ${what}${byWhom(author)}`));
   }
 }

@@ -77,10 +77,8 @@ function prettyLines(output: Output): DestinationStream {
 export function prettyLine(line: string, output: Output): string {
   const { level, time, msg, pid: _pid, hostname: _hostname, ...facts } = JSON.parse(line);
   const clockTime = String(time).slice(11, 23);
-  const label = output.paint(
-    COLOURS[level as Level] ?? "strong",
-    String(level).toUpperCase().padEnd(5),
-  );
+  const colour = COLOURS[level as Level] ?? "strong";
+  const label = output.paint(colour, String(level).toUpperCase().padEnd(5));
   const faint = (text: string) => output.paint("faint", text);
   return `${faint(clockTime)} ${label} ${logText(String(msg), facts, faint)}`;
 }

@@ -75,11 +75,8 @@ export function piecesOf(chunk: { readonly type: string }): ChatChunk[] {
   const json = JSON.stringify(chunk);
   const texts = json.match(PIECE) ?? [];
   if (texts.length === 1) return [JSON.parse(json)];
-  return texts.map((text, index) => ({
-    type: "etask-piece",
-    text,
-    left: texts.length - index - 1,
-  }));
+  const last = texts.length - 1;
+  return texts.map((text, index) => ({ type: "etask-piece", text, left: last - index }));
 }
 
 /** The chunks that build the message as it is after these events. */

@@ -112,10 +112,8 @@ export class DurableChatTransport {
   /** For the SDK: sends the last message, or the answers to approvals and browser tools. */
   async sendMessages(call: SendCall): Promise<ChunkStream> {
     const { chatId, messages, messageId } = call;
-    const activity = this.#adopt(
-      chatId,
-      senderOf(chatId, this.#options, messages, this.#chats.get(chatId)),
-    );
+    const sender = senderOf(chatId, this.#options, messages, this.#chats.get(chatId));
+    const activity = this.#adopt(chatId, sender);
     const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
     const { lastView, answered } = activity;
     const answers = message?.role === "assistant" && answersIn(message, lastView?.calls, answered);

@@ -212,10 +212,8 @@ export class DashboardClient {
       known.clear();
       options.onLost?.(why);
     };
-    for await (const data of followEvents(connect, isFinal, {
-      ...(signal && { signal }),
-      onLost,
-    })) {
+    const following = { ...(signal && { signal }), onLost };
+    for await (const data of followEvents(connect, isFinal, following)) {
       const { refused, ...event } = JSON.parse(data) as Followed & { refused?: Refusal };
       const { look, answer } = event;
       const content = JSON.stringify([refused, { ...Object(answer), revision: 0, now: 0 }]);

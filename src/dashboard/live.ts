@@ -84,7 +84,7 @@ export class EventConnections {
 }
 
 /** Sends the results of `source` as events, until the reader disconnects or there are no more. */
-export function eventStream(
+function eventStream(
   source: LiveSource<SentEvent>,
   clock: Clock,
   ended: () => void,

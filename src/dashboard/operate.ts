@@ -72,9 +72,8 @@ export async function operate<Result>(
     });
   if (requester.altersInput) await requireWholeInputs(requester, input, run);
   const result = await run();
-  return (
-    operation.redact ? operation.redact(result as never, requester.redact) : result
-  ) as Result;
+  if (!operation.redact) return result as Result;
+  return operation.redact(result as never, requester.redact) as Result;
 }
 
 function requireBoundedLists(fields: InputFields, given: OperationInput): void {

@@ -80,9 +80,8 @@ export class Responder {
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
     if (name === "stream") return this.#stream(request, visitor, isWatched);
     if (name === "follow") return this.#follow(searchParams, visitor, isWatched);
-    return json(
-      (await this.#viewer.look(queryOf(name, searchParams, visitor), request.signal)).text,
-    );
+    const viewed = await this.#viewer.look(queryOf(name, searchParams, visitor), request.signal);
+    return json(viewed.text);
   }
 
   /**

@@ -72,10 +72,8 @@ export class Viewer {
    * no longer waits for it; likewise below.
    */
   look(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
-    return waitFor(
-      this.#read(look, () => look.view.fresh ?? 0),
-      signal,
-    );
+    const entry = this.#read(look, () => look.view.fresh ?? 0);
+    return waitFor(entry, signal);
   }
 
   /** The answer for a follower, who asks again and again. */

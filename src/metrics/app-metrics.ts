@@ -24,10 +24,8 @@ export class AppMetrics implements Disposable {
   /** The current values; without those of the store if it does not answer soon. Never rejects. */
   async read(): Promise<readonly Measured[]> {
     const { ownWorkers: workers } = this.#app;
-    const [slots, busy] = [
-      workers.reduce((sum, { concurrency }) => sum + concurrency, 0),
-      workers.reduce((sum, { active }) => sum + active, 0),
-    ];
+    const slots = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
+    const busy = workers.reduce((sum, { active }) => sum + active, 0);
     const names = [...new Set(workers.map(({ name }) => name))];
     const store = await this.#gauges.read(ANSWER_MS_MAX);
     return [

@@ -213,12 +213,7 @@ function panelOf({ title, help, unit, lines, ...look }: Panel, index: number): o
     description: help,
     type: "timeseries",
     datasource: DATASOURCE,
-    gridPos: {
-      h: HEIGHT,
-      w: WIDTH,
-      x: (index % 2) * WIDTH,
-      y: Math.floor(index / 2) * HEIGHT,
-    },
+    gridPos: { h: HEIGHT, w: WIDTH, x: (index % 2) * WIDTH, y: Math.floor(index / 2) * HEIGHT },
     fieldConfig: {
       defaults: {
         unit,

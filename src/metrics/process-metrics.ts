@@ -75,9 +75,7 @@ export class ProcessMetrics implements Disposable {
     on("etask:task:enqueued", ({ queue, name, how, count }) => {
       this.#counters.get("etask_tasks_enqueued_total")?.add([queue, name, how], count);
     });
-    on("etask:task:rescued", ({ state }) => {
-      this.#count("etask_tasks_rescued_total", state);
-    });
+    on("etask:task:rescued", ({ state }) => this.#count("etask_tasks_rescued_total", state));
     on("etask:task:stale", ({ what }) => this.#count("etask_stale_writes_total", what));
     on("etask:worker:lease-lost", () => this.#count("etask_lease_lost_total", "worker"));
     on("etask:agent:lease-lost", () => this.#count("etask_lease_lost_total", "agent"));
@@ -88,9 +86,7 @@ export class ProcessMetrics implements Disposable {
     on("etask:loop:failed", ({ loop }) => {
       this.#count("etask_loop_failures_total", loop.split(" ")[0] as string);
     });
-    on("etask:schedule:skipped", ({ why }) => {
-      this.#count("etask_schedule_skipped_total", why);
-    });
+    on("etask:schedule:skipped", ({ why }) => this.#count("etask_schedule_skipped_total", why));
     on("etask:schedule:ticked", ({ lateMs }) => this.#lateness.note(Math.max(0, lateMs)));
     on("etask:store:called", ({ call, ok, ms }) => {
       const key = `${call} ${ok}`;

@@ -103,12 +103,8 @@ export class TracingMiddleware implements Middleware {
       workflowTrace ? propagation.extract(ROOT_CONTEXT, workflowTrace) : parent,
     );
     const own = trace.setSpan(this.#options.baggage ? enqueueContext : ROOT_CONTEXT, span);
-    const { outcome, error, waitedMs } = await context.with(
-      own,
-      next,
-      undefined,
-      this.#headersOf(own),
-    );
+    const headers = this.#headersOf(own);
+    const { outcome, error, waitedMs } = await context.with(own, next, undefined, headers);
     span.setAttribute("etask.outcome", outcome);
     if (waitedMs !== undefined) span.setAttribute("etask.wait_ms", waitedMs);
     if (error) {

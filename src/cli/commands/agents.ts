@@ -114,12 +114,11 @@ function printNodeNotes(
   for (const { name, unreachable } of nodes) {
     if (unreachable) output.note(`Workers cannot reach ${name}. ${unreachable}`);
   }
-  const plain = nodes.filter(({ state, recordsCalls }) => state !== "off" && !recordsCalls);
-  if (plain.length > 0) {
-    const names = firstFew(
-      plain.map(({ name }) => name),
-      NAMES_SHOWN_MAX,
-    );
+  const unrecorded = nodes
+    .filter(({ state, recordsCalls }) => state !== "off" && !recordsCalls)
+    .map(({ name }) => name);
+  if (unrecorded.length > 0) {
+    const names = firstFew(unrecorded, NAMES_SHOWN_MAX);
     output.note(
       `These agents do not record their calls, so limits may be exceeded during a deploy: ${names}`,
     );

@@ -77,11 +77,8 @@ async function doctor(
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!selftestFlag && isMissing(url)) {
-    printFinding(
-      cli,
-      warning("store-missing", "the store does not exist yet", MISSING_STORE_ADVICE),
-    );
-    return;
+    const missing = warning("store-missing", "the store does not exist yet", MISSING_STORE_ADVICE);
+    return printFinding(cli, missing);
   }
   let opened = false;
   let early: Finding[] = [];
@@ -165,8 +162,6 @@ function printFinding({ output }: Cli, finding: Finding): void {
   const advice = adviceOf(finding);
   const label = output.paint(COLOURS[level], level.padEnd(7));
   output.paintedLine(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
-  if (advice)
-    output.paintedLine(
-      `${" ".repeat(11 + WIDTH + prefix.length)}${output.paint("faint", printable(advice))}`,
-    );
+  const indent = " ".repeat(11 + WIDTH + prefix.length);
+  if (advice) output.paintedLine(`${indent}${output.paint("faint", printable(advice))}`);
 }

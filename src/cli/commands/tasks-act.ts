@@ -135,11 +135,10 @@ export const CHANGE_COMMANDS: Presentations = {
       `order-7 --step charge --result '{"id":"ch_81"}' --dry-run`,
     ],
     moreFlags: addYesFlag,
-    act: (run) => {
-      return performPlanned(run, "tasks.resolve", run.input, ({ output }, done: ResolveReceipt) =>
+    act: (run) =>
+      performPlanned(run, "tasks.resolve", run.input, ({ output }, done: ResolveReceipt) =>
         output.line(`${done.id} resolved${done.resumed ? `; ${done.resumed} resumes` : ""}`),
-      );
-    },
+      ),
   },
   remove: changeCommand("tasks.remove", {
     done: "removed",

@@ -42,10 +42,8 @@ function stepLines(output: Output, tree: TaskTree, now: number): string[] {
       if (only) return [own, ...stepLines(output, only, now)];
       const some = step.tasks.map((task) => {
         const name = task.task.id.slice(task.task.id.lastIndexOf("/") + 1);
-        return [
-          `${titleOf(name, task)}  ${taskText(output, task, now)}`,
-          ...stepLines(output, task, now),
-        ];
+        const head = `${titleOf(name, task)}  ${taskText(output, task, now)}`;
+        return [head, ...stepLines(output, task, now)];
       });
       return [own, ...branches([...tryLines(output, step.tries ?? [], now), ...some])];
     }),

@@ -83,20 +83,13 @@ export async function performAct(requester: Requester, act: Act): Promise<Acted>
   const confirm = action === "purge" ? target : undefined;
   const own = { ...rest, [arg]: target, ifRevision: revision, confirm };
   const nested = ACTIONS[act.action].find((each) => each === "settings" || each === "number");
-  const values = Object.entries(operation.options ?? {}).filter(([, { nullable }]) => nullable);
-  if (nested)
-    requireKnownKeys(
-      nested,
-      (settings ?? number) as object,
-      values.map(([each]) => each),
-    );
+  const options = Object.entries(operation.options ?? {});
+  const settable = options.filter(([, { nullable }]) => nullable).map(([option]) => option);
+  if (nested) requireKnownKeys(nested, (settings ?? number) as object, settable);
   const input = { ...Object(settings ?? number), ...withValues(own) };
   try {
-    const { id, changed } = await operate<{ id?: string; changed?: boolean }>(
-      requester,
-      name,
-      input,
-    );
+    type Receipt = { id?: string; changed?: boolean };
+    const { id, changed } = await operate<Receipt>(requester, name, input);
     if ((action === "resumeAgent" || action === "dismiss") && !changed) return acted([]);
     return acted([id ?? [target, rest.key].filter(Boolean).join(" for ")]);
   } catch (error) {

@@ -26,6 +26,7 @@ import { failureTest, groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, operate, type Requester } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
 
+type BulkReport = Pick<RetryManyReport, "ids" | "cursor" | "warned">;
 type Skips = { readonly [Name in "skipWarnings" | "skipCautions"]?: boolean | undefined };
 
 const SHOWN_MAX = 20;
@@ -43,13 +44,8 @@ const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
 
 /** The answer after these items were changed; it names the first ones. */
 export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted {
-  return {
-    done: ids.length,
-    refused: [],
-    cursor: undefined,
-    ids: ids.slice(0, SHOWN_MAX),
-    ...rest,
-  };
+  const first = ids.slice(0, SHOWN_MAX);
+  return { done: ids.length, refused: [], cursor: undefined, ids: first, ...rest };
 }
 
 /**
@@ -97,11 +93,7 @@ export async function actOnTasks(
   const isInChange = reason && action !== "cancel" && action !== "remove";
   const own = isInChange ? { change: { ...change, reason } } : { change, reason };
   const input = withValues({ filter, ...own, dryRun, cursor, skipWarnings, skipCautions });
-  const report = await operate<Pick<RetryManyReport, "ids" | "cursor" | "warned">>(
-    requester,
-    `${name}Many`,
-    input,
-  );
+  const report = await operate<BulkReport>(requester, `${name}Many`, input);
   const skipped = report.warned && skippedOf(report.warned, given);
   return acted(report.ids, { cursor: report.cursor, ...skipped });
 }
@@ -116,11 +108,8 @@ async function removeFailed(
   { dryRun, cursor: from }: Pick<Extract<Act, { filter: unknown }>, "dryRun" | "cursor">,
 ): Promise<Acted> {
   const range = resolveRange(filter, systemClock.now());
-  const { ids, cursor } = await operate<Pick<RetryManyReport, "ids" | "cursor">>(
-    requester,
-    "tasks.removeMany",
-    withValues({ filter, cursor: from, dryRun: true }),
-  );
+  const input = withValues({ filter, cursor: from, dryRun: true });
+  const { ids, cursor } = await operate<BulkReport>(requester, "tasks.removeMany", input);
   const found = await readBounded(requester.app.services.store, ids, async (id, store) => {
     const task = await readOutline(store, id);
     if (!task) return [];
@@ -141,11 +130,8 @@ export async function retryGroup(
   const { app } = requester;
   const { group, dryRun, cursor } = given;
   requireText("group", group, GROUP_LENGTH_MAX);
-  const { text, ...range } = withValues({
-    text: given.text,
-    since: given.since,
-    until: given.until,
-  });
+  const search = { text: given.text, since: given.since, until: given.until };
+  const { text, ...range } = withValues(search);
   const fits = failureTest({
     ...resolveRange(range, systemClock.now()),
     text: text === undefined ? "" : requireText("text", text, GROUP_LENGTH_MAX),
@@ -227,10 +213,7 @@ function untilOf(cursor: string): Revision {
 }
 
 /** The filter as the app takes it: a tab for a single state selects tasks in this state. */
-function selectionOf(
-  filter: TaskQuery,
-  keys: readonly string[],
-): Readonly<Record<string, unknown>> {
+function selectionOf(filter: TaskQuery, keys: readonly string[]): OperationInput {
   if (filter?.group) {
     throw new InvalidOptionsError("filter cannot select a group of errors: use retryGroup.");
   }

@@ -13,10 +13,9 @@ export const SCHEDULES: View = {
   read: async (deps) => {
     const { app, past } = deps;
     const { items, cursor } = await app.schedules.list({ limit: SCHEDULES_MAX, ...past });
-    const shown = items.map((schedule) =>
-      redactedSchedule(schedule, deps.redact),
-    ) as unknown as ScheduleList["rows"];
-    return { rows: shown, more: cursor !== undefined, ...momentOf(deps) } satisfies ScheduleList;
+    const shown = items.map((schedule) => redactedSchedule(schedule, deps.redact));
+    const rows = shown as unknown as ScheduleList["rows"];
+    return { rows, more: cursor !== undefined, ...momentOf(deps) } satisfies ScheduleList;
   },
 };
 

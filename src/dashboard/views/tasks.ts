@@ -47,10 +47,8 @@ async function stepsAwaited(
     const held = view.state === "pending" ? (await judge(step))?.waitFor : undefined;
     return [waitsFor, ...(held ? [held] : await awaitedBy(view, depth + 1))];
   };
-  const found = await mapConcurrent(
-    tasks,
-    async (task) => [task.id, await awaitedBy(task)] as const,
-  );
+  const entryOf = async (task: TaskView) => [task.id, await awaitedBy(task)] as const;
+  const found = await mapConcurrent(tasks, entryOf);
   return new Map(found.flatMap(([id, all]) => (all.length > 0 ? [[id, all.join(": ")]] : [])));
 }
 
