@@ -1,6 +1,6 @@
 /**
  * The stored records of a task. `contributing/keyspace.md` has their keys, and
- * `contributing/glossary.md` defines generation, round, attempt and the other words used here.
+ * `contributing/glossary.md` defines generation, round, fence and the other words used here.
  *
  * A task has a *spec*, which says what was enqueued, and a *state*, which says where the task is
  * now. A waiting task also has an entry under `ready/` or `due/`, by which workers and the Beat
