@@ -32,7 +32,7 @@ const TASKS_MAX = 16;
 /** A worker of the app whose callers are waiting. */
 export interface OwnWorker {
   readonly id: string | undefined;
-  /** The ids of its running tasks if they occupy all of its places, else empty. */
+  /** The ids of its running tasks if they occupy all of its slots, else empty. */
   readonly occupants: readonly string[];
 }
 

@@ -10,7 +10,7 @@ import { parseTaskKey } from "../task/keys/keyspace.ts";
 
 const TASKS_MAX = 4_096;
 
-/** Counts the writes of all apps in this process. In memory, they can all happen in one turn. */
+/** Counts the writes of all apps in this process, which may share one turn of the event loop. */
 let writesInProcess = 0;
 
 /** Remembers the app's last write, and its last change of each of 4,096 tasks. */

@@ -1,9 +1,9 @@
 /**
- * One stream of one shown task, and the places of its events among those of all the others.
+ * One stream of one shown task, and the positions of its events among those of all the others.
  *
- * A place is text that sorts: the revision that stored the event, a digest of the links above its
- * task, and its offset. So all readers find the same order, whenever they read. An event that is
- * older than a link above it comes right after that link: its place begins with the link's.
+ * A position is text that sorts: the revision that stored the event, a digest of the links above
+ * its task, and its offset. So all readers find the same order, whenever they read. An event that
+ * is older than a link above it comes right after that link: its position begins with the link's.
  */
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
@@ -11,18 +11,18 @@ import { LINKS, parseStreamEntryKey, revisionText } from "../task/keys/stream-ke
 import type { ShownTask } from "../task/steps/shown-tasks.ts";
 import { type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
 
-/** Sorts after every place, and after every continuation of one. */
+/** Sorts after every position, and after every continuation of one. */
 export const LAST_POSITION = "~";
 
 /** Revision, digest and offset: an event, or one of the links that it comes after. */
 const OWN_POSITION = /.{11}(.{10})(.{19})/gy;
 
-/** The digest of a log's path, as its places have it. */
+/** The digest of a log's path, as its positions have it. */
 function pathDigest(path: string): string {
   return digestOf(path).slice(0, 10);
 }
 
-/** The stored events that a place names. */
+/** The stored events that a position names. */
 export function eventsAt(position: string): { digest: string; offset: string }[] {
   return [...position.matchAll(OWN_POSITION)].map(([, digest = "", offset = ""]) => ({
     digest,
@@ -30,11 +30,11 @@ export function eventsAt(position: string): { digest: string; offset: string }[]
   }));
 }
 
-/** A stored reset, for which a reader between two places skips chunks. */
+/** A stored reset, for which a reader between two positions skips chunks. */
 export interface Hiding {
   readonly log: ShownLog;
   readonly offset: string;
-  /** The place of the reset, without those of the links above it. */
+  /** The position of the reset, without those of the links above it. */
   readonly position: string;
   readonly from: string;
   readonly until: string;
@@ -49,7 +49,7 @@ export interface ShownReset {
   readonly task: string;
 }
 
-/** Something is no longer stored that a reader between these places needs. */
+/** Something is no longer stored that a reader between these positions needs. */
 export interface Gap {
   readonly log: ShownLog;
   readonly from: string;
@@ -65,7 +65,7 @@ export class ShownLog {
   readonly digest: string;
   /** The step of the reader's task through which it is shown. */
   readonly step: string;
-  /** The place of its link. None of its events comes earlier. */
+  /** The position of its link. None of its events comes earlier. */
   readonly begins: string;
   /** Read, but not handled yet. */
   readonly entries: Entry[] = [];
@@ -79,7 +79,7 @@ export class ShownLog {
   readonly #name: string;
   readonly #linkPosition: string;
   #last = "";
-  /** Kept, because the place of an entry is asked for several times. */
+  /** Kept, because the position of an entry is asked for several times. */
   #first: { readonly entry: Entry; readonly position: string } | undefined;
   #seen: StoredStreams | undefined;
 
@@ -97,7 +97,7 @@ export class ShownLog {
     this.begins = above ? above.log.#lifted(this.#linkPosition) : "";
   }
 
-  /** The place of the first reset of a link above it, if there is one. */
+  /** The position of the first reset of a link above it, if there is one. */
   get ends(): string | undefined {
     if (!this.#above) return undefined;
     const { log, link } = this.#above;
@@ -107,7 +107,7 @@ export class ShownLog {
     return own && (outer === undefined || own < outer) ? own : outer;
   }
 
-  /** The place of its next entry, or a lower one if that is not read yet. */
+  /** The position of its next entry, or a lower one if that is not read yet. */
   get next(): string {
     const [entry] = this.entries;
     if (!entry) return this.hasMore ? this.#last || this.begins : LAST_POSITION;
@@ -122,7 +122,7 @@ export class ShownLog {
     return this.#lifted(this.#ownPosition(revision, offset));
   }
 
-  /** Follows a refresh of its task. Skips the parts that lie wholly before a place. */
+  /** Follows a refresh of its task. Skips the parts that lie wholly before a position. */
   update(position: string): void {
     const { streams } = this.of;
     if (!this.#above || this.ends || streamFloor(streams?.head, this.#name) === undefined) {
@@ -161,13 +161,13 @@ export class ShownLog {
     return record !== undefined && !record.reset && record.round >= (head?.firstRound ?? 1);
   }
 
-  /** The reset of one of its parts at a place. */
+  /** The reset of one of its parts at a position. */
   reset(part: string, position: string): ShownReset {
     const begins = this.positionOf(this.#created(part));
     return { log: this, position, begins, part: this.path + part, task: this.of.id };
   }
 
-  /** The resets that follow from the reset of a link above it, unless all are before a place. */
+  /** The resets that follow from the reset of a link above it, unless all are before a position. */
   resetsAfter(position: string): ShownReset[] {
     const { ends, begins, path } = this;
     if (!ends || !this.#above || ends + LAST_POSITION < position) return [];

@@ -30,7 +30,7 @@ export class ShownLogs {
     return this.#filled.size;
   }
 
-  /** The log with the lowest next place, if any has one. */
+  /** The log with the lowest next position, if any has one. */
   get first(): ShownLog | undefined {
     for (let item = this.#order.first; item; item = this.#order.first) {
       if (this.#positions.get(item.log) === item.key) return item.log;

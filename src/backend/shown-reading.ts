@@ -2,8 +2,8 @@
  * Merges the streams of shown children into a reader's own (`shown-log.ts` has their order).
  *
  * It yields events only up to a revision as of which it knows all tasks: by reading them, or from
- * the watch. A reader's position among the children is therefore one place, however many they are.
- * The work for a change that the watch brings does not depend on their number either.
+ * the watch. A reader's position among the children is therefore one position, however many they
+ * are. The work for a change that the watch brings does not depend on their number either.
  */
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
@@ -53,7 +53,7 @@ export class ShownReading {
   #gaps: Gap[] = [];
   /** Latest first. */
   #hidings: Hiding[] = [];
-  /** The places in the cursor with which the reader has resumed, until they are proven. */
+  /** The positions in the cursor with which the reader has resumed, until they are proven. */
   readonly #unproven: string[];
   /** Every change up to here is read, or has made its task stale. */
   #known: Revision = 0;
@@ -178,7 +178,7 @@ export class ShownReading {
     return this.#deps.withRetry((store) => wasStored(store, known, offset));
   }
 
-  /** The place of the newest reset for which a reader at this place has skipped chunks. */
+  /** The position of the newest reset for which a reader at this position has skipped chunks. */
   #resetAhead(position: string): string {
     const isAhead = ({ log, offset, from, until }: Hiding) =>
       from <= position && position < until && log.taken < offset;
@@ -231,7 +231,7 @@ export class ShownReading {
     yield { type: "reset", part, task, step: log.step, cursor: this.#deps.cursor.text };
   }
 
-  /** Returns whether the place is new. */
+  /** Returns whether the position is new. */
   #moveTo(position: string): boolean {
     const { cursor } = this.#deps;
     if (position <= cursor.position) return false;

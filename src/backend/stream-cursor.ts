@@ -27,9 +27,9 @@ export class StreamCursor {
   offset = "";
   /** The same for the children that its task shows. */
   position = "";
-  /** A digest of what was missing at that place. */
+  /** A digest of what was missing at that position. */
   gaps = "";
-  /** The place of the newest reset ahead for which chunks of children may have been skipped. */
+  /** The position of the newest reset ahead for which chunks of children may have been skipped. */
   positionAhead = "";
   /** Set by {@link lost}. */
   isRefuted = false;

@@ -160,7 +160,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   return { ...tree, ...(nodes.size > TASKS_MAX && { partial: true }) };
 }
 
-/** Reads the shown tasks again that are among the `large` ones, as far as there is room. */
+/** Reads the shown tasks again that are among the `large` ones, as far as they fit. */
 async function withLargeValues(
   store: Store,
   outline: TaskTree,
@@ -388,6 +388,6 @@ function interest(node: Node): number {
   const state = stateOf(node);
   if (state === "succeeded") return 3;
   if (isFinal(state)) return 0;
-  // In a rollout, the few items under way must not be hidden by those that wait for their turn.
+  // In a rollout, the few items under way must not be hidden by those that still wait.
   return state === "running" || node.below.length > 0 ? 1 : 2;
 }

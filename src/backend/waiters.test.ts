@@ -298,7 +298,7 @@ test("waiters: after a loss of history the tasks are read again", async () => {
   const opened = enqueue("a");
   const idle = waiters.wait("a", opened, never());
   await clock.settle();
-  // The watch continues only in the next turn, so this end is compacted before it is read.
+  // The watch continues in the next turn of the event loop, so this end is compacted unread.
   enqueue("x");
   end("a");
   storage.compact(storage.revision);

@@ -242,7 +242,7 @@ function kindOf(event: WatchEvent, part: TaskKeySuffix | "attempt"): ChangeKind 
       return event.entry.version === 1 ? "enqueued" : "edited";
     case "cancel":
       return "edited";
-    // The mark of a removal is reported when the task is gone.
+    // The marker of a removal is reported when the task is gone.
     case "progress":
       return readOr(event.entry, decodeProgress)?.removing ? undefined : part;
     // Written together with a state.

@@ -1,7 +1,7 @@
 /**
  * Enqueues many tasks in chunks that each fill a commit, with a few chunks in flight at once.
  *
- * Every task has its id and place in the queue before the first chunk is sent, so the order of
+ * Every task has its id and position in the queue before the first chunk is sent, so the order of
  * commits does not matter and any chunk may be sent again: a task that already exists with exactly
  * the intended bytes counts as created. When a chunk fails, no new one is started and those in
  * flight are awaited; the error then lists what is known of each task, and its `resume()` sends the

@@ -21,7 +21,7 @@ export class Breather {
     return this.#clock.monotonic() - this.#since >= this.#heldMs;
   }
 
-  /** Resolves after timers, sockets and streams had their turn. */
+  /** Resolves after timers, sockets and streams could run. */
   async breathe(): Promise<void> {
     await nextTurn(this.#clock);
     this.#since = this.#clock.monotonic();

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { KeyedMutex } from "./keyed-mutex.ts";
 
-test("turn by key: acts of one key run one after the other, those of other keys in parallel", async () => {
+test("keyed mutex: acts of one key run one after the other, those of other keys in parallel", async () => {
   const mutex = new KeyedMutex();
   const seen: string[] = [];
   const gates = new Map<string, () => void>();
@@ -23,7 +23,7 @@ test("turn by key: acts of one key run one after the other, those of other keys 
   await Promise.all([second, other]);
 });
 
-test("turn by key: an act that fails gives its turn to the next one", async () => {
+test("keyed mutex: an act that fails passes the lock to the next one", async () => {
   const mutex = new KeyedMutex();
   const failing = mutex.pass("a", () => Promise.reject(new Error("no")));
   const next = mutex.pass("a", () => Promise.resolve("yes"));

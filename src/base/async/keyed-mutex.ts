@@ -4,7 +4,7 @@ import { Turnstile } from "./turnstile.ts";
 export class KeyedMutex {
   readonly #locks = new Map<string, { readonly turnstile: Turnstile; users: number }>();
 
-  /** Runs `act` when it is its turn at `key`. */
+  /** Runs `act` once all earlier calls for `key` have ended. */
   async pass<T>(key: string, act: () => Promise<T>): Promise<T> {
     const lock = this.#locks.get(key) ?? { turnstile: new Turnstile(1), users: 0 };
     this.#locks.set(key, lock);

@@ -22,7 +22,7 @@ test("turnstile: the number of concurrent acts is limited, and they run in call 
   expect(begun).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
 });
 
-test("turnstile: an act that fails releases its place", async () => {
+test("turnstile: an act that fails releases its slot", async () => {
   const turnstile = new Turnstile(1);
   const fails = async () => {
     throw new Error("no");

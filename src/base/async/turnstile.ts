@@ -1,4 +1,4 @@
-/** Limits how many acts run at once; others wait their turn in call order. */
+/** Limits how many acts run at once; others wait in call order. */
 export class Turnstile {
   readonly #most: number;
   readonly #waiting = new Set<() => void>();
@@ -8,7 +8,7 @@ export class Turnstile {
     this.#most = most;
   }
 
-  /** Runs `act` when it is its turn. */
+  /** Runs `act` once a slot is free. */
   async pass<T>(act: () => Promise<T>): Promise<T> {
     if (this.#underWay < this.#most) this.#underWay += 1;
     else await new Promise<void>((resolve) => this.#waiting.add(resolve));
@@ -19,7 +19,7 @@ export class Turnstile {
     }
   }
 
-  /** Hands the place to the next waiter directly, so that no later call can overtake it. */
+  /** Hands the slot to the next waiter directly, so that no later call can overtake it. */
   #leave(): void {
     const [next] = this.#waiting;
     if (next) {

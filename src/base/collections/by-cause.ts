@@ -6,7 +6,7 @@ export interface CauseGroup<Item> {
 
 /**
  * Puts each item under the one that its `causedBy` names. An item whose cause is not in the list
- * stands alone. A group takes the place of its first member.
+ * stands alone. A group takes the position of its first member.
  */
 export function byCause<Item extends { readonly causedBy?: string | undefined }>(
   items: readonly Item[],

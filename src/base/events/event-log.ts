@@ -113,7 +113,7 @@ function errorFacts(error: unknown): LogFacts {
   return { ...code, error: messageOf(error) };
 }
 
-/** The code, the text and the first places in the user's code of a stored error. */
+/** The code, the text and the first stack frames in the user's code of a stored error. */
 export function failureFacts({ code, ...failure }: Failure): LogFacts {
   const frames = framesIn(failure);
   return {

@@ -96,8 +96,8 @@ export interface Events {
   /** A worker stopped. `released` tasks went back to their queues. */
   "etask:worker:stopped": { worker: string; released: number };
   /**
-   * Whether a worker's host has room for idle tasks changed; `why` says what is short, and may
-   * change while there is no room.
+   * Whether a worker's host has headroom for idle tasks changed; `why` says what is short, and may
+   * change while there is no headroom.
    */
   "etask:worker:room": {
     worker: string;

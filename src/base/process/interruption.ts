@@ -66,7 +66,7 @@ export class Interruption {
     const { signal } = this.#begun;
     if (signal.aborted || !isSystemClock(this.#clock)) return signal.aborted;
     if (isEndBySignal(thrown)) await this.#clock.sleep(TOGETHER_MS, signal).catch(() => {});
-    // The first turn may end before the event loop polls again.
+    // The first turn of the event loop may end before it polls for I/O again.
     await nextTurn(this.#clock);
     await nextTurn(this.#clock);
     return signal.aborted;

@@ -1,4 +1,4 @@
-/** What a process still does while it ends, when its event loop gets no further turn. */
+/** What a process still does while it ends, when no further turn of the event loop will come. */
 import { systemClock } from "../time/clock.ts";
 
 /** Blocks until something that another thread does is done, but for `ms` at most. */

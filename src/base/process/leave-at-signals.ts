@@ -85,6 +85,6 @@ function end(name: StopSignalName): void {
   process.kill(process.pid, name);
   // The kernel shields process 1 from signals without a listener.
   if (process.pid === 1) process.exit(STOP_SIGNALS[name]);
-  // `exit` hooks run in a later turn, which a program with nothing left to do would never reach.
+  // `exit` hooks run in a later turn of the event loop, which an idle program would never reach.
   void systemClock.sleep(TOGETHER_MS);
 }

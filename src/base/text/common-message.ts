@@ -20,7 +20,7 @@ const CAUSES: readonly RegExp[] = [
 
 let cause: RegExp | undefined;
 
-/** Splitting by this puts the causes at the odd places. Loads `node:http` on its first use. */
+/** Splitting by this puts the causes at the odd indexes. Loads `node:http` on its first use. */
 function causePattern(): RegExp {
   if (cause) return cause;
   const phrases = Object.values(process.getBuiltinModule("node:http").STATUS_CODES).join("|");

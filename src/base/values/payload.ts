@@ -38,7 +38,7 @@ export function allowedBytes(max: BytesMax): number {
   return typeof max === "number" ? max : max.bytes;
 }
 
-/** The bound of a step with `largeResult`: 1 MiB if the store has room for that, or more. */
+/** The bound of a step with `largeResult`: 1 MiB if the store has space for that, or more. */
 export function enlarged(max: BytesMax): BytesMax {
   if (typeof max === "number") return Math.max(max, MESSAGE_PAYLOAD_BYTES_MAX);
   return { ...max, bytes: Math.max(max.bytes, Math.min(max.ceiling, MESSAGE_PAYLOAD_BYTES_MAX)) };
@@ -68,7 +68,7 @@ export class PayloadTooLargeError extends EtaskError {
 export interface PayloadRules {
   /** Such as `input` or `result`. */
   readonly what: string;
-  /** Its place in a list of payloads. */
+  /** Its index in a list of payloads. */
   readonly at?: string;
   readonly of?: string | undefined;
   /** The type of the task that has produced an output, for warnings. */

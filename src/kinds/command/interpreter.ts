@@ -5,7 +5,7 @@ import { messageOf } from "../../base/errors.ts";
 import { CommandNotExecutableError } from "./command-errors.ts";
 import { findProgram } from "./find-program.ts";
 
-/** The first bytes of a file, and what they show. The longer marks come first. */
+/** The first bytes of a file, and what they show. The longer byte-order marks come first. */
 const ENCODINGS: readonly (readonly [start: string, encoding: string])[] = [
   ["\xef\xbb\xbf", "UTF-8 with a byte-order mark (BOM)"],
   ["\xff\xfe\0\0", "UTF-32 with a byte-order mark (BOM)"],

@@ -260,7 +260,7 @@ export class ProcessGroup implements AsyncDisposable {
   }
 }
 
-/** The first turn may end before the event loop has polled again. */
+/** The first turn of the event loop may end before it polls for I/O again. */
 async function readWhatIsReady(): Promise<void> {
   await nextTurn(unfakedClock);
   await nextTurn(unfakedClock);

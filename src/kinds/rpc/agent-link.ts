@@ -102,7 +102,7 @@ function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
   const { method, input, context, choice, isRecorded, directory } = options;
   const { edition, outcomes, idle, preemptible, calls } = context;
   const mayMove = directory.find(choice).some((other) => other !== agent && other.open);
-  // compat(api): an older agent would keep a place for a task that has gone to another node.
+  // compat(api): an older agent would keep a slot for a task that has gone to another node.
   const order = mayMove && agent.isOlder ? "" : calls?.order;
   return {
     protocol: PROTOCOL,

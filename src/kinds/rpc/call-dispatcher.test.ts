@@ -180,7 +180,7 @@ test("dispatcher: an ended call keeps no input, and still knows its own request"
   expect(calls).toBe(2);
   await call("a", "y");
   expect(calls).toBe(3);
-  // A reference is kept until the turn that made it is over.
+  // A reference is kept until the turn of the event loop that made it is over.
   await new Promise(setImmediate);
   setFlagsFromString("--expose-gc");
   runInNewContext("gc")();
@@ -221,7 +221,7 @@ test("dispatcher: a call that waits when the agent stops says that it has not be
   expect([waiting, ends.length]).toEqual([["waits", "AGENT_GONE", "not begun"], 1]);
 });
 
-test("dispatcher: a call that is not its turn is refused without having been accepted", async () => {
+test("dispatcher: a call that is not next is refused without having been accepted", async () => {
   const { clock, admit } = createDispatcher({
     waitlist: { admits: async () => false, refused() {} },
   });

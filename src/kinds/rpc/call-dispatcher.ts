@@ -23,9 +23,9 @@
  * one is told to stop, and the other waits here for its end. If it were refused instead, the idle
  * one could be back first.
  *
- * A call that has a place still needs its turn (`waitlist.ts`) and, if its caller asks for that,
- * its record (`call-recorder.ts`). A node that has announced its end has no places, and a drained
- * one has them only for tasks with `whileDrained` (`agent-drain.ts`).
+ * A call that has a slot must still be next in the waitlist (`waitlist.ts`) and, if its caller asks
+ * for that, its record (`call-recorder.ts`). A node that has announced its end has no slots, and a
+ * drained one has them only for tasks with `whileDrained` (`agent-drain.ts`).
  *
  * The record is written after all other checks. A worker that finds it takes the task for started,
  * so a call that may still be refused must not have one.
@@ -79,13 +79,13 @@ export interface CallDispatcherOptions extends KeepOptions {
   readonly wasAway: () => boolean;
   /** The revision of the task's state if the store shows the caller as its holder, else 0. */
   readonly confirm: (request: CallRequest) => Promise<number>;
-  /** The node's room for idle calls. */
+  /** The node's headroom for idle calls. */
   readonly headroom: NodeHeadroom;
   readonly waitlist: Pick<Waitlist, "admits" | "refused">;
   readonly recorder: Pick<CallRecorder, "accept" | "ended" | "flush" | "isWriting">;
   readonly drain: Pick<AgentDrain, "exempts" | "changed">;
   readonly codec: Pick<AgentCodec, "check">;
-  /** Called when a call was refused or stopped, and waits for room. */
+  /** Called when a call was refused or stopped, and waits for a slot. */
   readonly refused: () => void;
   /** Called when a call has ended. */
   readonly freed: () => void;
@@ -132,7 +132,7 @@ export class CallDispatcher {
     return this.#isRebooting ? "The agent has announced that it will exit." : undefined;
   }
 
-  /** Whether a call of the task has a place. */
+  /** Whether a call of the task has a slot. */
   has(task: string): boolean {
     return this.#calls.of(task).some(hasSlot);
   }
@@ -142,7 +142,7 @@ export class CallDispatcher {
     return this.#deps.callsMax;
   }
 
-  /** The room for idle calls. */
+  /** The headroom for idle calls. */
   get room(): HeadroomRecord {
     const others = this.#calls.open.filter(({ request }) => request.idle !== true);
     return this.#deps.headroom.recordWith(others.length);
@@ -355,7 +355,7 @@ export class CallDispatcher {
   }
 
   /**
-   * The call whose end a new one has to wait for: one of the same task, or an idle one whose place
+   * The call whose end a new one has to wait for: one of the same task, or an idle one whose slot
    * it takes.
    */
   #before({ task, idle }: CallRequest): ServedCall | undefined {

@@ -16,7 +16,7 @@ import type { AcceptedMessage, CallEvent } from "./protocol.ts";
 /**
  * - `offered`: it was sent, and the agent has not answered.
  * - `waiting`: for the end of an older call.
- * - `admitted`: it has a slot, and still needs its turn and its record.
+ * - `admitted`: it has a slot, and has yet to pass the waitlist and be recorded.
  * - `begun`: the method runs.
  * - `rebooting`: the method has announced that it ends the agent.
  * - `ended`: the method has begun, or may have, and nothing more will be heard of it.

@@ -3,7 +3,7 @@ import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { type AgentSlots, CapacityReporter } from "./capacity-reporter.ts";
 
-test("room: a call that ends while the agent is saying that it is full is not missed", async () => {
+test("capacity: a call that ends while the agent is saying that it is full is not missed", async () => {
   const clock = createVirtualClock();
   const slots = { free: 1, callsMax: 1, room: { idle: true } as AgentSlots["room"] };
   const reported: number[] = [];

@@ -1,12 +1,12 @@
 /**
- * Publishes in an agent's key that it has room for calls, once it had to refuse some.
+ * Publishes in an agent's key that it has capacity for calls, once it had to refuse some.
  *
  * A refused task waits for the key to change. So after a refusal the key is updated: immediately,
- * unless it already says that there is no room; again when there is room; and then as long as there
- * are waiting tasks that could start. While the key says "no room" it must not change, or tasks
- * that are about to wait for that would come back, be refused, and so on. If nobody waits for the
- * agent, only changes of the host's room for idle work are published. If the process dies, its key
- * goes, which counts as a change as well.
+ * unless it already says that there is no capacity; again when there is capacity; and then as long
+ * as there are waiting tasks that could start. While the key says that the agent is full, it must
+ * not change, or tasks that are about to wait for that would come back, be refused, and so on. If
+ * nobody waits for the agent, only changes of the host's headroom for idle work are published. If
+ * the process dies, its key goes, which counts as a change as well.
  */
 
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -17,7 +17,7 @@ import type { HeadroomRecord } from "../../task/read/live-agents.ts";
 /** Minimum interval, because many calls may end one after the other. */
 const PAUSE_MS = 100;
 
-/** The agent's current room. */
+/** The agent's current capacity. */
 export interface AgentSlots {
   readonly free: number;
   readonly callsMax: number;
@@ -25,7 +25,7 @@ export interface AgentSlots {
   readonly room: HeadroomRecord;
 }
 
-/** The agent as its teller sees it. */
+/** The agent as its reporter sees it. */
 export interface ReportingAgent {
   readonly slots: AgentSlots;
   /** Updates the agent's key. */
@@ -40,7 +40,7 @@ export class CapacityReporter {
   #mustReport = false;
   /** Whether tasks are waiting, as far as is known; some may have waited before the agent came. */
   #isAwaited = true;
-  /** The kinds of calls for which there is no room according to the key. */
+  /** The kinds of calls for which there is no capacity according to the key. */
   #full = "";
 
   /** Makes the key change soon, whatever it says: a call was refused, or the host has changed. */
@@ -49,7 +49,7 @@ export class CapacityReporter {
     this.#wakeup.wake();
   }
 
-  /** The agent has a new key, which says that there is room for everything or for nothing. */
+  /** The agent has a new key, which says that there is capacity for everything or for nothing. */
   renewed(free = 1): void {
     this.#full = free === 0 ? "all" : "";
     this.#isAwaited = true;
@@ -69,7 +69,7 @@ export class CapacityReporter {
         const { free, callsMax } = agent.slots;
         // Idle work can wait a little longer than urgent calls.
         const isSlow = free < callsMax / 2 || this.#full === "idle";
-        // A call that was refused beside a free place would come back at once, and in vain.
+        // A call that was refused beside a free slot would come back at once, and in vain.
         if (free > 0 && (isSlow || (this.#mustReport && this.#full === ""))) {
           await untilOver({ ms: PAUSE_MS, clock: runtime.clock, signals: [signal] });
         }

@@ -160,7 +160,7 @@ export function wouldAccept(agent: KnownAgent, options: CallOptions): boolean {
 
 const [RESERVED, READY, DRAINED_OK, BUSY, DRAINED, UNREACHABLE] = [0, 1, 2, 3, 4, 5];
 
-/** An agent without room is offered the call, too, so that it reports when it has room again. */
+/** A full agent is offered the call, too, so that it reports when it has capacity again. */
 function rankOf(agent: KnownAgent, { context: { calls, idle } }: CallOptions): number {
   const { drained, freeWhileDrained, free } = agent.record;
   const { condition } = judgeNode({

@@ -3,8 +3,8 @@
  *
  * A handler never waits for its caller. If the stream is blocked, because the network or the worker
  * is slow, only this much is kept: the newest progress, the last log lines (`call-log.ts`), and the
- * end. Once the stream has room again, they are sent in the order lines, progress, end. So a call
- * needs a bounded amount of memory, however much its handler reports.
+ * end. Once the stream is writable again, they are sent in the order lines, progress, end. So a
+ * call needs a bounded amount of memory, however much its handler reports.
  *
  * The next caller gets all of that again, since it is unknown what has reached the one before.
  */

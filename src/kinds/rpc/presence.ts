@@ -1,7 +1,7 @@
 /**
  * Keeps an agent's key `agent/{name}` in the store on a session, so that the key exists exactly
  * while the agent is believed alive. It is written when the agent registers, and again for changes
- * that callers should know: that it has no room, or is about to leave.
+ * that callers should know: that it has no capacity, or is about to leave.
  *
  * The key is only created if it is absent, so two live agents never share a name. An agent that
  * finds its name taken calls the other at its address. If that answers with the incarnation in the

@@ -2,8 +2,9 @@
  * Postpones tasks that no agent can handle now.
  *
  * The worker snoozes such a task, which uses up no attempt and frees the slot. The task joins a
- * *line*: the tasks that wait for the same agent, or for the same labels. When an agent comes back
- * or gets room, its key changes, and the Beat releases tasks from its lines (`beat/callers.ts`).
+ * *waitlist*: the tasks that wait for the same agent, or for the same labels. When an agent comes
+ * back or gets a free slot, its key changes, and the Beat releases tasks from its waitlists
+ * (`beat/callers.ts`).
  *
  * A postponed task also has a due time, in case no release comes. That time is near if no Beat
  * leads, or if the agent does not report its free slots.
@@ -35,7 +36,7 @@ const POLL_LATE_MS = 86_400_000;
 const POLL_PRESENCE_MS = 3_600_000;
 /** How often a task checks whether its agent is late. */
 const RESTART_MS = 30_000;
-/** How long an agent that does not publish its room is left alone. */
+/** How long an agent that does not publish its capacity is left alone. */
 const BUSY_MS = 1_000;
 /** How often a task checks whether its earlier call has ended, or widens its choice of nodes. */
 const EARLIER_CALL_MS = 2_000;
@@ -78,7 +79,8 @@ export async function untilCallEnds(call: CallOptions, earlier: Acceptance): Pro
     const only = typeof choice === "string" ? choice : { labels: {}, only: agent };
     return { ...(await untilBack({ ...call, choice: only }, agent)), unbegun: true };
   }
-  // The task does not join the agent's line, where it would hold up tasks that can use a free slot.
+  // The task does not join the agent's waitlist, where it would hold up tasks that can use a free
+  // slot.
   const wait = { choice: encodeSelector({ labels: {}, after: agent }), agent: undefined, seen: 0 };
   const reason = `its earlier call at agent ${agent} to end`;
   return { ...snooze(EARLIER_CALL_MS, reason), calls: wait, unbegun: true };
@@ -130,7 +132,7 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   return isRefused ? { ...wait, unbegun: true } : { ...wait, stopped };
 }
 
-/** Postpones a task until the agent that was called is reachable, is back, or has room. */
+/** Postpones a task until the agent that was called is reachable, is back, or has capacity. */
 function untilReady(call: CallOptions, called: Called, isBusy: boolean, isUnreachable: boolean) {
   const { name, record } = called.agent;
   const wait = { agent: name, seen: called.seen };
@@ -147,7 +149,7 @@ function untilBack(call: CallOptions, agent: string): Promise<Snooze> {
   return joinWaitlist(call, `agent ${agent} to be back`, { agent, seen }, RESTART_MS);
 }
 
-/** Postpones a task until an agent that it may call has room, or for at most `mostMs`. */
+/** Postpones a task until an agent that it may call has capacity, or for at most `mostMs`. */
 async function joinWaitlist(
   { directory, choice: wanted, context, ifAbsent, reviewMs = EARLIER_CALL_MS }: CallOptions,
   reason: string,

@@ -3,7 +3,7 @@
  * loses only its attempt, and workers keep such tasks away from the node.
  *
  * The error's code alone does not prove that nothing ran: a method may pass on such an error after
- * other work. So a task with `atMostOnce` is retried only if the error has the agent's mark.
+ * other work. So a task with `atMostOnce` is retried only if the error has the agent's marker.
  */
 import type { Clock } from "../../base/time/clock.ts";
 
@@ -23,7 +23,7 @@ export function markNotStarted(error: Error): Error {
   return Object.assign(error, { notStarted: true });
 }
 
-/** Whether an error has that mark. `COMMAND_FAILED` has it if the node lacked resources. */
+/** Whether an error has that marker. `COMMAND_FAILED` has it if the node lacked resources. */
 export function isNotStarted(error: unknown): boolean {
   const { code, notStarted } = Object(error) as ErrorFacts;
   return notStarted === true && (CODES.includes(code) || code === "COMMAND_FAILED");

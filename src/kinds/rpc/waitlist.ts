@@ -1,15 +1,16 @@
 /**
- * Gives an agent's last free places to its tasks by priority and age.
+ * Gives an agent's last free slots to its tasks by priority and age.
  *
  * Workers take tasks in parallel, so calls arrive in any order. The store knows the earlier ones:
- * those that wait in the agent's line (`call/`), and those that are on their way (`expected/`). A
- * task whose producer did not know its agent is in neither while it is taken or given back, so the
- * agent also remembers those that it has refused or seen in the line. It does not remember a task
- * that may go to another node: that counts only while it is in a line by labels, or reserved here.
+ * those that wait in the agent's waitlist (`call/`), and those that are on their way (`expected/`).
+ * A task whose producer did not know its agent is in neither while it is taken or given back, so
+ * the agent also remembers those that it has refused or seen in the waitlist. It does not remember
+ * a task that may go to another node: that counts only while it is in a waitlist by labels, or
+ * reserved here.
  *
- * A place is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
+ * A slot is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
  * worker, or is cancelled meanwhile, holds up the others. If a call has been held up that long by a
- * succession of such tasks, all that come before it lose their places.
+ * succession of such tasks, all that come before it lose their slots.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { remember } from "../../base/collections/remember.ts";
@@ -29,20 +30,22 @@ import type { CallRequest } from "./protocol.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 
 const KEPT_MS = 5_000;
-/** Most tasks whose places are kept. With more free places, all of these can start anyway. */
+/** Most tasks whose slots are kept. With more free slots, all of these can start anyway. */
 const HEAD = CONTESTED_SLOTS;
-/** If it takes several reads to find the lines by labels, they are cached this long for each. */
+/**
+ * If it takes several reads to find the waitlists by labels, they are cached this long for each.
+ */
 const WAITLISTS_CACHED_MS = 100;
-/** How soon a role that lacks access to those lines is tried again. */
+/** How soon a role that lacks access to those waitlists is tried again. */
 const DENIED_MS = 30_000;
 
 /** The time of a task that is not remembered counts from when it first holds up another one. */
 const NOT_YET = Number.POSITIVE_INFINITY;
 
-/** Tasks by id, with their order and until when their place is kept. */
+/** Tasks by id, with their order and until when their slot is kept. */
 type Kept = Map<string, { readonly order: string; until: number }>;
 
-/** The places of an agent. */
+/** The slots of an agent. */
 export interface WaitlistSlots {
   /** Not counting that of the call which is to begin. */
   readonly free: number;
@@ -62,14 +65,14 @@ export class Waitlist {
   readonly #waiting: Kept = new Map();
   #expected: Kept = new Map();
   readonly #node: NodeFacts;
-  /** The lines by labels that select this node, and their first tasks. */
+  /** The waitlists by labels that select this node, and their first tasks. */
   #byLabels = { callees: [] as readonly string[], until: 0 };
   #labelled: Kept = new Map();
   /** The calls that were refused for earlier tasks since the last admission, and since when. */
   readonly #heldUp = new Map<string, number>();
-  /** Tasks before this order have lost their places, as long as any of them is seen. */
+  /** Tasks before this order have lost their slots, as long as any of them is seen. */
   #passed = "";
-  /** The Beat neither releases nor removes these tasks, so no place is kept for them. */
+  /** The Beat neither releases nor removes these tasks, so no slot is kept for them. */
   #unreadable: readonly string[] = [];
 
   constructor(store: Store, agent: string, node: NodeFacts, clock: Clock) {
@@ -79,7 +82,7 @@ export class Waitlist {
     this.#clock = clock;
   }
 
-  /** Reads the heads of the lines. Returns the order of the first task. */
+  /** Reads the heads of the waitlists. Returns the order of the first task. */
   async read(): Promise<string | undefined> {
     const [named, labelled] = await Promise.all([
       readWaitlist(this.#store, this.#agent, HEAD),
@@ -95,7 +98,7 @@ export class Waitlist {
     if (order && !mayMove) this.#keep(task, order);
   }
 
-  /** Whether it is the turn of a call that has a place. If so, its task leaves the line. */
+  /** Whether a call that has a slot may go next. If so, its task leaves the waitlist. */
   async admits({ task, order }: CallRequest, slots: WaitlistSlots): Promise<boolean> {
     if (order && slots.free < HEAD) {
       const before = await this.#before(order, slots);
@@ -115,9 +118,9 @@ export class Waitlist {
     return true;
   }
 
-  /** The tasks that have a place before this order. */
+  /** The tasks that have a slot before this order. */
   async #before(order: string, slots: WaitlistSlots) {
-    // In this order, because a task with labels that leaves its line becomes an expected one.
+    // In this order, because a task with labels that leaves its waitlist becomes an expected one.
     await this.read().catch(() => {});
     await this.#readExpected().catch(() => {});
     const now = this.#clock.monotonic();
@@ -166,8 +169,8 @@ export class Waitlist {
         if (!isEtaskError(error) || error.code !== "STORE_DENIED") throw error;
         return { waitlists: [], reads: DENIED_MS / WAITLISTS_CACHED_MS };
       });
-      // compat(data): a line without a method may be that of an older Beat, which releases named
-      // tasks first.
+      // compat(data): a waitlist without a method may be that of an older Beat, which releases
+      // named tasks first.
       const own = waitlists.filter(
         ({ selector }) => selector.method && selects(selector, this.#agent, this.#node),
       );
@@ -193,7 +196,7 @@ export class Waitlist {
   }
 }
 
-/** The places of these tasks, with the times that they had before. */
+/** The slots of these tasks, with the times that they had before. */
 function keptOf(calls: readonly WaitingCall[], before: Kept): Kept {
   return new Map(
     calls.map(({ id, order }) => [id, { order, until: before.get(id)?.until ?? NOT_YET }]),
