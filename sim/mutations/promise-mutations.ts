@@ -145,7 +145,7 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
       NO_FRESH_READS,
       {
         file: "src/backend/watch-task.ts",
-        find: "    if (isOver && revision < (openAt() ?? 0)) return;",
+        find: "    if (hasEnded && revision < (openAt() ?? 0)) return;",
         replace: "",
       },
     ],

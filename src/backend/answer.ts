@@ -14,7 +14,7 @@ const SILENCE_MS = 1_000;
 const LOST =
   "The store may have lost the signal in a failover or restore. Ask again with the same id.";
 
-/** The record of a signal, and when it was sent. */
+/** The key of a signal's record, and the revision and epoch in which the signal was sent. */
 export interface Asked {
   readonly key: string;
   readonly at: Revision;
@@ -22,8 +22,8 @@ export interface Asked {
 }
 
 /**
- * The answer under a key. With `until`, waits for it until that aborts.
- * `undefined` if there is none. If its task was removed since `sentAt`, the history has it.
+ * Reads the answer to a signal, or with `until` waits for it; `undefined` if there is none. If the
+ * task was removed meanwhile, the answer is read from the store's history.
  *
  * @throws HistoryLostError (`HISTORY_LOST`) if the signal is gone after its epoch has ended.
  */

@@ -29,7 +29,7 @@ const EVENT = "etask:task:unattended";
 const MOMENT_MS = 2_000;
 const TASKS_MAX = 16;
 
-/** A worker of the app whose callers are waiting. */
+/** A worker that runs in this app. */
 export interface OwnWorker {
   readonly id: string | undefined;
   /** The ids of its running tasks if they occupy all of its slots, else empty. */
@@ -43,7 +43,7 @@ export class Attendance {
   readonly #awaited: () => Iterable<string>;
   readonly #workers: () => Iterable<OwnWorker>;
   /** The tasks that were awaited at the last check. */
-  #before: ReadonlySet<string> = new Set();
+  #awaitedBefore: ReadonlySet<string> = new Set();
   /** The tasks that occupied all slots of a worker at the last check, by the worker's id. */
   #occupants: ReadonlyMap<string, string> = new Map();
   #reported: ReadonlySet<string> = new Set();
@@ -76,19 +76,18 @@ export class Attendance {
     if (this.#cancelCheck || !hasListeners(EVENT)) return;
     this.#cancelCheck = this.#runtime.clock.after(MOMENT_MS, async () => {
       const awaited = new Set([...first(TASKS_MAX, this.#awaited()), ...this.#noticed]);
-      const still = [...awaited].filter((id) => this.#before.has(id));
-      for (const id of still) this.#noticed.delete(id);
-      this.#before = awaited;
+      const stillAwaited = [...awaited].filter((id) => this.#awaitedBefore.has(id));
+      for (const id of stillAwaited) this.#noticed.delete(id);
+      this.#awaitedBefore = awaited;
       const occupants = occupantsOf(this.#workers());
       const stuck = new Map([...occupants].filter(([id, by]) => this.#occupants.get(id) === by));
       this.#occupants = occupants;
-      await this.#check(still, stuck).catch(() => {});
+      await this.#check(stillAwaited, stuck).catch(() => {});
       this.#cancelCheck = undefined;
       if (awaited.size > 0) this.begin();
     });
   }
 
-  /** Stops all checks. */
   close(): void {
     this.#cancelCheck?.();
   }
@@ -149,7 +148,7 @@ function whatBlocks(
   );
 }
 
-/** The command names the store, because the first mistake is often a worker on another one. */
+/** The advice names the store, because a worker on another store is a common mistake. */
 function missingText({ text, remedy }: MissingWorker, { url, config }: Store): string {
   // --store would replace the configuration in the app module by a URL without credentials.
   const store = url === undefined || config ? "" : ` --store ${shellWord(redactStoreUrl(url))}`;

@@ -1,3 +1,9 @@
+/**
+ * The handle that `delay` and `enqueue` return. Most of its private methods serve a task that was
+ * enqueued in a user's PostgreSQL transaction (`store/inbox.ts`). Such a task is *deposited*: it
+ * exists only after the commit. With options such as `unique` the deposit is a *request*, which a
+ * process still has to carry out, and which may join a task with another id.
+ */
 import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import { awaited, limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
@@ -89,25 +95,22 @@ export class BackendHandle implements TaskHandle {
   readonly revision: Revision;
   readonly created: boolean;
   readonly enqueued: TaskHandle["enqueued"];
-  /** Returns other parts once the app has closed, if the handle outlives it. */
+  /** A function, because the handle may outlive its app and then uses the next one. */
   readonly #backend: () => BackendHandleDeps;
   /** A revision at which the task is known to exist and not to have ended. */
   #openAt: Revision | undefined;
-  /** The store's epoch in which that revision was seen. It means nothing in a later one. */
+  /** The epoch of `#openAt`. A restore ends it, and then that revision means nothing. */
   #openIn: Epoch | undefined;
-  /**
-   * The name of a task from a transaction, until it was found. Another task may get its id first.
-   */
+  /** The enqueue call of a deposited task, until it is found. Another task may get its id first. */
   #deposited: DepositedCall | undefined;
   /** Whether the id comes from a request, until its task was found. */
   #fromRequest: "yes" | "maybe" | "no";
   /**
-   * Its call has started a run, after all earlier requests, and nothing has waited for that yet. A
-   * lookup would find nothing, and could miss the end of a task with `retention: 0`.
+   * The task was just started, after all earlier requests, and nobody has waited for it yet. So no
+   * request needs a lookup, which could miss the end of a task with `retention: 0`.
    */
   #isNew: boolean;
 
-  /** `openAt`: see the field; for a task that was just created it is known without asking. */
   constructor(
     backend: () => BackendHandleDeps,
     { id, revision, created, replaced = false, deposited, requested }: HandleFacts,
@@ -155,7 +158,7 @@ export class BackendHandle implements TaskHandle {
     return this.#wait(options);
   }
 
-  /** Not async: a handle that waits keeps each promise and frame on its way. */
+  /** Not async, to save the memory of a promise and a stack frame for each wait. */
   #wait({ timeout, signal }: WaitOptions): Promise<Settlement> {
     const ms = waitMs(timeout);
     return ms === undefined ? this.#settled(signal) : this.#settledWithin(ms, signal);
@@ -178,7 +181,7 @@ export class BackendHandle implements TaskHandle {
       if (ended === undefined) throw new TaskNotFoundError(this.id);
       return await settlementOf(ended, backend.coder);
     } catch (error) {
-      if (!this.#hasMoved(backend, error)) throw error;
+      if (!this.#canRetryInNextApp(backend, error)) throw error;
       return this.#settled(signal);
     }
   }
@@ -217,7 +220,7 @@ export class BackendHandle implements TaskHandle {
       }
     } catch (error) {
       if (signal?.aborted && error === signal.reason) return;
-      if (!handle.#hasMoved(backend, error)) throw error;
+      if (!handle.#canRetryInNextApp(backend, error)) throw error;
       yield* BackendHandle.records(handle, signal);
     } finally {
       watched.splice(watched.indexOf(id), 1);
@@ -247,7 +250,7 @@ export class BackendHandle implements TaskHandle {
         yield next.value;
       }
     } catch (error) {
-      if (!this.#hasMoved(backend, error)) throw error;
+      if (!this.#canRetryInNextApp(backend, error)) throw error;
       return yield* this.#events(name, { ...options, after });
     } finally {
       await events?.return(undefined);
@@ -256,13 +259,13 @@ export class BackendHandle implements TaskHandle {
 
   cancel(options?: CancelOptions): Promise<CancelReceipt> {
     if (options?.tx !== undefined) return this.#backend().control.cancel(this.id, options);
-    return this.#use(({ control }) => control.cancel(this.id, options));
+    return this.#change(({ control }) => control.cancel(this.id, options));
   }
 
   signal(signal: Signal, value?: unknown, options?: SendSignalOptions): Promise<Revision> {
     const send = ({ control }: BackendHandleDeps) =>
       control.signal(this.id, signal, value, options);
-    return options?.tx === undefined ? this.#use(send) : send(this.#backend());
+    return options?.tx === undefined ? this.#change(send) : send(this.#backend());
   }
 
   async ask(signal: Signal, value?: unknown, options: AskOptions = {}): Promise<never> {
@@ -270,7 +273,7 @@ export class BackendHandle implements TaskHandle {
     const { timeout, signal: abort, ...sent } = options;
     const ms = waitMs(timeout);
     const epoch = this.#backend().store.epochs?.current;
-    const receipt = await this.#use(({ control }) =>
+    const receipt = await this.#change(({ control }) =>
       control.sendAsking(this.id, signal, value, sent),
     );
     const asked = { key: receipt.key, at: receipt.at, epoch };
@@ -280,14 +283,14 @@ export class BackendHandle implements TaskHandle {
       `Timed out after ${ms} ms waiting for task ${this.id} to answer the signal ${name}. The ` +
       "signal was sent. To wait again, ask with the same id; etask tasks tree shows unread signals.";
     using limit = limitWait({ clock, ms, signal: abort, late });
-    const over = new AbortController();
-    const until = AbortSignal.any([limit.signal, over.signal]);
+    const answered = new AbortController();
+    const until = AbortSignal.any([limit.signal, answered.signal]);
     const lastAnswer = () => answerUnder({ store, clock }, asked);
     const ended = this.#settled(until).then(lastAnswer, async (error: unknown) => {
       return (error instanceof TaskNotFoundError && (await lastAnswer())) || Promise.reject(error);
     });
-    const given = answerUnder({ store, clock }, asked, until).then((it) => it ?? ended);
-    const answer = await Promise.race([given, ended]).finally(() => over.abort());
+    const reply = answerUnder({ store, clock }, asked, until).then((found) => found ?? ended);
+    const answer = await Promise.race([reply, ended]).finally(() => answered.abort());
     if (answer?.error) throw new SignalRefusedError(this.id, name, shownFailure(answer.error));
     if (answer) return (await coder.decode(answer.value)) as never;
     throw new TaskEndedError(`Task ${this.id} has ended without answering the signal ${name}.`);
@@ -295,17 +298,17 @@ export class BackendHandle implements TaskHandle {
 
   async reschedule(when: Reschedule, ...extra: []): Promise<Revision> {
     requireNoOptions("reschedule", extra);
-    return this.#use(({ control }) => control.reschedule(this.id, when));
+    return this.#change(({ control }) => control.reschedule(this.id, when));
   }
 
   async setPriority(priority: number, ...extra: []): Promise<Revision> {
     requireNoOptions("setPriority", extra);
-    return this.#use(({ control }) => control.update(this.id, { priority }));
+    return this.#change(({ control }) => control.update(this.id, { priority }));
   }
 
   async edit(input: unknown, ...extra: []): Promise<Revision> {
     requireNoOptions("edit", extra);
-    return this.#use(({ control }) => control.edit(this.id, input));
+    return this.#change(({ control }) => control.edit(this.id, input));
   }
 
   retry(options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
@@ -317,7 +320,7 @@ export class BackendHandle implements TaskHandle {
   ): Promise<(BackendHandle & Pick<RetryPlan, "warnings">) | RetryPlan>;
   async retry(options?: RetryPlanOptions): Promise<BackendHandle | RetryPlan> {
     const epoch = this.#backend().store.epochs?.current;
-    const answer = await this.#use(({ control }) => control.retry(this.id, options));
+    const answer = await this.#change(({ control }) => control.retry(this.id, options));
     if ("reruns" in answer) return answer;
     const { id, revision, warnings } = answer;
     this.#openAt = revision;
@@ -331,7 +334,7 @@ export class BackendHandle implements TaskHandle {
   #read<T>(read: Read<T>, meanwhile: (undecided: StoredTask) => T | Promise<T>): Promise<T> {
     return this.#onceDecided(meanwhile, async (backend) => {
       const found = await this.#find(backend, read, "briefly");
-      // What has ended is the run before the one that this handle stands for.
+      // Until its request is carried out, an ended task with this id is an earlier run.
       const isAhead = found.isRequested && (!found.value || this.#fromRequest === "yes");
       if (isAhead && !(await isOpen(backend.store, found.id))) throw notFound(found);
       await this.#requireOwn(backend.store, found.isRequested, undefined);
@@ -339,8 +342,8 @@ export class BackendHandle implements TaskHandle {
     });
   }
 
-  /** Changes the task. That needs no wait, because the call carries out earlier requests itself. */
-  #use<T>(use: (backend: BackendHandleDeps) => Promise<T>): Promise<T> {
+  /** Changes the task. `use` carries out earlier requests itself, so this waits for none. */
+  #change<T>(use: (backend: BackendHandleDeps) => Promise<T>): Promise<T> {
     return this.#onceDecided(undefined, async (backend) => {
       if (!backend.store.inbox) return use(backend);
       const mayWait = this.#fromRequest === "yes";
@@ -350,7 +353,7 @@ export class BackendHandle implements TaskHandle {
     });
   }
 
-  /** Never waits for the task's transaction, because that could be a deadlock. */
+  /** Calls `use` unless the task's transaction is open. Waiting for it could deadlock. */
   async #onceDecided<T>(
     meanwhile: ((undecided: StoredTask) => T | Promise<T>) | undefined,
     use: (backend: BackendHandleDeps) => Promise<T>,
@@ -369,7 +372,7 @@ export class BackendHandle implements TaskHandle {
       }
       return await use(backend);
     } catch (error) {
-      if (!this.#hasMoved(backend, error)) throw error;
+      if (!this.#canRetryInNextApp(backend, error)) throw error;
       return this.#onceDecided(meanwhile, use);
     }
   }
@@ -401,7 +404,7 @@ export class BackendHandle implements TaskHandle {
     return epoch?.ended.aborted ? 0 : (found?.value ?? 0);
   }
 
-  /** Takes the id of the task to which a request has led. */
+  /** Looks the task up, and adopts its id if a request has joined another task. */
   async #find<T>(
     backend: BackendHandleDeps,
     read: Read<T>,
@@ -420,16 +423,16 @@ export class BackendHandle implements TaskHandle {
     if (call === undefined) return;
     // An outage is for the caller to report, or to wait out.
     const read = store.get(taskKey(this.id, "spec")).catch(() => null);
-    const there = await within(read, { signals: signal ? [signal] : [] });
+    const spec = await within(read, { signals: signal ? [signal] : [] });
     signal?.throwIfAborted();
-    if (there === undefined && !isRequested) throw new TaskNotFoundError(this.id, ROLLED_BACK);
-    if (!there) return;
-    await requireOwnTask(store, call, there);
+    if (spec === undefined && !isRequested) throw new TaskNotFoundError(this.id, ROLLED_BACK);
+    if (!spec) return;
+    await requireOwnTask(store, call, spec);
     if (!isRequested) this.#deposited = undefined;
   }
 
   /** Whether a call failed only because its app closed, and another app can repeat it. */
-  #hasMoved(from: BackendHandleDeps, error: unknown): boolean {
+  #canRetryInNextApp(from: BackendHandleDeps, error: unknown): boolean {
     return error instanceof StoreClosedError && error.applied === "no" && from !== this.#backend();
   }
 }

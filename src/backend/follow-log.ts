@@ -17,12 +17,12 @@ import type { Waiters } from "./waiters.ts";
  */
 export async function* followLog(
   deps: LocateDeps<PlainStore> & { readonly waiters: Waiters },
-  given: string,
+  givenId: string,
   { after, signal }: { readonly after: number; readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<LogLine, void> {
   const { store, waiters } = deps;
   const wait = signal ?? new AbortController().signal;
-  const found = await locateTask(deps, given, logRevision, wait).catch((error: unknown) => {
+  const found = await locateTask(deps, givenId, logRevision, wait).catch((error: unknown) => {
     if (error !== signal?.reason) throw error;
   });
   if (!found) return;
@@ -30,11 +30,11 @@ export async function* followLog(
   let from: Revision | undefined = found.value;
   let last: LogLine | undefined;
   let epoch = store.epochs?.current;
-  const rest = async function* (): AsyncGenerator<LogLine, void> {
+  const newLines = async function* (): AsyncGenerator<LogLine, void> {
     const isSameEpoch = !epoch?.ended.aborted;
     const current = store.epochs?.current;
     const page = await readLog(store, id, { after: isSameEpoch ? (last?.line ?? after) : after });
-    if (current?.ended.aborted) return yield* rest();
+    if (current?.ended.aborted) return yield* newLines();
     epoch = current;
     const isSeen = ({ line, at }: LogLine) => last && line <= last.line && at <= last.at;
     const seen = page.lines.filter(isSeen);
@@ -45,9 +45,9 @@ export async function* followLog(
     }
   };
   const ended = new AbortController();
-  const over = new AbortController();
-  const forget = signal && onAbort(signal, () => over.abort());
-  const end = waiters.wait(id, undefined, over.signal, from).finally(() => ended.abort());
+  const stop = new AbortController();
+  const forget = signal && onAbort(signal, () => stop.abort());
+  const end = waiters.wait(id, undefined, stop.signal, from).finally(() => ended.abort());
   // A failed wait also ends the loop, and its error is handled below.
   end.catch(() => {});
   try {
@@ -55,13 +55,13 @@ export async function* followLog(
       from ??= await readAfterLoss(store, () => logRevision(store, id));
       const changes = changesOf(store, id, from, ended.signal);
       from = undefined;
-      for await (const _change of changes) yield* rest();
+      for await (const _change of changes) yield* newLines();
     }
     if (!signal?.aborted) await end;
-    yield* rest();
+    yield* newLines();
   } finally {
     forget?.();
-    over.abort();
+    stop.abort();
   }
 }
 
@@ -69,9 +69,7 @@ async function logRevision(store: Store, id: string): Promise<Revision> {
   return (await store.range(logRange(id), { limit: 1, keysOnly: true })).revision;
 }
 
-/**
- * Yields immediately, then whenever the log has changed, until `signal` aborts or history is lost.
- */
+/** Yields at once and after each change of the log, until `signal` aborts or history is lost. */
 async function* changesOf(
   store: Store,
   id: string,

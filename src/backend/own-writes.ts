@@ -1,4 +1,7 @@
-/** What an app has written, so that it never shows its callers something older. */
+/**
+ * Tracks the revisions of an app's own commits. `waiters.ts` uses them to skip a read right after
+ * an enqueue, and to distrust a task's end that is older than the app's own change of that task.
+ */
 
 import type { Clock } from "../base/time/clock.ts";
 import { type Epoch, epochOf } from "../store/epochs.ts";
@@ -18,8 +21,9 @@ export class OwnWrites {
   #last: Revision = 0;
   readonly #changed = new Map<string, Revision>();
   readonly #clock: Clock;
-  #forgotten: Revision = 0;
-  /** The `since` of the store's epoch, unless that is the first. */
+  /** The newest revision that was evicted from `#changed`. */
+  #evicted: Revision = 0;
+  /** The revision at which the store's epoch began, if the store has ever lost writes. */
   #epochSince: Revision | undefined;
   /** The first write that was answered in this turn of the event loop, after other apps' writes. */
   #firstOfTurn: Revision | undefined;
@@ -44,7 +48,7 @@ export class OwnWrites {
 
   /** No write of the app has replaced or removed the task's state after this revision. */
   changedAt(id: string): Revision {
-    return this.#changed.get(id) ?? this.#forgotten;
+    return this.#changed.get(id) ?? this.#evicted;
   }
 
   /** A view whose commits are remembered. */
@@ -62,7 +66,6 @@ export class OwnWrites {
     return sameView(store, observed);
   }
 
-  /** Notes a part that was applied. */
   note({ guards }: Part, revision: Revision): void {
     this.#last = Math.max(this.#last, revision);
     if (!this.#isLatest) {
@@ -83,7 +86,7 @@ export class OwnWrites {
     for (const [id, oldest] of this.#changed) {
       if (this.#changed.size <= TASKS_MAX / 2) break;
       this.#changed.delete(id);
-      this.#forgotten = Math.max(this.#forgotten, oldest);
+      this.#evicted = Math.max(this.#evicted, oldest);
     }
   }
 
@@ -99,7 +102,7 @@ export class OwnWrites {
     this.#epochSince = since;
     this.#firstOfTurn = undefined;
     this.#last = 0;
-    this.#forgotten = 0;
+    this.#evicted = 0;
     this.#changed.clear();
   }
 }

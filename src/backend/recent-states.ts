@@ -35,7 +35,6 @@ export class RecentStates {
     return this.#states.get(id);
   }
 
-  /** Remembers a change. */
   note(event: WatchEvent): void {
     const key = parseTaskKey(event.key);
     if (key?.part !== "spec" && key?.part !== "state") return;

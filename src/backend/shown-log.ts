@@ -1,9 +1,12 @@
 /**
- * One stream of one shown task, and the positions of its events among those of all the others.
+ * A workflow can *show* its children's streams as part of its own (`task/steps/shown-tasks.ts`). It
+ * stores a *link* for each such child, so the tasks form a tree. This file is a reader's view of
+ * the stream of one task in that tree. `task/steps/stream-records.ts` explains parts and floors.
  *
- * A position is text that sorts: the revision that stored the event, a digest of the links above
- * its task, and its offset. So all readers find the same order, whenever they read. An event that
- * is older than a link above it comes right after that link: its position begins with the link's.
+ * Each event gets a *position*, by which all readers merge the streams in the same order. It is
+ * text that sorts: the revision that stored the event, a digest of the links above its task, and
+ * its offset. An event that is older than a link above it gets that link's position as a prefix,
+ * and so comes right after the link.
  */
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
@@ -30,7 +33,7 @@ export function eventsAt(position: string): { digest: string; offset: string }[]
   }));
 }
 
-/** A stored reset, for which a reader between two positions skips chunks. */
+/** A stored reset. A reader from `from` to `until` already skips the chunks that it cancels. */
 export interface Hiding {
   readonly log: ShownLog;
   readonly offset: string;
@@ -40,7 +43,7 @@ export interface Hiding {
   readonly until: string;
 }
 
-/** The reset of a part, for readers that have got to `begins`. */
+/** The reset of a part. Only readers that have got to `begins` may have chunks of that part. */
 export interface ShownReset {
   readonly log: ShownLog;
   readonly position: string;
@@ -49,7 +52,7 @@ export interface ShownReset {
   readonly task: string;
 }
 
-/** Something is no longer stored that a reader between these positions needs. */
+/** Deleted entries that a reader between `from` and `until` would need. */
 export interface Gap {
   readonly log: ShownLog;
   readonly from: string;
@@ -79,9 +82,9 @@ export class ShownLog {
   readonly #name: string;
   readonly #linkPosition: string;
   #last = "";
-  /** Kept, because the position of an entry is asked for several times. */
+  /** Caches the position of the first entry. */
   #first: { readonly entry: Entry; readonly position: string } | undefined;
-  #seen: StoredStreams | undefined;
+  #seenStreams: StoredStreams | undefined;
 
   constructor(of: ShownTask, name: string, above?: { log: ShownLog; link: string }) {
     this.of = of;
@@ -94,7 +97,7 @@ export class ShownLog {
     this.#linkPosition = above
       ? above.log.#ownPosition(above.log.#created(above.link), link?.last)
       : "";
-    this.begins = above ? above.log.#lifted(this.#linkPosition) : "";
+    this.begins = above ? above.log.#afterLinks(this.#linkPosition) : "";
   }
 
   /** The position of the first reset of a link above it, if there is one. */
@@ -119,23 +122,23 @@ export class ShownLog {
   }
 
   positionOf(revision: Revision, offset?: string): string {
-    return this.#lifted(this.#ownPosition(revision, offset));
+    return this.#afterLinks(this.#ownPosition(revision, offset));
   }
 
-  /** Follows a refresh of its task. Skips the parts that lie wholly before a position. */
+  /** Call this after its task was read again. Skips the parts that lie wholly before `position`. */
   update(position: string): void {
     const { streams } = this.of;
     if (!this.#above || this.ends || streamFloor(streams?.head, this.#name) === undefined) {
       this.entries.length = 0;
       this.hasMore = false;
-    } else if (streams !== this.#seen) {
+    } else if (streams !== this.#seenStreams) {
       this.hasMore = true;
-      for (const [id, { name, last = "" }] of this.#seen ? [] : (streams?.parts ?? [])) {
+      for (const [id, { name, last = "" }] of this.#seenStreams ? [] : (streams?.parts ?? [])) {
         const isPast =
           this.positionOf(streams?.records.get(id)?.modRevision ?? 0, LAST_POSITION) <= position;
         if (isPast && name === this.#name && last > this.offset) this.offset = last;
       }
-      this.#seen = streams;
+      this.#seenStreams = streams;
     }
   }
 
@@ -154,20 +157,19 @@ export class ShownLog {
     return entry;
   }
 
-  /** Whether the chunks of one of its parts count, as far as is known. */
+  /** Whether a part's chunks are still valid: it is not reset, nor from before an `again()`. */
   counts(part: string): boolean {
     const { head, parts } = this.of.streams ?? {};
     const record = parts?.get(part);
     return record !== undefined && !record.reset && record.round >= (head?.firstRound ?? 1);
   }
 
-  /** The reset of one of its parts at a position. */
   reset(part: string, position: string): ShownReset {
     const begins = this.positionOf(this.#created(part));
     return { log: this, position, begins, part: this.path + part, task: this.of.id };
   }
 
-  /** The resets that follow from the reset of a link above it, unless all are before a position. */
+  /** The resets of its parts that a link's reset implies, unless all lie before `position`. */
   resetsAfter(position: string): ShownReset[] {
     const { ends, begins, path } = this;
     if (!ends || !this.#above || ends + LAST_POSITION < position) return [];
@@ -186,7 +188,7 @@ export class ShownLog {
       }));
   }
 
-  /** The resets of its parts and links, or of some. The cursor has those of the reader's own. */
+  /** The stored resets of these parts and links. The cursor tracks the root task's own parts. */
   hidings(ids: Iterable<string> = this.of.streams?.parts.keys() ?? []): Hiding[] {
     const { streams, resets } = this.of;
     if (!streams || this.ends) return [];
@@ -197,7 +199,7 @@ export class ShownLog {
       const revision = resets.get(id) ?? streams.records.get(id)?.modRevision ?? 0;
       const position = this.#ownPosition(revision, offset);
       const from = this.positionOf(this.#created(id));
-      return { log: this, offset, position, from, until: this.#lifted(position) };
+      return { log: this, offset, position, from, until: this.#afterLinks(position) };
     });
   }
 
@@ -210,6 +212,7 @@ export class ShownLog {
     return [...new Set(paths)].some((path) => pathDigest(this.path + path) === digest);
   }
 
+  /** The ranges of positions in which entries of this log were deleted. */
   get gaps(): Gap[] {
     const { ends, begins: from, path } = this;
     const { head } = this.of.streams ?? {};
@@ -221,7 +224,7 @@ export class ShownLog {
     if (ends) return floors.length > 0 ? whole : [];
     return floors.map((floor) => {
       // All that was removed is no younger than the first part above the floor.
-      const until = this.#lifted(revisionText(this.#firstCreatedAbove(floor) + 1));
+      const until = this.#afterLinks(revisionText(this.#firstCreatedAbove(floor) + 1));
       return { log: this, from: "", until, what: path + floor };
     });
   }
@@ -239,9 +242,10 @@ export class ShownLog {
     return revisionText(revision) + this.digest + offset;
   }
 
-  #lifted(position: string): string {
+  /** Prefixes a position with that of each link above it that is newer. */
+  #afterLinks(position: string): string {
     if (!this.#above) return position;
-    return this.#above.log.#lifted(
+    return this.#above.log.#afterLinks(
       position > this.#linkPosition ? position : this.#linkPosition + position,
     );
   }

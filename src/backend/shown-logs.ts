@@ -1,4 +1,7 @@
-/** The logs of all tasks that one reader follows. No call visits a log that it does not concern. */
+/**
+ * Indexes the streams that one reader merges (`shown-log.ts`): by parent, by task, and in a heap by
+ * next position. So a change of one stream needs no pass over the others.
+ */
 import { Heap } from "../base/collections/heap.ts";
 import type { ShownTask } from "../task/steps/shown-tasks.ts";
 import { LAST_POSITION, ShownLog } from "./shown-log.ts";
@@ -9,9 +12,9 @@ export class ShownLogs {
   readonly #name: string;
   /** For each log, those below it, by the ids of their links. */
   readonly #below = new Map<ShownLog, Map<string, ShownLog>>();
-  /** A task that counts again has several links, and so several logs. */
+  /** A task that is shown again after a reset has several links, and so several logs. */
   readonly #byTask = new Map<string, Set<ShownLog>>();
-  /** An item counts only while `#positions` has its key for its log. */
+  /** Outdated items are removed lazily: `#positions` has the current key of each log. */
   readonly #order = new Heap<{ readonly key: string; readonly log: ShownLog }>();
   readonly #positions = new Map<ShownLog, string>();
   readonly #filled = new Set<ShownLog>();
@@ -55,7 +58,7 @@ export class ShownLogs {
     else this.#filled.delete(log);
   }
 
-  /** Makes a log, and all below it, follow their tasks. Adds those that it touches to `touched`. */
+  /** Updates a log and all below it from their tasks, and adds each to `touched`. */
   update(log: ShownLog, position: string, touched: Set<ShownLog>): void {
     if (!this.has(log) || touched.has(log)) return;
     touched.add(log);
@@ -68,10 +71,10 @@ export class ShownLogs {
   /** The same for what is below one part of a log, if that is or was a link. */
   updateLink(log: ShownLog, link: string, position: string, touched: Set<ShownLog>): void {
     const below = this.#below.get(log);
-    const [known, child] = [below?.get(link), log.of.children.get(link)];
-    if (known && known.of !== child) {
+    const [existing, child] = [below?.get(link), log.of.children.get(link)];
+    if (existing && existing.of !== child) {
       below?.delete(link);
-      this.#remove(known, touched);
+      this.#remove(existing, touched);
     }
     if (!below || !child) return;
     const shown = below.get(link) ?? this.#add(new ShownLog(child, this.#name, { log, link }));

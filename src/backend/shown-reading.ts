@@ -1,9 +1,9 @@
 /**
- * Merges the streams of shown children into a reader's own (`shown-log.ts` has their order).
+ * Merges the streams of a workflow's children into its own stream, for one reader. `shown-log.ts`
+ * explains the terms and the order.
  *
- * It yields events only up to a revision as of which it knows all tasks: by reading them, or from
- * the watch. A reader's position among the children is therefore one position, however many they
- * are. The work for a change that the watch brings does not depend on their number either.
+ * Events are yielded only up to a revision at which all tasks are known, from a read or the watch.
+ * So one position says how far the reader has got in any number of children.
  */
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
@@ -53,10 +53,10 @@ export class ShownReading {
   #gaps: Gap[] = [];
   /** Latest first. */
   #hidings: Hiding[] = [];
-  /** The positions in the cursor with which the reader has resumed, until they are proven. */
+  /** The positions in the cursor of a resuming reader, until they are found in the store. */
   readonly #unproven: string[];
   /** Every change up to here is read, or has made its task stale. */
-  #known: Revision = 0;
+  #knownUpTo: Revision = 0;
 
   constructor(deps: ShownDeps, task: StoredTask, name: string) {
     this.#deps = deps;
@@ -67,25 +67,27 @@ export class ShownReading {
     this.#unproven = [deps.cursor.position, deps.cursor.positionAhead];
   }
 
-  /** Takes entries from the watch: all that have come after `since` and the last call. */
+  /**
+   * Takes the entries that the watch has brought since the last call; it is gapless after `since`.
+   */
   add(entries: readonly Entry[], since: Revision): void {
-    if (this.#known < since) this.#missed(since);
+    if (this.#knownUpTo < since) this.#markMissed(since);
     for (const entry of entries) {
-      this.#known = Math.max(this.#known, entry.modRevision);
+      this.#knownUpTo = Math.max(this.#knownUpTo, entry.modRevision);
       for (const log of this.#logs.ofTask(taskOfStreamKey(entry.key))) this.#addTo(log, entry);
     }
   }
 
   /** The events that come before an entry of the reader's own task. */
   async *before({ key, modRevision }: Entry, since: Revision): Events {
-    if (this.#known < modRevision) this.#missed(since);
-    yield* this.#until(this.#root.positionOf(modRevision, parseStreamEntryKey(key).offset));
+    if (this.#knownUpTo < modRevision) this.#markMissed(since);
+    yield* this.#eventsUntil(this.#root.positionOf(modRevision, parseStreamEntryKey(key).offset));
   }
 
   /** The events that are known, once the reader has all of its own up to `since`. */
   async *rest(since: Revision, endedAt: Revision | undefined): Events {
-    if (this.#known < since || endedAt) this.#missed(Math.max(this.#known, since));
-    yield* this.#until(revisionText((endedAt ?? this.#known) + 1));
+    if (this.#knownUpTo < since || endedAt) this.#markMissed(Math.max(this.#knownUpTo, since));
+    yield* this.#eventsUntil(revisionText((endedAt ?? this.#knownUpTo) + 1));
   }
 
   #addTo(log: ShownLog, entry: Entry): void {
@@ -101,13 +103,13 @@ export class ShownReading {
   }
 
   /** Changes up to this revision may have gone unnoticed. */
-  #missed(revision: Revision): void {
-    this.#known = revision;
+  #markMissed(revision: Revision): void {
+    this.#knownUpTo = revision;
     for (const { of: task } of this.#logs.all) if (!task.isComplete) task.markStale();
     this.#root.of.markStale();
   }
 
-  async *#until(end: string): Events {
+  async *#eventsUntil(end: string): Events {
     for (;;) {
       if (this.#root.of.hasStale || this.#changed.length > 0) await this.#refresh();
       const reset = this.#resets.at(-1);
@@ -126,9 +128,9 @@ export class ShownReading {
     const root = this.#root.of;
     const read = new Set<ShownTask>();
     await root.refresh(withRetry, read);
-    if (root.settle(this.#known)) read.add(root);
-    if (root.isRemoved(this.#known)) throw new TaskNotFoundError(root.id);
-    this.#follow(read);
+    if (root.settle(this.#knownUpTo)) read.add(root);
+    if (root.isRemoved(this.#knownUpTo)) throw new TaskNotFoundError(root.id);
+    this.#updateLogs(read);
     const gaps = this.#gapsAt(cursor.position);
     if (gaps !== cursor.gaps && !(cursor.isFresh && this.#isFresh)) throw cursor.tooOld();
     cursor.gaps = gaps;
@@ -139,7 +141,7 @@ export class ShownReading {
   }
 
   /** Updates the logs of the tasks that were read or have changed, and what lies ahead in them. */
-  #follow(read: ReadonlySet<ShownTask>): void {
+  #updateLogs(read: ReadonlySet<ShownTask>): void {
     const { position } = this.#deps.cursor;
     const logs = this.#logs;
     const touched = new Set<ShownLog>();
@@ -231,7 +233,7 @@ export class ShownReading {
     yield { type: "reset", part, task, step: log.step, cursor: this.#deps.cursor.text };
   }
 
-  /** Returns whether the position is new. */
+  /** Advances the cursor. Returns false if it is already there. */
   #moveTo(position: string): boolean {
     const { cursor } = this.#deps;
     if (position <= cursor.position) return false;
@@ -241,7 +243,7 @@ export class ShownReading {
     return true;
   }
 
-  /** A reader may go on as long as this stays the same: it has never had what is in these gaps. */
+  /** A digest of the gaps at a position. If it changes, entries that the reader needs are gone. */
   #gapsAt(position: string): string {
     const open = this.#gaps.filter(({ from, until }) => from <= position && position < until);
     return open.length > 0 ? digestOf(open.map(({ what }) => what).sort()).slice(0, 12) : "";

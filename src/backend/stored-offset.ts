@@ -1,5 +1,5 @@
 /**
- * Proves that a cursor belongs to the store's history, in a process that has seen no other.
+ * Checks that a resuming reader's cursor does not point at events that the store has lost.
  *
  * A failover or restore loses only the newest writes. So if the last event that a reader has got
  * was stored in this history, all earlier ones were too. Its offset identifies the event, because
@@ -33,7 +33,8 @@ export async function wasStored(
   { task, name, streams }: KnownStream,
   offset: string,
 ): Promise<boolean> {
-  // compat(data): of an older worker, or of a reset that readers derive from the task's end.
+  // compat(data): the offset is of an older worker, or of a reset that readers derive from the
+  // task's end.
   if (!hasOwnStart(offset)) {
     return revisionOfOffset(offset) <= (task.state ? task.stateRevision : task.readRevision);
   }

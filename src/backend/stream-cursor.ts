@@ -1,4 +1,7 @@
-/** Turns the entries of a stream into the events for one reader. */
+/**
+ * Turns the entries of a stream into the events for one reader. A *part* is the chunks of one piece
+ * of work, such as a step's try; a *reset* cancels them. Entries below the *floor* may be deleted.
+ */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { shown } from "../base/values/options.ts";
@@ -25,16 +28,16 @@ export type HiddenParts = ReadonlyMap<string, string>;
 export class StreamCursor {
   /** Everything up to here is delivered or skipped. */
   offset = "";
-  /** The same for the children that its task shows. */
+  /** The same for the streams of children that the task shows. */
   position = "";
-  /** A digest of what was missing at that position. */
+  /** A digest of the children's entries that were already deleted at that position. */
   gaps = "";
   /** The position of the newest reset ahead for which chunks of children may have been skipped. */
   positionAhead = "";
   /** Set by {@link lost}. */
   isRefuted = false;
   readonly #task: string;
-  readonly #what: string;
+  readonly #label: string;
   readonly #stream: string;
   #floor = "";
   /** The offset of the newest reset for which chunks may have been skipped. */
@@ -49,7 +52,7 @@ export class StreamCursor {
   /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `after` is a cursor of this stream. */
   constructor({ id, createRevision }: StoredTask, name: string, after: unknown) {
     this.#task = id;
-    this.#what = `the stream ${name} of task ${id}`;
+    this.#label = `the stream ${name} of task ${id}`;
     this.#stream = digestOf([id, createRevision, name]).slice(0, 12);
     const fields = (typeof after === "string" && PATTERN.exec(after)) || [];
     const [, own, position = "", gaps = "", positionAhead = ""] = fields;
@@ -60,7 +63,7 @@ export class StreamCursor {
     if (after !== undefined && !(isValid && stream === this.#stream)) {
       const whose = isValid ? ", which belongs to another stream or task" : "";
       throw new InvalidOptionsError(
-        `after must be a cursor of ${this.#what}; got ${shown(after)}${whose}. Omit it to read ` +
+        `after must be a cursor of ${this.#label}; got ${shown(after)}${whose}. Omit it to read ` +
           "from the beginning.",
       );
     }
@@ -95,14 +98,14 @@ export class StreamCursor {
   }
 
   tooOld(): HistoryLostError {
-    const text = `The cursor is older than what is kept of ${this.#what}.`;
+    const text = `The cursor is older than what is kept of ${this.#label}.`;
     return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
   }
 
-  /** For a cursor that the store's history does not lead to. */
+  /** Marks the cursor as pointing at lost events, and returns the error for that. */
   lost(): HistoryLostError {
     this.isRefuted = true;
-    const text = `A failover or restore has lost events of ${this.#what} that the cursor follows.`;
+    const text = `A failover or restore has lost events of ${this.#label} that the cursor follows.`;
     return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
   }
 

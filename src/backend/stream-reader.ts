@@ -1,12 +1,12 @@
 /**
  * Reads a stream: from the store until it has caught up, and then from a watch.
  *
- * Entries may be deleted under a reader. So after each page it checks that the floor has not passed
- * it, and that the task still exists. Chunks are stored before the outcome, so the stream is
- * complete once it has been read as of the task's end.
+ * Entries may be deleted under a reader. So after each page it checks that the floor (the offset
+ * below which entries are deleted) has not passed it, and that the task still exists. Chunks are
+ * stored before the outcome, so the stream is complete once it has been read as of the task's end.
  *
- * A reading belongs to one epoch of the store. In the next one, the reader resumes from its last
- * cursor as any other process would, and so has to prove it (`stored-offset.ts`).
+ * After a failover or restore that lost writes, the reader resumes from its last cursor as any
+ * other process would, and checks that cursor against the store (`stored-offset.ts`).
  */
 import { onAbort } from "../base/async/aborted.ts";
 import { within } from "../base/async/within.ts";
@@ -53,7 +53,7 @@ import type { Waiters } from "./waiters.ts";
 const PAGE_BYTES = 262_144;
 const PAGE_MIN = 16;
 const PAGE_MAX = 256;
-/** A stale read also refutes a cursor, so it is tried this often. */
+/** A stale read can make a valid cursor look lost, so the check is tried this often. */
 const PROOFS_MAX = 3;
 
 /** What readers share. */
@@ -126,18 +126,18 @@ export async function* streamEvents(
   for (let proofs = 1; ; ) {
     let cursor: StreamCursor | undefined;
     const ended = from.store.epochs?.current.ended;
-    const over = new AbortController();
-    const forget = [signal, ended].map((each) => each && onAbort(each, () => over.abort()));
+    const stop = new AbortController();
+    const forget = [signal, ended].map((each) => each && onAbort(each, () => stop.abort()));
     try {
-      const find = () => locateTask(from, id, readTask, over.signal);
-      const found = await withRetry(deps, over.signal, find);
+      const find = () => locateTask(from, id, readTask, stop.signal);
+      const found = await withRetry(deps, stop.signal, find);
       const task = found.value;
       if (!task) throw new TaskNotFoundError(id);
-      const isAnother = task.createRevision !== (created ?? task.createRevision);
-      if (isAnother && last.cursor !== undefined) throw createdAgain(id);
+      const isRecreated = task.createRevision !== (created ?? task.createRevision);
+      if (isRecreated && last.cursor !== undefined) throw createdAgain(id);
       created = task.createRevision;
       cursor = new StreamCursor(task, name, last.cursor);
-      const reading = new StreamReading(deps, task, name, cursor, over.signal);
+      const reading = new StreamReading(deps, task, name, cursor, stop.signal);
       await reading.begin(cursor.reach);
       opened?.({ ...found, value: task });
       const end = yield* reading.events(follow, last);
@@ -149,7 +149,7 @@ export async function* streamEvents(
       proofs = ended?.aborted ? 1 : proofs + 1;
     } finally {
       for (const each of forget) each?.();
-      over.abort();
+      stop.abort();
     }
   }
 }
@@ -273,7 +273,7 @@ class StreamReading {
     );
   }
 
-  /** From now on it also reads the children, and first from the store. */
+  /** Starts to merge in the streams of the task's children. */
   #showChildren(): void {
     if (this.#shown) return;
     const deps: ShownDeps = {
@@ -357,8 +357,8 @@ class StreamReading {
   }
 
   /**
-   * The parts that do not count, if the task has succeeded without a worker that resets them: it
-   * was resolved, or an older version has run it; compat(data).
+   * The parts whose resets are missing, because the task was resolved manually, or succeeded on an
+   * older version; compat(data).
    */
   async #unsettledParts(): Promise<string[]> {
     const { id, spec, state, stateRevision } = this.#task;

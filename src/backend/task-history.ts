@@ -1,4 +1,4 @@
-/** What a task was after each of its last changes, as far as the store's history reaches back. */
+/** Reconstructs the earlier states of a task from the store's history. */
 import type { Clock } from "../base/time/clock.ts";
 import { PastStore } from "../store/past-store.ts";
 import { keyRange } from "../store/range.ts";
@@ -16,13 +16,13 @@ import { ERASED_KEY, wasErased } from "../task/removal/erasures.ts";
 const REVISIONS_MAX = 200_000;
 const SILENCE_MS = 1_000;
 
-/** A task from some moment on. */
+/** The recent changes of a task. */
 export interface TaskHistory {
-  /** As it was before the first change that is told; `undefined` when it was not there yet. */
+  /** The task before the first of `changes`; `undefined` if it did not exist yet. */
   readonly before: TaskView | undefined;
-  /** What each revision made of it; `undefined`: it was removed. To be gone through once. */
+  /** The task after each revision; `undefined` if it was removed. Iterable only once. */
   readonly changes: Iterable<{ readonly revision: Revision; readonly task: TaskView | undefined }>;
-  /** Whether this is all since it was enqueued. */
+  /** Whether the changes reach back to the enqueue. */
   readonly complete: boolean;
 }
 
@@ -35,8 +35,8 @@ export async function replayTask(
   const task = await readTask(store, id);
   if (!task) return undefined;
   const wanted = Math.max(0, task.revision - REVISIONS_MAX);
-  const asked = { after: wanted, until: task.revision, silenceMs: SILENCE_MS };
-  const { after, events } = await replay(store, clock, taskRange(id), asked);
+  const span = { after: wanted, until: task.revision, silenceMs: SILENCE_MS };
+  const { after, events } = await replay(store, clock, taskRange(id), span);
   const entries = new Map<string, Entry>();
   if (after > 0) {
     const before = await store.range(taskRange(id), { revision: after });
@@ -63,9 +63,8 @@ export async function endOfRemoved(
 ): Promise<PastEnd | undefined> {
   const at = (revision: Revision) => new PastStore(present, async () => revision);
   const until = await currentRevision(present);
-  const asked = { after: Math.max(0, until - REVISIONS_MAX), until, silenceMs: SILENCE_MS };
-  const changes = async (key: string) =>
-    (await replay(present, clock, keyRange(key), asked)).events;
+  const span = { after: Math.max(0, until - REVISIONS_MAX), until, silenceMs: SILENCE_MS };
+  const changes = async (key: string) => (await replay(present, clock, keyRange(key), span)).events;
   try {
     const [specs, markers] = await Promise.all([changes(taskKey(id, "spec")), changes(ERASED_KEY)]);
     const removal = specs.findLast(({ type }) => type === "delete");
@@ -83,7 +82,7 @@ export async function endOfRemoved(
   }
 }
 
-/** One view at a time: a handler may have said a hundred thousand times how far it is. */
+/** Lazy, because a handler may have reported its progress a hundred thousand times. */
 function* changesOf(entries: Map<string, Entry>, events: readonly WatchEvent[]) {
   for (const [index, event] of events.entries()) {
     if (event.type === "put") entries.set(event.key, event.entry);

@@ -302,7 +302,7 @@ const IN_DOUBT: TaskFailure = {
   message: "The undo had begun when the task was cancelled. Check manually what it has done.",
 };
 
-/** The undos that have something to do, or have had; the next one of them first. */
+/** The undo steps that have run or are still owed, in the order in which they run. */
 function undoViews({ stored: { spec, state }, special = new Map(), steps }: Node): StepView[] {
   const isSkipped = hasSkippedUndos(state);
   const undos = [...undosIn(special)]
@@ -344,24 +344,24 @@ function stepOf(
   const [first] = nodes;
   const tries = kind === "function" ? tryViews(record) : [];
   const own = kind === "task" && first ? currentState(first.stored.spec, first.stored.state) : null;
-  const over = own ? isFinal(own.state) : done === 1;
+  const hasEnded = own ? isFinal(own.state) : done === 1;
   const succeeded = !own || own.state === "succeeded";
-  const endedAt = over ? (own?.at ?? at) : undefined;
+  const endedAt = hasEnded ? (own?.at ?? at) : undefined;
   return {
     name: record.name ?? name,
     kind,
     ...(kind === "signal" && { signal: record.of ?? record.name ?? name }),
-    state: over ? (succeeded && !error ? "done" : "failed") : "open",
+    state: hasEnded ? (succeeded && !error ? "done" : "failed") : "open",
     at: new Date(first?.stored.spec.createdAt ?? record.firstAt ?? since ?? 0),
     endedAt: endedAt === undefined ? undefined : new Date(endedAt),
     until: until === undefined ? undefined : new Date(until),
-    error: shownFailure(error ?? (over && !succeeded ? own?.error : failure)),
+    error: shownFailure(error ?? (hasEnded && !succeeded ? own?.error : failure)),
     ...(tries.length > 0 && { tries }),
     ...resolvedOf(own ?? record),
     counts: nodes.length === 0 ? undefined : counts,
     ...(kind === "tasks" && !isDeepStrictEqual(counts, shownCounts) && { shownCounts }),
     tasks: nodes
-      .toSorted((a, b) => interest(a) - interest(b))
+      .toSorted((a, b) => displayRank(a) - displayRank(b))
       .slice(0, SHOWN_MAX)
       .map(treeOf),
   };
@@ -384,7 +384,7 @@ function stateOf({ stored: { spec, state } }: Node): TaskState {
 }
 
 /** Lower for tasks that should be shown first. */
-function interest(node: Node): number {
+function displayRank(node: Node): number {
   const state = stateOf(node);
   if (state === "succeeded") return 3;
   if (isFinal(state)) return 0;

@@ -2,24 +2,22 @@
  * Waits for tasks to end. Each awaited task has a watch, unless there are so many that they share a
  * watch of all tasks; see `coordination/topic-watches.ts`.
  *
- * A waiter cannot miss the end. First it is registered. Then either the task is known to have been
- * open at a revision from which on the watch has forgotten nothing, or the task's state is read.
- * The read shows an end up to its own revision, and the watch, which began at or before that
- * revision, delivers any later one. So a task that was just enqueued needs no further read: the
- * watch remembers for a while what it has delivered (see `recent-states.ts`), and it starts a
- * little in the past, where the first waiters know their tasks to have been open.
+ * A waiter cannot miss the end. It is registered first, and then the task's state is read. The read
+ * shows an end up to its own revision, and the watch, which began no later, delivers any later one.
  *
- * A task may be retried by hand after its end while the watch lags behind, so an end that is older
- * than what a waiter knows is ignored. For the same reason, an end from before the watch was opened
- * is not delivered; instead the task is read. So it is for an end from before the app's own last
- * change of the task. Only the waiters keep the process alive.
+ * The read is skipped if the task is known to have been open at a revision that the watch still
+ * covers, as after an enqueue. For that, the watch starts a little in the past and remembers what
+ * it has delivered (`recent-states.ts`).
  *
- * The watch of one task is opened by a read of its state, unless the enqueue has only just been
- * answered.
+ * A task may be retried manually while the watch lags. So an end that is older than what a waiter
+ * knows is ignored. If it is older than the watch, or than the app's own last change of the task,
+ * the task is read instead.
  *
- * If history is lost, the tasks of all waiters are read until that succeeds. While the store is
- * away, reads are repeated; waiters keep waiting until their own time is over. When the store's
- * epoch ends, all that was known of revisions is forgotten first.
+ * The watch of one task begins with a read of its state, unless the enqueue has just returned.
+ *
+ * If history is lost, all awaited tasks are read again, with retries while the store is away. If
+ * the store has lost writes, all known revisions are forgotten first. Only the waiters keep the
+ * process alive, not the watches.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
@@ -51,9 +49,7 @@ import { RecentStates } from "./recent-states.ts";
 
 const KEEP_IDLE_MS = 10_000;
 const READS_AT_ONCE = 16;
-/**
- * For each waiter that saves a read in this way, the watch may start this many revisions earlier.
- */
+/** How many revisions the shared watch may replay for each read that this saves. */
 const REPLAYED_PER_WAITER = 10;
 const REPLAYED_MAX = 4_000;
 /** The same for the watch of one task, which receives nothing of the others. */
@@ -93,7 +89,9 @@ export class Waiters {
   readonly #watches: TopicWatches<Waiter>;
   readonly #stopListening: (() => void) | undefined;
   #pasts = new WeakMap<Watch, Past>();
-  /** Also holds for the narrow watches that replace the wide one. */
+  /**
+   * `openedAt` of the watch of all tasks. The watches of single tasks that replace it inherit it.
+   */
   #wideOpenedAt: Revision = 0;
 
   constructor(store: Store, runtime: Runtime, writes?: OwnWrites) {
@@ -160,7 +158,7 @@ export class Waiters {
     if (this.#holdsProcess(signal)) holdProcess();
     this.#watches.add(id, waiter);
     try {
-      this.#cover(id, waiter).catch(waiter.reject);
+      this.#ensureDelivery(id, waiter).catch(waiter.reject);
       return await waiter.promise;
     } finally {
       forget?.();
@@ -179,7 +177,7 @@ export class Waiters {
     await this.#watches.close();
   }
 
-  /** In memory an endless wait is in vain once the process has nothing else to do. */
+  /** With a store in memory, an idle process can never end the task, so it may exit. */
   #holdsProcess(signal: AbortSignal | undefined): boolean {
     return signal !== undefined || this.#isShared;
   }
@@ -209,14 +207,14 @@ export class Waiters {
   }
 
   /** Makes sure that the task's end is delivered, now or later. */
-  async #cover(id: string, waiter: Waiter): Promise<void> {
+  async #ensureDelivery(id: string, waiter: Waiter): Promise<void> {
     while (!this.#watches.of(id)?.isRunning) {
       await this.#watches.open(id, (watch) => this.#findStart(watch, id));
       if (waiter.left || this.#closing.signal.aborted) return;
     }
     const watch = this.#watches.of(id);
     if (!watch || watch === waiter.readFor) return;
-    if (waiter.openAt > 0 && isNotified(this.#pastOf(watch), id, waiter)) return;
+    if (waiter.openAt > 0 && isCoveredByWatch(this.#pastOf(watch), id, waiter)) return;
     waiter.reading = new AbortController();
     await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
@@ -309,9 +307,7 @@ export class Waiters {
     return past;
   }
 
-  /**
-   * Delivers the ends among the events. Returns the waiters whose tasks have to be read instead.
-   */
+  /** Delivers the ends among the events. Returns the waiters whose tasks must be read instead. */
   #apply(watch: Watch, events: readonly WatchEvent[]): Map<string, ReadonlySet<Waiter>> {
     const { openedAt, recent } = this.#pastOf(watch);
     const unsure = new Map<string, ReadonlySet<Waiter>>();
@@ -342,7 +338,7 @@ export class Waiters {
  * Whether the watch covers the end of the waiter's task. If it was delivered recently, the waiter
  * gets it here.
  */
-function isNotified({ recent, openedAt }: Past, id: string, waiter: Waiter): boolean {
+function isCoveredByWatch({ recent, openedAt }: Past, id: string, waiter: Waiter): boolean {
   if (waiter.openAt < recent.since) return false;
   const last = recent.of(id);
   if (!last || last.revision <= waiter.openAt) return true;

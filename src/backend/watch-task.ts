@@ -73,9 +73,9 @@ async function* watchOnce(
     position.revision = revision;
     const task = joinTask(records, after);
     const isGone = !task || isBeingRemoved(task);
-    const isOver = isGone || (task.state && isFinal(task.state.state));
+    const hasEnded = isGone || (task.state && isFinal(task.state.state));
     // `openAt` may be another process's. The watch then delivers the creation or the retry.
-    if (isOver && revision < (openAt() ?? 0)) return;
+    if (hasEnded && revision < (openAt() ?? 0)) return;
     if (isGone) throw new TaskNotFoundError(id);
     yield task;
   }

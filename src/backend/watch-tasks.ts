@@ -6,7 +6,7 @@
  * A revision may change many tasks, so each change says from which revision a watch can resume
  * after it without a gap.
  *
- * The records of recently seen tasks are cached, at most {@link KNOWN_MAX} of them and none with a
+ * The records of recently seen tasks are cached, at most {@link CACHED_MAX} of them and none with a
  * large input. Others are read as of the event's revision, so that a change is never shown with
  * later data. Only if that revision has already been compacted are the current records read, in
  * place of those that the change has not written.
@@ -35,8 +35,8 @@ import { joinTask, readOr } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeProgress } from "../task/records/entry-records.ts";
 
-const KNOWN_MAX = 1_000;
-const KNOWN_BYTES_MAX = 4_096;
+const CACHED_MAX = 1_000;
+const CACHED_BYTES_MAX = 4_096;
 /** Once a page has this many changes, it ends after the last change of the current revision. */
 const POLLED_MAX = 200;
 /** A read may be stale, so a revision is ahead of the store only if this many reads say so. */
@@ -82,12 +82,12 @@ export async function* watchTasks(
   signal: AbortSignal | undefined,
   wanted?: Wanted,
 ): AsyncGenerator<TaskChange, void> {
-  const known = new Map<string, Records>();
+  const cache = new Map<string, Records>();
   const options = { after, check: { isHuge: prefix === "" }, ...(signal && { signal }) };
   const ended = store.epochs?.current.ended;
   try {
     for await (const { events } of watchChanges(store, tasksRange(prefix), options)) {
-      for await (const change of taskChanges(store, known, events, wanted)) {
+      for await (const change of taskChanges(store, cache, events, wanted)) {
         ended?.throwIfAborted();
         yield change;
       }
@@ -175,7 +175,7 @@ export async function watchStart(store: Store, given: unknown): Promise<Revision
 
 async function* taskChanges(
   store: Store,
-  known: Map<string, Records>,
+  cache: Map<string, Records>,
   events: readonly WatchEvent[],
   wanted: Wanted | undefined,
 ): AsyncGenerator<TaskChange, void> {
@@ -185,9 +185,9 @@ async function* taskChanges(
   for (const [index, change] of changes.entries()) {
     const { id, kind, revision } = change;
     const last = changes[index + 1]?.revision !== revision;
-    const before = wanted && kind === "removed" && (await taskBefore(store, known, change));
-    if (kind === "removed") known.delete(id);
-    const task = kind === "removed" ? undefined : await taskAfter(store, known, change);
+    const before = wanted && kind === "removed" && (await taskBefore(store, cache, change));
+    if (kind === "removed") cache.delete(id);
+    const task = kind === "removed" ? undefined : await taskAfter(store, cache, change);
     const judged = before || task;
     if (!wanted || (judged && wanted(judged))) {
       if (held) yield held;
@@ -200,17 +200,15 @@ async function* taskChanges(
 }
 
 /** A removed task as it last was. @throws HistoryLostError if that is no longer known. */
-async function taskBefore(store: Store, known: Map<string, Records>, change: RecordChange) {
+async function taskBefore(store: Store, cache: Map<string, Records>, change: RecordChange) {
   const { id } = change;
   const past = { limit: TASK_KEYS_MAX, revision: change.revision - 1 };
-  const entries = known.get(id)?.values() ?? (await store.range(taskRange(id), past)).entries;
+  const entries = cache.get(id)?.values() ?? (await store.range(taskRange(id), past)).entries;
   const task = joinTask([...entries], past.revision);
   return task && viewOf(task);
 }
 
-/**
- * The events of whole revisions, grouped by revision and task, in the order of their first events.
- */
+/** Groups the events of whole revisions by revision and task, in order of their first events. */
 function changesIn(events: readonly WatchEvent[]): RecordChange[] {
   const changes: RecordChange[] = [];
   let byId = new Map<string, RecordChange>();
@@ -255,17 +253,17 @@ function kindOf(event: WatchEvent, part: TaskKeySuffix | "attempt"): ChangeKind 
 
 async function taskAfter(
   store: Store,
-  known: Map<string, Records>,
+  cache: Map<string, Records>,
   { id, kind, revision, events }: RecordChange,
 ): Promise<TaskView | undefined> {
-  let records = known.get(id);
+  let records = cache.get(id);
   if (kind === "enqueued") records = new Map();
   records ??= await recordsAt(store, id, revision);
   for (const event of events) {
     if (event.type === "put") records.set(event.key, event.entry);
     else records.delete(event.key);
   }
-  note(known, id, records);
+  cacheRecords(cache, id, records);
   const task = joinTask([...records.values()], revision);
   return task && viewOf(task);
 }
@@ -282,9 +280,9 @@ async function recordsAt(store: Store, id: string, revision: Revision): Promise<
   }
 }
 
-function note(known: Map<string, Records>, id: string, records: Records): void {
+function cacheRecords(cache: Map<string, Records>, id: string, records: Records): void {
   let bytes = 0;
   for (const { value } of records.values()) bytes += value.byteLength;
-  if (bytes > KNOWN_BYTES_MAX) known.delete(id);
-  else remember(known, id, records, KNOWN_MAX);
+  if (bytes > CACHED_BYTES_MAX) cache.delete(id);
+  else remember(cache, id, records, CACHED_MAX);
 }

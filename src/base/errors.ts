@@ -90,9 +90,7 @@ export const ERROR_CODES = [
 /** One of {@link ERROR_CODES}. */
 export type ErrorCode = (typeof ERROR_CODES)[number];
 
-/**
- * Whether a failed write may have reached the store: `"no"` is certain, `"unknown"` means maybe.
- */
+/** Whether a failed write has reached the store: `"no"` is certain, `"unknown"` means maybe. */
 export type Applied = "no" | "unknown";
 
 /**

@@ -31,9 +31,9 @@ export class PackageReplacedError extends EtaskError {
   readonly code = "PACKAGE_REPLACED";
 }
 
-/** Looked up at once, because a folder that was removed later would pass for a bundle's. */
-const BESIDE = besideThis();
-let folder = BESIDE;
+/** Looked up at load time, because a folder that a deploy removes would look like a bundle. */
+const OWN_FOLDER = findOwnFolder();
+let folder = OWN_FOLDER;
 const libraries = new Map<string, unknown>();
 
 /**
@@ -88,7 +88,7 @@ function thisModule(): string | undefined {
  * The parent of this module's folder; the module is one level deep in every build. Uses string
  * matching, because bundlers treat `new URL("…", import.meta.url)` as an asset to include.
  */
-function besideThis(): URL | undefined {
+function findOwnFolder(): URL | undefined {
   const [above] = /^file:.*\/(?=[^/]+\/[^/]+$)/.exec(thisModule() ?? "") ?? [];
   return OWN.some((name) => above && existsSync(new URL(name, above)))
     ? new URL(above as string)
@@ -149,7 +149,7 @@ export function missingFile(detail: string, cause?: unknown): PackageReplacedErr
  * bundler is the likely cause.
  */
 export function unloadable(error: unknown): unknown {
-  if (error instanceof EtaskError || BESIDE !== undefined) return error;
+  if (error instanceof EtaskError || OWN_FOLDER !== undefined) return error;
   return bundled(`cannot load a library from it: ${String(error)}.`, error);
 }
 

@@ -1,6 +1,6 @@
 /**
- * Lets the lease thread report that the main thread's event loop is blocked, which its lease hides.
- * It counts unanswered rounds, not time, so a suspended process is not reported.
+ * The lease thread keeps renewing while the main thread's event loop is blocked, so it pings that
+ * thread and reports a block. It counts unanswered pings, not time, to ignore a suspended process.
  */
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { Clock } from "../base/time/clock.ts";

@@ -7,7 +7,7 @@ import { mayHaveLanded } from "../store/store-errors.ts";
 import { untilAnswered } from "./until-answered.ts";
 
 /** Errors that time or an operator resolves. Until then the data to be written exist only here. */
-const PASSING: readonly string[] = [
+const TEMPORARY_CODES: readonly string[] = [
   "STORE_UNAVAILABLE",
   "STORE_FULL",
   "STORE_BUSY",
@@ -16,8 +16,8 @@ const PASSING: readonly string[] = [
 
 /**
  * Commits until the store gives a definite answer, however long it is away, full, overloaded or
- * refuses us. It always passes the same `Part` objects, so that a lost answer is resolved by their
- * witnesses.
+ * refuses us. It always passes the same `Part` objects, so that after a lost answer their `witness`
+ * keys show whether they were applied.
  *
  * @throws the store's error when `signal` aborts meanwhile, and every error that time cannot
  *   resolve.
@@ -32,7 +32,7 @@ export function commitUntilKnown(
   const commit = () => (isResent ? store.commit(parts).then(asResent) : store.commit(parts));
   return untilAnswered(commit, runtime, signal, (error) => {
     isResent ||= mayHaveLanded(error);
-    return passes(error);
+    return isTemporary(error);
   });
 }
 
@@ -61,11 +61,11 @@ export function commitWhileWanted(
       throw error;
     }
   };
-  return untilAnswered(commit, runtime, signal, passes);
+  return untilAnswered(commit, runtime, signal, isTemporary);
 }
 
-function passes(error: unknown): boolean {
-  if (!isEtaskError(error) || !PASSING.includes(error.code)) return false;
+function isTemporary(error: unknown): boolean {
+  if (!isEtaskError(error) || !TEMPORARY_CODES.includes(error.code)) return false;
   // The driver reports the store's other troubles; a missing permission needs somebody to act.
   if (error.code === "STORE_DENIED") publish("etask:loop:failed", { loop: "commit", error });
   return true;

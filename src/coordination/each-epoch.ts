@@ -4,8 +4,8 @@ import { EpochStore } from "../store/epoch-store.ts";
 import type { Store } from "../store/store.ts";
 
 /**
- * Calls `live` with a view that belongs to the store's present epoch (`store/epochs.ts`), and a
- * signal that also aborts with that. If it does, `live` is called again for the next epoch.
+ * Runs `live`, and again each time the store loses writes, which ends an *epoch*
+ * (`store/epochs.ts`). `live` gets a view of the store and a signal that both end with the epoch.
  * Throws what `live` throws within its epoch.
  */
 export async function inEachEpoch(

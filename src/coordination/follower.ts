@@ -6,9 +6,7 @@ import { HistoryLostError } from "../store/store-errors.ts";
 import { heartbeatOf, watchChanges } from "./heartbeats.ts";
 import { untilKeys } from "./until-keys.ts";
 
-/**
- * Receives a consistent view of a range: everything at one revision, then every change after it.
- */
+/** Receives a consistent view of a range: all of it at one revision, then each later change. */
 export interface FollowerSink {
   /** Reads what else is needed for the `reset` at `revision`, which waits for it. */
   prepare?(revision: Revision): Promise<void>;
@@ -85,14 +83,14 @@ export async function untilGone(
 ): Promise<void> {
   const range = keyRange(key);
   const isGone = ({ events }: WatchBatch) => events.at(-1)?.type === "delete" || undefined;
-  const over = new AbortController();
-  const forget = onAbort(signal, () => over.abort());
+  const stop = new AbortController();
+  const forget = onAbort(signal, () => stop.abort());
   const readAndWatch = async (ends: AbortSignal) => {
     const { entries, revision: after } = await store.range(range);
     const wait = { after, signal: ends, check: { everyMs: () => checkMs } };
-    if (entries.length === 0 || (await untilKeys(store, [range], wait, isGone))) over.abort();
+    if (entries.length === 0 || (await untilKeys(store, [range], wait, isGone))) stop.abort();
   };
-  await new RangeFollower().run(range, over.signal, readAndWatch).finally(forget);
+  await new RangeFollower().run(range, stop.signal, readAndWatch).finally(forget);
 }
 
 /**

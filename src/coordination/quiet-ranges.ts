@@ -27,9 +27,7 @@ export class QuietRanges {
     return this.#quiet.size === this.#ranges.length;
   }
 
-  /**
-   * Notes that the ranges are read at `revision` or later, and watches them until `signal` aborts.
-   */
+  /** Notes a read of the ranges at `revision` or later, and watches them until `signal` aborts. */
   readAt(revision: Revision, signal: AbortSignal): void {
     for (const range of this.#ranges) {
       if (this.#quiet.has(range)) continue;

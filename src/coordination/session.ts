@@ -4,7 +4,7 @@
  * The key has a lease of its own, because the cost of a lease grows with its keys. Its create
  * revision identifies the session: every write that needs the session is guarded by `alive()`, so
  * once the key is gone nothing can be written under the session, whatever its process believes.
- * That guard is the only proof; everything local is a courtesy.
+ * That guard is the only proof; the local checks below only save work.
  *
  * `lost` aborts when the store reports that the lease is gone, when the key is gone although its
  * lease lives (as after somebody emptied the store), and when no renewal succeeded for 0.9 of the
@@ -46,6 +46,7 @@ import { StoreRefusedError } from "../store/store-errors.ts";
 import { type LeaseKeeper, startLeaseKeeper } from "./lease-keeper.ts";
 import { QuietRanges } from "./quiet-ranges.ts";
 
+/** The share of the lease's time without a renewal after which the session counts as lost. */
 const TRUST = 0.9;
 const REPEAT_MS = 3_000;
 

@@ -1,10 +1,10 @@
 /**
  * One watch of a range for many listeners, which are kept by topic. It runs only while it has some.
  *
- * A watch that fails is replaced by one that resumes from its position, so no
- * change is missed. If the history is compacted, it continues from the store's newest revision, and
- * tells its owner of the gap. So it does when the store's epoch ends (`store/epochs.ts`). Then its
- * position is 0 at once, because the store may be behind the old one.
+ * A watch that fails is replaced by one that resumes from its position, so no change is missed. If
+ * the history is compacted, it continues from the store's newest revision, and tells its owner of
+ * the gap. The same happens when the store has lost writes (`store/epochs.ts`). Then the position
+ * is reset to 0, because the store may be behind the old one.
  */
 import { onAbort } from "../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
@@ -190,7 +190,7 @@ export class SharedWatch<Listener> {
           const hasCaughtUp = result === true || (await result);
           if (!hasCaughtUp || signal.aborted) return;
         }
-        // No needless await: a listener added during it would take the batch for undelivered.
+        // Await only if needed: a listener added meanwhile would think that this batch is to come.
         const applying = owner.apply(events, this);
         if (applying) await applying;
         run.position = revision;

@@ -1,5 +1,5 @@
 /**
- * Watches only what a process waits for, unless it waits for very much.
+ * Watches many *topics*, such as awaited tasks, each of which is a small part of one key range.
  *
  * *Narrow*: each topic has a watch of its own range. *Wide*: there are too many topics, at once or
  * per second, so new ones share a watch of the whole range, which costs no request per topic.
@@ -24,12 +24,12 @@ export const NARROW_MAX = 100;
 export const NARROW_PER_SECOND_MAX = 50;
 /** The wide watch ends after a whole period of this length within half of both bounds. */
 const REVIEW_MS = 5_000;
-/** So a silent wide watch is replaced before the checks of its topics give up on it. */
+/** Short, so that a silent wide watch is replaced before the checks of its topics give up on it. */
 const WIDE_CHECK_MS = 2_000;
 
 /**
- * Describes the wide watch, and the narrow ones. Only that of a new topic begins with `catchUp`.
- * The checks of the wide watch need it too, so an owner without it gives a `check.spotCheck`.
+ * Describes the wide watch, and the narrow ones. `catchUp` is used when the watch of a new topic
+ * starts, and by the checks of the wide watch. An owner without it must give a `check.spotCheck`.
  */
 export interface TopicWatchesOwner<Listener> extends SharedWatchOwner<Listener> {
   rangeOf(topic: string): KeyRange;

@@ -8,7 +8,7 @@ const PAUSE_MAX_MS = 2_000;
 /**
  * Calls `act` until it succeeds or fails for good, with pauses that grow from 100 ms to 2 s.
  *
- * `passes` decides whether an error is temporary; by default, only an unavailable store is.
+ * By default, only the error of an unavailable store is temporary.
  *
  * @throws every other error, and the last temporary one when `signal` aborts meanwhile.
  */
@@ -16,13 +16,13 @@ export async function untilAnswered<T>(
   act: () => Promise<T>,
   runtime: Runtime,
   signal: AbortSignal,
-  passes: (error: unknown) => boolean = isUnavailable,
+  isTemporary: (error: unknown) => boolean = isUnavailable,
 ): Promise<T> {
   for (let tries = 0; ; tries += 1) {
     try {
       return await act();
     } catch (error) {
-      if (!passes(error) || signal.aborted) throw error;
+      if (!isTemporary(error) || signal.aborted) throw error;
     }
     await pause(runtime, backoffMs(tries, PAUSE_FIRST_MS, PAUSE_MAX_MS, runtime.random), signal);
   }

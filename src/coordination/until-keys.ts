@@ -28,11 +28,11 @@ export async function untilKeys<T>(
   judge: (batch: WatchBatch) => T | undefined | Promise<T | undefined>,
 ): Promise<T | undefined> {
   if (signal.aborted) return undefined;
-  const over = new AbortController();
-  const forget = onAbort(signal, (reason) => over.abort(reason));
-  const cancel = limit?.clock.after(limit.ms, () => over.abort());
+  const stop = new AbortController();
+  const forget = onAbort(signal, (reason) => stop.abort(reason));
+  const cancel = limit?.clock.after(limit.ms, () => stop.abort());
   const watch = async (range: KeyRange) => {
-    for await (const batch of store.watch(range, { ...options, signal: over.signal })) {
+    for await (const batch of store.watch(range, { ...options, signal: stop.signal })) {
       const verdict = await judge(batch);
       if (verdict !== undefined) return verdict;
     }
@@ -43,7 +43,7 @@ export async function untilKeys<T>(
   } finally {
     cancel?.();
     forget();
-    if (ranges.length > 1) over.abort();
+    if (ranges.length > 1) stop.abort();
   }
 }
 

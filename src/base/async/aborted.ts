@@ -21,14 +21,15 @@ export function onAbort(signal: AbortSignal, act: Act): () => void {
     return () => {};
   }
   const { acts } = listening.get(signal) ?? listenTo(signal);
-  const own = acts.has(act) ? another(act) : act;
+  const own = acts.has(act) ? wrapped(act) : act;
   acts.add(own);
   return () => {
     if (acts.delete(own) && acts.size === 0) stopListening(signal);
   };
 }
 
-function another(act: Act): Act {
+/** A distinct function, so that the set holds a callback as often as it was registered. */
+function wrapped(act: Act): Act {
   return (reason) => act(reason);
 }
 

@@ -1,7 +1,7 @@
 /**
- * What a type becomes on the way through the store, which is JSON: what has a `toJSON` method is
- * what that returns, so a `Date` arrives as text, as a `bigint` does. An instance of a class
- * arrives without its methods. The results of `ctx.map` arrive as a list.
+ * The type of a value after its round trip through the store as JSON. A value with a `toJSON`
+ * method becomes what that returns, so a `Date` arrives as text, as a `bigint` does. An instance of
+ * a class arrives without its methods. The results of `ctx.map` arrive as a list.
  */
 export type Arrived<T> = unknown extends T ? T : ArrivedCase<T, JsonValue | Alternatives<T>>;
 
@@ -22,7 +22,7 @@ type ArrivedCase<T, Kept> = T extends Kept
               ? string
               : T;
 
-/** Only a class or an interface loses names. In a literal, a function becomes `undefined`. */
+/** A class or an interface loses its methods. In a literal, a function becomes `undefined`. */
 type ArrivedFields<T> =
   T extends Record<string, unknown>
     ? { [Field in keyof T]: Arrived<T[Field]> }
@@ -31,9 +31,9 @@ type ArrivedFields<T> =
 type Method = (...args: never) => unknown;
 
 /**
- * The name of a field, unless it is a method. Only a method differs from its copy in being one. The
- * compiler decides that as soon as it knows the name, also if `Value` depends on a type parameter,
- * because it relates the two undecided tests. So generic code can read such a field.
+ * The name of a field, or `never` for a method. The first test compares `Value` with its mapped
+ * copy, which is never callable. The compiler can decide that comparison even if `Value` depends on
+ * a type parameter, so generic code can read such a field.
  */
 type DataField<Field, Value> = { is: [Value] extends [Method] ? true : false } extends (
   Field extends PropertyKey
@@ -107,9 +107,9 @@ type FileContent<Union> =
 type TaggedUrl = { readonly type: "url"; readonly url: URL };
 
 /**
- * Goes with the parameter of a signature that is only for tasks whose results or details arrive as
- * something else than they were. Generic code, where that is not known, gets the next signature.
- * A plain `never` would leave the parameters of the definition's later functions without types.
+ * Intersect a parameter with this so that its overload matches only if JSON changes the type of the
+ * result or progress. Generic code, where that is not known, gets the next overload. A plain
+ * `never` would leave the parameters of the definition's later functions without types.
  */
 export type OnlyIfChanged<Out, Progress> = [
   Out,
@@ -138,7 +138,7 @@ type BigIntsAsText<T> = T extends JsonValue | Method
         ? { [Field in keyof T]: BigIntsAsText<T[Field]> }
         : T;
 
-/** What the compiler says of a handler that wants an input which does not arrive so. */
+/** The compiler's error message for a handler whose input type JSON would change. */
 export interface InputMistake {
   readonly "a Date in the input arrives as a string: type it as string in run, or use a schema such as z.coerce.date()": never;
 }

@@ -3,9 +3,7 @@ import { type Clock, nextTurn } from "../time/clock.ts";
 /** How long a piece of long work may block the event loop, unless its caller wants less. */
 const HELD_MS = 10;
 
-/**
- * Lets the event loop run during long synchronous work: ask `isDue` after each small piece of it.
- */
+/** Yields to the event loop during long synchronous work: check `isDue` after each piece. */
 export class Breather {
   readonly #clock: Pick<Clock, "monotonic" | "nextTurn">;
   readonly #heldMs: number;

@@ -1,9 +1,7 @@
 import { outside } from "../events/outside.ts";
 import { type CancelTimer, keepAlive } from "../time/clock.ts";
 
-/**
- * Number of callers that keep the process alive. They share one timer, as there may be thousands.
- */
+/** How many callers keep the process alive. They share one timer, as there may be thousands. */
 let holders = 0;
 let holding: CancelTimer | undefined;
 

@@ -1,6 +1,6 @@
 import { Turnstile } from "./turnstile.ts";
 
-/** Runs acts on the same key one after the other in call order; other keys do not wait. */
+/** A mutex for each key. */
 export class KeyedMutex {
   readonly #locks = new Map<string, { readonly turnstile: Turnstile; users: number }>();
 

@@ -11,9 +11,9 @@ const AGE_MS_MAX = 120_000;
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
 /**
- * Caches an expensive reading for people who may ask as often as they like. After each reading it
- * pauses for 50 times as long as that took, at least 2 s and at most 15 s. During a slow reading,
- * callers get the value before.
+ * Caches an expensive read that users may request at any rate. After each read it pauses for 50
+ * times as long as that took, at least 2 s and at most 15 s. During a slow read, callers get the
+ * previous value.
  */
 export class SparingReader<T> {
   readonly #read: () => Promise<T>;

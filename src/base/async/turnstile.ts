@@ -1,16 +1,16 @@
-/** Limits how many acts run at once; others wait in call order. */
+/** A semaphore: limits how many calls run at once. The others wait in call order. */
 export class Turnstile {
-  readonly #most: number;
+  readonly #limit: number;
   readonly #waiting = new Set<() => void>();
-  #underWay = 0;
+  #running = 0;
 
-  constructor(most: number) {
-    this.#most = most;
+  constructor(limit: number) {
+    this.#limit = limit;
   }
 
   /** Runs `act` once a slot is free. */
   async pass<T>(act: () => Promise<T>): Promise<T> {
-    if (this.#underWay < this.#most) this.#underWay += 1;
+    if (this.#running < this.#limit) this.#running += 1;
     else await new Promise<void>((resolve) => this.#waiting.add(resolve));
     try {
       return await act();
@@ -26,7 +26,7 @@ export class Turnstile {
       this.#waiting.delete(next);
       next();
     } else {
-      this.#underWay -= 1;
+      this.#running -= 1;
     }
   }
 }

@@ -31,7 +31,7 @@ export interface WaitLimit extends Disposable {
 
 /**
  * Limits a wait and keeps the process alive meanwhile; with a store in memory, nothing else may do
- * so. Not made with `AbortSignal.any`, which leaves a trace on long-lived signals.
+ * so. Not made with `AbortSignal.any`, which leaks memory on long-lived signals.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `signal` is not an `AbortSignal`.
  */
@@ -40,12 +40,12 @@ export function limitWait({ clock, ms, signal, late }: WaitLimits): WaitLimit {
     throw new InvalidOptionsError(`signal must be an AbortSignal; got ${shown(signal)}.`);
   }
   holdProcess();
-  const over = new AbortController();
+  const stop = new AbortController();
   const cancel =
-    ms === undefined ? undefined : clock.after(ms, () => over.abort(new WaitTimeoutError(late())));
-  const forget = signal && onAbort(signal, () => over.abort(signal.reason));
+    ms === undefined ? undefined : clock.after(ms, () => stop.abort(new WaitTimeoutError(late())));
+  const forget = signal && onAbort(signal, () => stop.abort(signal.reason));
   return {
-    signal: over.signal,
+    signal: stop.signal,
     [Symbol.dispose]: () => {
       cancel?.();
       forget?.();

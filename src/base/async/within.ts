@@ -21,14 +21,14 @@ export async function within<T>(
   act: Promise<T>,
   { ms, clock, signals = [] }: Bounds,
 ): Promise<T | undefined> {
-  const over = createDeferred<undefined>();
-  const end = () => over.resolve(undefined);
+  const limit = createDeferred<undefined>();
+  const end = () => limit.resolve(undefined);
   const settled = ms === undefined ? undefined : new AbortController();
   // A sleep keeps the process alive, as callers expect while they await this.
   if (ms !== undefined) clock?.sleep(ms, settled?.signal).then(end, () => {});
   const forget = signals.map((signal) => onAbort(signal, end));
   try {
-    return await Promise.race([act, over.promise]);
+    return await Promise.race([act, limit.promise]);
   } finally {
     // A given reason saves Node from creating an error, which would cost more than all the rest.
     settled?.abort(SETTLED);

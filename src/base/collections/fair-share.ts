@@ -1,4 +1,4 @@
-/** Chooses some of many items, so that a crowd does not hide the others. */
+/** Samples items evenly, so that one large group does not hide the others. */
 
 /** The first item of each list, then the second of each, and so on. */
 export function interleave<Item>(lists: Iterable<readonly Item[]>): Item[] {

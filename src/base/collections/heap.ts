@@ -1,4 +1,4 @@
-/** Items in any order, of which the one with the lowest key is taken first, in logarithmic time. */
+/** A binary min-heap, ordered by `key`. */
 export class Heap<Item extends { readonly key: string }> {
   readonly #items: Item[] = [];
 

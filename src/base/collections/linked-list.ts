@@ -6,8 +6,7 @@ interface Link<Item> {
 }
 
 /**
- * Items in the order in which they were added, for those that come and go thousands of times a
- * second.
+ * A doubly linked list, for items that are added and removed thousands of times a second.
  *
  * A `Set` keeps replacing its table then, and old tables keep what they held alive until the next
  * full garbage collection: each minor one would copy items that were removed long ago.
@@ -44,7 +43,7 @@ export class LinkedList<Item> {
     else this.#last = before;
     this.#size -= 1;
     link.isIn = false;
-    // Or a link that has grown old would keep all later ones alive.
+    // Otherwise a removed link in the old heap generation would keep all later ones alive.
     link.before = undefined;
     link.after = undefined;
   }

@@ -43,10 +43,10 @@ export function logEvents(logger: Logger): () => void {
   const log = logged.get(logger) ?? { users: 0, end: subscribe(logger) };
   log.users += 1;
   logged.set(logger, log);
-  let over = false;
+  let isEnded = false;
   return () => {
-    if (over) return;
-    over = true;
+    if (isEnded) return;
+    isEnded = true;
     log.users -= 1;
     if (log.users > 0) return;
     log.end();

@@ -19,7 +19,7 @@ export const LOG_LINES: {
     | ((event: Events[Name]) => EventLogLine)
     | undefined;
 } = {
-  // Most releases have some, and none harms a task: `etask doctor` tells what to do about them.
+  // Most server releases have known issues that harm no task; `etask doctor` advises on them.
   "etask:store:hazard": ({ restored }) =>
     restored
       ? ["warn", "the store was restored, and its revisions repeat"]

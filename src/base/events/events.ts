@@ -25,9 +25,7 @@ export function listen<Name extends keyof Events>(
   };
 }
 
-/**
- * Whether an event has subscribers, so that details that cost reads are only found for somebody.
- */
+/** Whether an event has subscribers. Ask before you collect details that cost reads. */
 export function hasListeners(name: keyof Events): boolean {
   return CHANNELS.get(name)?.hasSubscribers === true;
 }

@@ -1,7 +1,7 @@
 import { type CancelTimer, type Clock, systemClock } from "../time/clock.ts";
 
-/** Time in which an outage of the whole store is reported by whoever detects it. */
-const MOMENT_MS = 1_500;
+/** A failure waits this long, so that the store's driver can report the outage first. */
+const DELAY_MS = 1_500;
 const AGAIN_MS = 60_000;
 
 /**
@@ -20,10 +20,10 @@ export class Outage {
 
   /** Call on each failure caused by the store; calls `report` if it should be logged. */
   failed(report: () => void): void {
-    if (this.#isNotified() || this.#cancel) return;
-    this.#cancel = this.#clock.after(MOMENT_MS, () => {
+    if (this.#isReported() || this.#cancel) return;
+    this.#cancel = this.#clock.after(DELAY_MS, () => {
       this.#cancel = undefined;
-      if (this.#isNotified()) return;
+      if (this.#isReported()) return;
       this.#reportedAt = this.#clock.monotonic();
       report();
     });
@@ -35,7 +35,7 @@ export class Outage {
     this.#reportedAt = this.#clock.monotonic();
   }
 
-  #isNotified(): boolean {
+  #isReported(): boolean {
     return this.#away || this.#clock.monotonic() < this.#reportedAt + AGAIN_MS;
   }
 }

@@ -18,7 +18,7 @@ export function outside<Out>(action: () => Out): Out {
 
 /**
  * The clock for something that outlives its callers, such as a store. Its timers fire outside of
- * every async context. One that arms itself again would otherwise keep a request's for good.
+ * every async context. A repeating timer would otherwise keep a request's context forever.
  */
 export function outsideClock(clock: Clock): Clock {
   if (!isSystemClock(clock)) return clock;

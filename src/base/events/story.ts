@@ -1,8 +1,8 @@
 /**
  * What happens to each task in this process, for the terminal of `etask worker --watch`.
  *
- * These are no events, because they hold the text of `ctx.log`. They have a channel all the same,
- * since the app may use another copy of the package than the command does.
+ * The entries are not public events, because they hold the text of `ctx.log`. They still use a
+ * diagnostics channel, since the app may use another copy of the package than the command does.
  */
 import { channel } from "node:diagnostics_channel";
 import type { Failure } from "./event-payloads.ts";

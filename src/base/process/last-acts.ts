@@ -1,4 +1,4 @@
-/** What a process still does while it ends, when no further turn of the event loop will come. */
+/** Exit hooks. The event loop has stopped by then, so they block on work in other threads. */
 import { systemClock } from "../time/clock.ts";
 
 /** Blocks until something that another thread does is done, but for `ms` at most. */

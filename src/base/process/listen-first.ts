@@ -2,8 +2,8 @@
  * Listeners on the process that must know whether the program listens to the same event.
  *
  * Node removes a `once` listener before it calls it, and other listeners may remove themselves. A
- * listener that runs after them would find nobody, and act as if the program did not care. So ours
- * run first, and move to the front again when the program prepends one.
+ * listener that runs after them would find nobody, and act as if the program did not care. So our
+ * listeners run first, and move to the front again when the program prepends one.
  */
 import type { EventEmitter } from "node:events";
 

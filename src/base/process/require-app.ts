@@ -2,10 +2,9 @@ import { InvalidOptionsError } from "../errors.ts";
 import { shown } from "../values/options.ts";
 
 /**
- * For functions that go with an app, in entries that do not load one.
+ * Checks an `app` argument by duck typing, for entry points that do not import the app.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `app` is one; of another copy of the
- *   package, too.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is an app, of any copy of etask.
  */
 export function requireApp(what: string, app: unknown): void {
   if (typeof Object(app).registry?.find === "function") return;

@@ -160,9 +160,9 @@ function purposesOf(name: StopSignalName): readonly (Purpose | undefined)[] {
  * keeps its own counter where the other versions can see it.
  */
 function exitHooks(): number {
-  const { __signal_exit_emitter__: third } = process as { __signal_exit_emitter__?: Counted };
-  const fourth = (globalThis as Record<symbol, Counted | undefined>)[EXIT_HOOKS];
-  return (third?.count ?? 0) + (fourth?.count ?? 0);
+  const { __signal_exit_emitter__: version3 } = process as { __signal_exit_emitter__?: Counted };
+  const version4 = (globalThis as Record<symbol, Counted | undefined>)[EXIT_HOOKS];
+  return (version3?.count ?? 0) + (version4?.count ?? 0);
 }
 
 interface Counted {

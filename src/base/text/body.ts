@@ -152,7 +152,7 @@ export function decoderOf(charset = "utf-8", fatal = true): (bytes: Uint8Array) 
       return decoder.decode(bytes, { stream: true }) + decoder.decode();
     } catch {
       if (isPlainText(bytes)) {
-        // The failed one may still hold a part of a character.
+        // The failed decoder may still hold a part of a character.
         decoder = new TextDecoder(charset, { fatal });
         return Buffer.from(bytes).toString();
       }

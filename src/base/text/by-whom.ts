@@ -1,4 +1,4 @@
-/** Who did it and why, as people say it with a pause or a cancel. */
+/** The end of a message about a pause or a cancel: ` by NAME: REASON`. */
 export function byWhom({
   by,
   reason,

@@ -1,4 +1,4 @@
-/** What the messages of similar errors have in common. */
+/** Reduces an error message to its constant parts, so that similar failures can be grouped. */
 
 /** Addresses of people, and URLs. They are taken out first, because they may contain anything. */
 const ADDRESSES: readonly RegExp[] = [
@@ -6,7 +6,7 @@ const ADDRESSES: readonly RegExp[] = [
   /\b[a-z][a-z\d+.-]*:\/\/[^\s"'`<>()]+/gi,
 ];
 
-/** What looks like a part that differs, but tells causes apart. */
+/** Codes that look like variable parts, but are kept because they tell causes apart. */
 const CAUSES: readonly RegExp[] = [
   // A number that is called a status or a code, such as an exit code.
   /(?<=(?:status|code|errno|error|signal|sqlstate|exit(?:ed)?(?: with)?)["']?[ :=(]{1,3})-?\d[\dA-Z]{0,4}/,
@@ -30,7 +30,7 @@ function causePattern(): RegExp {
   return cause;
 }
 
-/** What differs from one failure to the next, in the order in which it is taken out. */
+/** The variable parts of a message, in the order in which they are removed. */
 const PARTS_THAT_DIFFER: readonly RegExp[] = [
   // Quoted parts.
   /"[^"]*"|'[^']*'|`[^`]*`/g,

@@ -24,7 +24,7 @@ export function idPrefixAt(ms: number): string {
  */
 export function createIdSource(clock: Pick<Clock, "now">, random: Random): IdSource {
   let latest = 0;
-  // Apart, because 32 ids in a row have the same stem.
+  // All but the last character, kept separately because 32 ids in a row share it.
   let stem = "";
   let last = DIGITS.length - 1;
   const countUp = () => {

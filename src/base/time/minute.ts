@@ -1,7 +1,7 @@
 /** One minute, the unit of the keys under `expire/` and `stat/`. */
 export const MINUTE_MS = 60_000;
 
-/** The number of the minute that contains `ms`. */
+/** The start of the minute that contains `ms`. */
 export function minuteOf(ms: number): number {
   return Math.floor(ms / MINUTE_MS) * MINUTE_MS;
 }

@@ -1,8 +1,6 @@
 import type { CancelTimer, Clock } from "./clock.ts";
 
-/**
- * A timer that fires this late means that the event loop was blocked and nothing could be heard.
- */
+/** A timer that fires this late means that the event loop was blocked and read no socket. */
 const BLOCKED_MS = 250;
 /** Most restarts of a wait for that reason: a busy process must notice a silent server, too. */
 const RESTARTS_MAX = 3;
@@ -17,19 +15,19 @@ export interface SilenceLimit {
 }
 
 /**
- * Calls `over` after `ms` of silence.
+ * Calls `expire` after `ms` of silence.
  *
  * Node runs timers before it reads sockets. So after a handler has blocked the event loop for
  * seconds, a plain timer would give up on an answer that arrived long ago. This one lets pending
  * data be read first, and waits once more if the loop was blocked.
  */
-export function limitSilence(clock: Clock, limit: SilenceLimit, over: () => void): CancelTimer {
-  return limitSince(clock, { limit, over, since: clock.monotonic() });
+export function limitSilence(clock: Clock, limit: SilenceLimit, expire: () => void): CancelTimer {
+  return limitSince(clock, { limit, expire, since: clock.monotonic() });
 }
 
 interface Wait {
   readonly limit: SilenceLimit;
-  readonly over: () => void;
+  readonly expire: () => void;
   /** When it began, on the monotonic clock. */
   readonly since: number;
   cancel?: CancelTimer;
@@ -37,7 +35,7 @@ interface Wait {
 
 /**
  * {@link limitSilence} for the requests of a connection, most of which are answered within
- * milliseconds. They share one timer, and only those that it finds under way get their own.
+ * milliseconds. They share one timer, and only those still pending when it fires get their own.
  */
 export class SilenceLimits {
   readonly #clock: Clock;
@@ -50,7 +48,7 @@ export class SilenceLimits {
     this.#clock = clock;
   }
 
-  limit(limit: SilenceLimit, over: () => void): CancelTimer {
+  limit(limit: SilenceLimit, expire: () => void): CancelTimer {
     const since = this.#clock.monotonic();
     const ms = Math.min(limit.ms, limit.mostMs ?? limit.ms);
     // A timer that is overdue may never fire: the user's test may have reset its fake timers.
@@ -59,7 +57,7 @@ export class SilenceLimits {
       this.#dueAt = since + ms;
       this.#cancelShared = this.#clock.after(ms, this.#stopSharing);
     }
-    const wait: Wait = { limit, over, since };
+    const wait: Wait = { limit, expire, since };
     this.#sharing.add(wait);
     return () => {
       this.#sharing.delete(wait);
@@ -75,7 +73,7 @@ export class SilenceLimits {
   };
 }
 
-function limitSince(clock: Clock, { limit, over, since }: Wait): CancelTimer {
+function limitSince(clock: Clock, { limit, expire, since }: Wait): CancelTimer {
   const { ms, heardAt, mostMs = Number.POSITIVE_INFINITY } = limit;
   const endsAt = since + mostMs;
   let restarts = 0;
@@ -96,7 +94,7 @@ function limitSince(clock: Clock, { limit, over, since }: Wait): CancelTimer {
     const quietUntil = heardAt === undefined ? now : heardAt() + ms;
     const leftMs = Math.min(Math.max(quietUntil - now, moreMs), endsAt - now);
     if (leftMs > 0) wait(leftMs);
-    else over();
+    else expire();
   };
   wait(Math.min(ms, mostMs) - (clock.monotonic() - since));
   return () => {

@@ -4,8 +4,8 @@ export const CANVAS = "etask.canvas";
 const STAND_IN = `${CANVAS}.`;
 
 /**
- * The name of a canvas that starts a single task, and that only workers which know this task take.
- * Other workers start such a canvas where these start the task itself.
+ * The task name for a canvas that starts a single task. Only workers that know `task` take it, so
+ * it goes to the same workers as the task itself would.
  */
 export function standInOf(task: string): string {
   return `${STAND_IN}${task}`;

@@ -6,7 +6,7 @@ export const ENVELOPE_FIELD = "$etask.encoded";
 /** What people see in place of a value that this process cannot decode. */
 export const ENCRYPTED = "encrypted";
 
-/** It has the name and tags with which it was encoded, because a task's tags may grow later. */
+/** Keeps the task's name and tags as of the encoding, because tags may be added later. */
 export interface Envelope {
   /** The codec's bytes in base64. */
   readonly [ENVELOPE_FIELD]: string;

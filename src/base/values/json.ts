@@ -2,10 +2,7 @@ import { isUtf8 } from "node:buffer";
 import { RecordMalformedError } from "../errors.ts";
 import { replaceLargeNumbers } from "./large-numbers.ts";
 
-/**
- * UTF-8 bytes of `value` as JSON. The value must be a payload (`base/values/payload.ts`) or our
- * own.
- */
+/** `value` as JSON in UTF-8. It must be a payload (`payload.ts`) or a record of ours. */
 export function encodeJson(value: unknown): Buffer {
   return Buffer.from(JSON.stringify(value), "utf8");
 }

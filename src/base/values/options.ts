@@ -12,9 +12,7 @@ function describe(value: unknown): string {
   return String(value);
 }
 
-/**
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `value` is a whole number in [min, max].
- */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `value` is an integer in [min, max]. */
 export function requireInteger(option: string, value: unknown, min: number, max: number): number {
   if (Number.isInteger(value) && (value as number) >= min && (value as number) <= max)
     return value as number;

@@ -137,21 +137,21 @@ export function encodePayload(what: string, value: unknown): Buffer {
   return encodeJson(payloadOf(value, { what, bytesMax: Number.POSITIVE_INFINITY }));
 }
 
-function within({ bounded }: PayloadRules, bytes: number): number {
+function cappedBytes({ bounded }: PayloadRules, bytes: number): number {
   return bounded === undefined ? bytes : Math.min(bytes, MESSAGE_PAYLOAD_BYTES_MAX);
 }
 
 /** Names the setting only if raising it would admit this value. */
 function tooLarge(rules: PayloadRules, bytes: number, size = `${bytes}`): PayloadTooLargeError {
   const { what, at = "", of, bytesMax, bounded } = rules;
-  const ceiling = within(rules, ceilingOf(bytesMax));
+  const ceiling = cappedBytes(rules, ceilingOf(bytesMax));
   const isBound = bounded !== undefined && bytes > MESSAGE_PAYLOAD_BYTES_MAX;
   const why = isBound ? `No setting allows more than 1 MiB for ${bounded}. ` : "";
   const whose = of === undefined ? "" : ` of ${of}`;
   const or = bytes > ceiling ? "" : `, or raise payloadBytesMax (up to ${shownBytes(ceiling)})`;
   return new PayloadTooLargeError(
     `The ${what}${at}${whose} is ${size} bytes as JSON; at most ` +
-      `${within(rules, allowedBytes(bytesMax))} are allowed. ${why}` +
+      `${cappedBytes(rules, allowedBytes(bytesMax))} are allowed. ${why}` +
       `Store it elsewhere and pass a reference${or}.`,
   );
 }
@@ -170,9 +170,9 @@ class Copier {
   /** Whether the value is an output. */
   readonly #converts: boolean;
   /** The objects being copied, from the outermost to the innermost. */
-  readonly #above: object[] = [];
+  readonly #ancestors: object[] = [];
   /** Path of the current value. */
-  readonly #members: (string | number)[] = [];
+  readonly #path: (string | number)[] = [];
   #bytesAtLeast = 0;
   readonly #measuredBytes: number;
   readonly bytesMax: number;
@@ -183,7 +183,7 @@ class Copier {
   constructor(rules: PayloadRules, converts: boolean) {
     this.#rules = rules;
     this.#converts = converts;
-    this.bytesMax = within(rules, allowedBytes(rules.bytesMax));
+    this.bytesMax = cappedBytes(rules, allowedBytes(rules.bytesMax));
     this.#measuredBytes = Math.max(MEASURED_FACTOR * this.bytesMax, ceilingOf(rules.bytesMax));
   }
 
@@ -205,49 +205,49 @@ class Copier {
       case "undefined":
         return undefined;
       case "object": {
-        const own = value !== null && hasToJson(value) ? this.#asked(value) : value;
+        const own = value !== null && hasToJson(value) ? this.#callToJson(value) : value;
         if (own !== null) return typeof own === "object" ? this.#copyObject(own) : this.copy(own);
         this.#count(4, 4);
         return null;
       }
       case "bigint":
         if (!this.#converts) throw this.notJson("a BigInt", "pass it as a string");
-        return this.copy(this.#written(value));
+        return this.copy(this.#bigIntAsJson(value));
       default:
         return this.#leaveOut(value);
     }
   }
 
   /** Users of Prisma often give `BigInt.prototype` a `toJSON`, and its type then follows that. */
-  #written(value: bigint): unknown {
-    const written = hasToJson(Object(value)) ? this.#asked(value as bigint & ToJson) : value;
+  #bigIntAsJson(value: bigint): unknown {
+    const written = hasToJson(Object(value)) ? this.#callToJson(value as bigint & ToJson) : value;
     return typeof written === "bigint" ? String(written) : written;
   }
 
   /** A function or a symbol. As the whole value, it would leave nothing. */
   #leaveOut(value: unknown): undefined {
-    const holder = this.#above.at(-1);
+    const holder = this.#ancestors.at(-1);
     if (!this.#converts || !holder) throw this.notJson(`a ${typeof value}`, "pass data only");
     if (!isThenable(holder)) return undefined;
     // A query of Prisma is a plain object.
-    this.#members.pop();
+    this.#path.pop();
     throw this.notJson("a promise", "await it first");
   }
 
   notJson(got: string, advice: string): NotJsonError {
     const { what, at = "" } = this.#rules;
-    const path = `${what}${at}${this.#members.map(memberPath).join("")}`;
+    const path = `${what}${at}${this.#path.map(memberPath).join("")}`;
     return new NotJsonError(`${path} cannot be stored as JSON: it is ${got}; ${advice}.`);
   }
 
   #copyObject(value: object): object {
-    if (this.#above.length >= JSON_DEPTH_MAX) throw this.#tooDeep(value);
-    this.#above.push(value);
+    if (this.#ancestors.length >= JSON_DEPTH_MAX) throw this.#tooDeep(value);
+    this.#ancestors.push(value);
     this.#count(2, 2);
     const copy = Array.isArray(value)
       ? this.#copyList(value)
       : this.#copyMembers(value as Record<string, unknown>);
-    this.#above.pop();
+    this.#ancestors.pop();
     return copy;
   }
 
@@ -256,9 +256,9 @@ class Copier {
     this.#count(Math.max(0, list.length - 1), 5 * list.length);
     const copy: unknown[] = [];
     for (let index = 0; index < list.length; index += 1) {
-      this.#members.push(index);
+      this.#path.push(index);
       copy.push(this.copy(list[index]) ?? null);
-      this.#members.pop();
+      this.#path.pop();
     }
     return copy;
   }
@@ -276,7 +276,7 @@ class Copier {
     if (!isPlain(value)) this.#admitInstance(value);
     const copy: Record<string, unknown> = {};
     for (const key of Object.keys(value)) {
-      this.#members.push(key);
+      this.#path.push(key);
       if (key === "__proto__" || key === ENVELOPE_FIELD) {
         throw this.notJson("a field with a reserved name", "rename it");
       }
@@ -285,29 +285,29 @@ class Copier {
         this.#count(key.length + 3, key.length * CHARACTER_BYTES_MAX + 4);
         copy[key] = member;
       }
-      this.#members.pop();
+      this.#path.pop();
     }
     return copy;
   }
 
-  #asked(value: ToJson): unknown {
+  #callToJson(value: ToJson): unknown {
     if (!this.#converts && value instanceof Date && Number.isNaN(value.getTime())) {
       throw this.notJson("an invalid Date", "pass a valid one, or null");
     }
     // A Buffer is written as one number per byte, so it is refused before that happens.
     if (ArrayBuffer.isView(value)) this.#requireSpace(2 * value.byteLength);
-    return value.toJSON(String(this.#members.at(-1) ?? ""));
+    return value.toJSON(String(this.#path.at(-1) ?? ""));
   }
 
   #tooDeep(value: object): NotJsonError {
     // Cycles are looked for only here: comparing each object with all its ancestors on the way
     // would be slow.
-    const all = [...this.#above, value];
+    const all = [...this.#ancestors, value];
     const again = all.findIndex((each, depth) => all.indexOf(each) < depth);
     if (again < 0) {
       return this.notJson("too deeply nested", `at most ${JSON_DEPTH_MAX} levels are allowed`);
     }
-    this.#members.length = again;
+    this.#path.length = again;
     return this.notJson("a circular reference", "an object must not contain itself");
   }
 

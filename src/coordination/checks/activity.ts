@@ -1,12 +1,12 @@
 /**
- * Shows that a store has been idle, so that checks need not read its keys.
+ * Detects that a store has been idle, so that the checks of watches need not read their keys.
  *
- * An idle store still gets a revision for each heartbeat. Each of those also raises the version of
- * the heartbeat's key, so the difference of the two stands still until something else is written.
- * It misses a write that the leading Beat's process has merged with a heartbeat, until the next.
+ * An idle store still gets a revision for each heartbeat of the Beat, which also raises the version
+ * of the heartbeat's key. So revision minus version counts the other writes. A write that shares a
+ * commit with a heartbeat is missed until the next write.
  *
- * Now and then the Beat also sums statistics, or removes an expired task. A replay has to show each
- * such revision, so one that it loses counts as work.
+ * The Beat's *upkeep* (summing statistics, removing an expired task) does not count as activity. It
+ * is recognized by replaying the few new revisions; one that the replay misses counts as activity.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { keyRange, prefixRange } from "../../store/range.ts";

@@ -111,7 +111,7 @@ class CheckedStore extends PassingStore {
     });
   }
 
-  /** One read of a key passes any number of empty ranges. */
+  /** Finds the empty ranges. One read of the next existing key covers all ranges before it. */
   async #emptyAmong(watches: readonly CheckedWatch[]): Promise<Set<CheckedWatch>> {
     const sorted = watches.toSorted((one, other) => (one.range.start < other.range.start ? -1 : 1));
     const ends = watches.map(({ range }) => range.end);

@@ -1,15 +1,15 @@
 /**
  * One watch on a store that may lose events, and its check.
  *
- * A check reads keys of the range (`choose-check.ts`). If the delivered events do not explain them,
- * there are two cases:
+ * A check reads keys of the range (`choose-check.ts`). If they differ from what the delivered
+ * events predict, there are two cases:
  *
- * - They do not explain the range as of the watch's own position either. Then an event was lost
- *   before a later one, and the consumer gets `HISTORY_LOST`.
+ * - They also differ as of the last revision that the watch has delivered, its *position*. Then an
+ *   event was lost before a later one, and the consumer gets `HISTORY_LOST`.
  * - The watch is silent. It is opened again at its position, and the consumer notices nothing. If
  *   that does not help, it gets `HISTORY_LOST` too.
  *
- * In a long or huge range, a missed heartbeat also shows the silence.
+ * In a range with many keys, a missed heartbeat of the Beat also shows the silence.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { publish } from "../../base/events/events.ts";
@@ -36,7 +36,6 @@ const ACTIVE_MS = 1_000;
 /** An event may be on its way for this long, unless the consumer asks for frequent checks. */
 const ARRIVAL_MS = 10_000;
 
-/** Context of a {@link CheckedWatch}. */
 interface CheckedWatchDeps {
   readonly store: Store;
   readonly clock: Clock;
@@ -68,7 +67,7 @@ export class CheckedWatch {
   #heartbeatReadAt = Number.NEGATIVE_INFINITY;
   /** The position at which a read has last shown it to be silent. */
   #silentAt: Revision | undefined;
-  /** Ends the store's watch. Absent while the consumer is busy, and so falls behind by itself. */
+  /** Aborts the store's watch. Absent while the consumer handles a batch, when a lag is normal. */
   #listening: AbortController | undefined;
   #loss: HistoryLostError | undefined;
 
@@ -222,8 +221,8 @@ export class CheckedWatch {
     if (!matched) {
       // If the position is compacted, so is the start of a new watch, which then fails.
       matched = await read(position).catch(ignoreLostHistory);
-      if (matched && !tally.explains(matched, initial)) return this.#lose();
-      // So an event that is on its way gets time to arrive.
+      if (matched && !tally.explains(matched, initial)) return this.#failAsLost();
+      // An event that is on its way gets time to arrive.
       const arrivalMs = this.#options.check?.everyMs ? ACTIVE_MS : ARRIVAL_MS;
       if (present && !matched) clock.after(arrivalMs, () => this.#replaceIfAt(position));
       else if (present) this.#replaceIfAt(position);
@@ -240,9 +239,9 @@ export class CheckedWatch {
     if (initial.checksum === undefined) this.#adoptChecksum(matched, tally);
   }
 
-  /** Until the first read of all keys, only the puts show losses that cancel out. */
+  /** Without a checksum so far, only the remembered puts could show losses that cancel out. */
   #adoptChecksum(all: KeySample, tally: KeyTally): void {
-    if (this.#deps.isBacklog && tally.hasForgotten(all)) this.#lose();
+    if (this.#deps.isBacklog && tally.hasForgotten(all)) this.#failAsLost();
     else this.#initial = tally.startOf(all);
   }
 
@@ -251,7 +250,7 @@ export class CheckedWatch {
     const start = this.#start;
     const found = await this.#readStart(start).catch(ignoreLostHistory);
     if (this.#start !== start) return;
-    if (!found) return this.#lose();
+    if (!found) return this.#failAsLost();
     const { count, checksum, activity } = found;
     this.#initial = { count, checksum };
     if (!activity) return;
@@ -265,7 +264,7 @@ export class CheckedWatch {
     const { store, isBacklog } = this.#deps;
     const first = await sampleKeys(store, this.range, { limit: SHORT_RANGE_MAX, revision });
     if (first.count <= SHORT_RANGE_MAX) return first;
-    // The checksum shows a key that is gone. In a backlog, the attempt to take its task does that.
+    // A backlog needs no checksum to find a lost delete: the take of that task fails.
     const limit = isBacklog ? SHORT_RANGE_MAX : RANGE_LIMIT_MAX;
     const [sample, activity] = await Promise.all([
       sampleKeys(store, this.range, { limit, count: true, revision }),
@@ -274,7 +273,7 @@ export class CheckedWatch {
     return { ...sample, activity };
   }
 
-  /** Returns whether it has. A silence alone proves nothing, because there may be no Beat. */
+  /** Reopens the watch if it has missed a heartbeat or a change, and returns whether it did. */
   async #reopenIfSilent(): Promise<boolean> {
     const { store, clock } = this.#deps;
     const now = clock.monotonic();
@@ -291,7 +290,7 @@ export class CheckedWatch {
   #replaceIfAt(position: Revision): void {
     if (this.#position !== position || !this.#listening) return;
     if (this.#silentAt === this.#position) {
-      this.#lose();
+      this.#failAsLost();
       return;
     }
     this.#silentAt = this.#position;
@@ -304,7 +303,7 @@ export class CheckedWatch {
     this.#listening?.abort();
   }
 
-  #lose(): void {
+  #failAsLost(): void {
     this.#loss = new HistoryLostError(`The watch of ${this.range.start} has lost an event.`, 0);
     this.#listening?.abort();
   }

@@ -1,9 +1,9 @@
 /**
  * Decides how a watch is checked in a round. No I/O.
  *
- * One page shows a short range whole. A long one is counted, which misses an overwrite and losses
- * that cancel out, and so it is also listed now and then. Both cost etcd all keys of the range, and
- * are left out while the store is idle (`activity.ts`).
+ * A short range is read in one page. The keys of a long one are counted. That misses an overwrite
+ * and losses that cancel out, so they are also listed now and then. Both make etcd scan the whole
+ * range, and are skipped while the store is idle (`activity.ts`).
  */
 import { IDLE_TRUST_MS } from "./activity.ts";
 

@@ -6,7 +6,7 @@ import type { Entry, RangeOptions, Revision, Store } from "../../store/store.ts"
 
 type Key = Pick<Entry, "key" | "modRevision">;
 
-/** All keys of a range, in a fixed size. */
+/** A fixed-size summary of all keys of a range. */
 export interface KeySum {
   readonly count: number;
   /** The exclusive or of their hashes, if all of them were read. */

@@ -5,7 +5,10 @@ import type { KeySample, KeySum } from "./key-sample.ts";
 /** Beyond this many, only the count and the checksum of the keys show a lost event. */
 export const PUTS_MAX = 10_000;
 
-/** What the events of a watch say about the keys of its range. It has a fixed maximum size. */
+/**
+ * Predicts the keys of a range from the events of its watch, so that a check can compare them with
+ * a read and find lost events. Its size is bounded.
+ */
 export class KeyTally {
   /** The keys that were created, minus those that were deleted. */
   added = 0;
@@ -49,7 +52,7 @@ export class KeyTally {
     return copy;
   }
 
-  /** The keys at the start, if the events lead from there to these. */
+  /** Computes the count and checksum at the start of the watch from the present ones. */
   startOf({ count, checksum }: KeySum): KeySum {
     return {
       count: count - this.added,
@@ -69,7 +72,7 @@ export class KeyTally {
     );
   }
 
-  /** Whether it no longer knows if the put of one of these keys was delivered. */
+  /** Whether one of these keys was written by a put that `#puts` has dropped. */
   hasForgotten({ entries }: KeySample): boolean {
     return entries.some(({ modRevision: at }) => at > this.#start && at <= this.#putsAfter);
   }

@@ -1,5 +1,5 @@
 /**
- * Finds the events that a wide watch has lost (`topic-watches.ts`).
+ * Finds lost events in a *wide* watch, which many topics share (see `topic-watches.ts`).
  *
  * Its range is too large to compare, so each round reads the keys of its topics, unless the store
  * has been idle. A topic that has moved to a narrow watch is read once more, because the checks of
@@ -23,7 +23,6 @@ const ROUND_MS = 20_000;
 /** Further topics wait for the next round. */
 const TOPICS_PER_ROUND_MAX = 10_000;
 
-/** Context of {@link TopicChecks}. */
 interface TopicChecksDeps<Listener> {
   readonly store: Store;
   readonly clock: Clock;
@@ -59,7 +58,7 @@ export class TopicChecks<Listener> {
   readonly #deps: TopicChecksDeps<Listener>;
   /** The topics that the next rounds read, in order. */
   readonly #due = new Set<string>();
-  /** By the listeners of a topic, which are another set when it comes again or moves. */
+  /** Keyed by a topic's set of listeners, which is a new one when the topic returns or moves. */
   #checked = new WeakMap<ReadonlySet<Listener>, Checked>();
   #overdue: Overdue<Listener>[] = [];
   /** Aborts with the epoch to which all these revisions belong. */
@@ -79,7 +78,7 @@ export class TopicChecks<Listener> {
       // If a read fails, the next round makes up for it.
       this.#round = this.#checkRound()
         .catch(() => {})
-        .then(() => this.#goOn());
+        .then(() => this.#scheduleNext());
     };
     this.#cancel = outside(() => this.#deps.clock.after(ROUND_MS, begin));
   }
@@ -95,7 +94,7 @@ export class TopicChecks<Listener> {
     await this.#round;
   }
 
-  #goOn(): void {
+  #scheduleNext(): void {
     this.#cancel = undefined;
     if (this.#deps.wide() || this.#due.size > 0) this.start();
   }
@@ -122,7 +121,7 @@ export class TopicChecks<Listener> {
     this.#overdue = [];
   }
 
-  /** A watch that is on its way to the revision only lags. */
+  /** Treats the history as lost, unless the watch is still advancing towards the revision. */
   #endIfMissed({ topic, listeners, revision, position }: Overdue<Listener>): void {
     const watch = this.#deps.watchOf(topic);
     const present = watch?.topics.get(topic);

@@ -146,7 +146,7 @@ function wasInterrupted(end: ProcessEnd): boolean {
   );
 }
 
-/** Returns a function that withdraws this. */
+/** Kills the program shortly before a stopping agent gives up. Returns a function that cancels. */
 function killBeforeAgentStops(group: ProcessGroup, signal: AbortSignal, clock: Clock): () => void {
   let cancel = () => {};
   const forget = onAbort(signal, () => {

@@ -23,9 +23,7 @@ export interface CommandCall {
   readonly cwd?: string;
   /** Added to the option `env`. */
   readonly env?: Readonly<Record<string, string>>;
-  /**
-   * Text and bytes are passed as they are, anything else as JSON. Default: empty. At most 16 MiB.
-   */
+  /** Text and bytes are passed unchanged, anything else as JSON. Default: empty. At most 16 MiB. */
   readonly stdin?: unknown;
 }
 

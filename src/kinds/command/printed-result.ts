@@ -42,7 +42,7 @@ export function printedResult(
   const value = isWhole ? storableJson(lines.slice(start).join("\n")) : undefined;
   if (value !== undefined) return value;
   const last = lines.at(-1)?.trim() ?? "";
-  if (LOOKS_LIKE_JSON.test(ends(last))) {
+  if (LOOKS_LIKE_JSON.test(withoutMiddle(last))) {
     log(
       `etask: the result is the text ${shown(last)}, because the output does not end with valid ` +
         "JSON. For an object, print JSON on a line of its own, in Python with " +
@@ -52,7 +52,7 @@ export function printedResult(
   return last;
 }
 
-/** A line that is meant for a terminal, as one shows it. In any other, controls are data. */
+/** Renders a line that has terminal controls as a terminal would. Other lines stay unchanged. */
 function shownLine(line: string): string {
   if (!TERMINAL_CONTROLS.some((control) => line.includes(control))) return line;
   // Lines that are too long for the log are split there, but a result has to stay whole.
@@ -81,7 +81,7 @@ function startOfLastValue(lines: readonly string[]): number | undefined {
 function isMember(lines: readonly string[], start: number): boolean {
   return (
     /^\s/.test(lines[start] ?? "") &&
-    /^\s*(?:[[{]|["{[\]}].*[[{,])\s*$/.test(ends(lines[start - 1] ?? ""))
+    /^\s*(?:[[{]|["{[\]}].*[[{,])\s*$/.test(withoutMiddle(lines[start - 1] ?? ""))
   );
 }
 
@@ -101,6 +101,6 @@ function storableJson(text: string): unknown {
 }
 
 /** Leaves out the middle of a long line, to bound the time that a pattern takes. */
-function ends(line: string): string {
+function withoutMiddle(line: string): string {
   return line.length <= 200 ? line : line.slice(0, 100) + line.slice(-100);
 }

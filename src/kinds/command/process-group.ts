@@ -5,17 +5,17 @@
  * Two small processes of `/bin/sh` help with that. Their scripts are constant; the program and its
  * arguments are passed as arguments and are never part of a script.
  *
- * - The *gate* becomes the program. It starts the session, waits for a word on file descriptor 3,
- *   sets the limits, closes the descriptor and calls `exec`. So the program keeps the gate's
- *   process id, is our own child, and its exit code or signal reaches us unchanged.
+ * - The *gate* becomes the program. It starts the session, waits for a go-ahead line on file
+ *   descriptor 3, sets the limits, closes the descriptor and calls `exec`. So the program keeps the
+ *   gate's process id, is our own child, and its exit code or signal reaches us unchanged.
  * - The *warden* waits for the end of its standard input, then kills the whole session. Only this
  *   process holds the other end of that pipe, and the kernel closes it when this process dies. The
  *   warden ignores the signals that usually end programs, and has a session of its own.
  *
  * The order: start the warden; start the gate; send its id to the warden; open the other ends of
- * the pipes that the gate has created (see `real-pipes.ts`); send the word. If this process dies
- * before the word, the gate reads the end of its pipe and exits without starting the program. If it
- * dies later, the warden notices. There is no moment in between.
+ * the pipes that the gate has created (see `real-pipes.ts`); send the go-ahead. If this process
+ * dies before that, the gate reads the end of its pipe and exits without starting the program. If
+ * it dies later, the warden notices. There is no moment in between.
  *
  * The end: the program exits → the rest of its output is read for a short while, since a child of
  * its own may still be writing → what is left of the session is killed → an empty line dismisses
@@ -71,7 +71,7 @@ export interface ProcessEnd {
   readonly signal: NodeJS.Signals | undefined;
 }
 
-/** Which streams count with what they received after the program had exited. */
+/** Whether what each stream received after the program had exited belongs to its output. */
 export interface LateOutput {
   readonly stdout: boolean;
   readonly stderr: boolean;

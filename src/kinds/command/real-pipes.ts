@@ -21,7 +21,7 @@ import { isMainThread } from "node:worker_threads";
 
 /** Our ends of a program's standard input, output and error. */
 export interface RealPipes {
-  /** The word for the shell. */
+  /** The line that tells the shell which descriptors to use; see {@link TAKE_PIPES}. */
   readonly word: string;
   readonly stdin: Socket | undefined;
   readonly stdout: Socket;

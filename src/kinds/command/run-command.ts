@@ -66,9 +66,9 @@ export async function runCommand(
   group.stdout.on("data", stdout.push);
   group.stderr.on("data", stderr.push);
   if (group.control) onControl?.(group.control, group);
-  const wasTold = await untilGone(group, context, killGraceMs);
+  const wasToldToStop = await untilGone(group, context, killGraceMs);
   const end = await group.exited;
-  const wasStopped = wasTold && !(options.zeroMeansDone && end.exitCode === 0);
+  const wasStopped = wasToldToStop && !(options.zeroMeansDone && end.exitCode === 0);
   let atExit: Record<"stdout" | "stderr", KeptOutput> | undefined;
   const late = await group.drain(() => {
     atExit = { stdout: stdout.kept(), stderr: stderr.kept() };

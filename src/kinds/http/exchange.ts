@@ -22,9 +22,9 @@ export async function exchange(
   redirectsMax: number,
   signal: AbortSignal,
 ): Promise<HttpAnswer> {
-  let asked = first;
+  let request = first;
   for (let redirects = 0; ; redirects += 1) {
-    const answer = await client.send(asked, signal);
+    const answer = await client.send(request, signal);
     const location = answer.header("location");
     if (!REDIRECTS.has(answer.status) || location === undefined) return answer;
     if (redirects >= redirectsMax) {
@@ -33,22 +33,22 @@ export async function exchange(
           "(option redirects).",
       );
     }
-    asked = redirected(asked, answer.status, location);
+    request = redirected(request, answer.status, location);
   }
 }
 
-function redirected(asked: HttpRequest, status: number, location: string): HttpRequest {
-  const { method } = asked;
+function redirected(request: HttpRequest, status: number, location: string): HttpRequest {
+  const { method } = request;
   const becomesGet = status === 303 ? method !== "HEAD" : status < 303 && method === "POST";
-  return becomesGet ? getOf(asked, location) : { ...asked, ...target(asked, location) };
+  return becomesGet ? getOf(request, location) : { ...request, ...target(request, location) };
 }
 
 /** A GET for a response's `Location`, with the headers of the request before. */
-export function getOf(asked: HttpRequest, location: string): HttpRequest {
-  const { privateHeaders, ...next } = target(asked, location);
+export function getOf(request: HttpRequest, location: string): HttpRequest {
+  const { privateHeaders, ...next } = target(request, location);
   return {
     method: "GET",
-    headers: withoutBody(asked.headers),
+    headers: withoutBody(request.headers),
     privateHeaders: withoutBody(privateHeaders),
     body: undefined,
     ...next,
@@ -63,23 +63,23 @@ function withoutBody(headers: Readonly<Record<string, string>>): Record<string, 
 
 /** The URL of a `Location`, and the private headers that may be sent there. */
 function target(
-  asked: HttpRequest,
+  request: HttpRequest,
   location: string,
 ): Pick<HttpRequest, "url" | "privateHeaders" | "sign"> {
-  const what = `${describeRequest(asked)} leads to`;
-  const url = URL.canParse(location, asked.url.href) ? new URL(location, asked.url) : undefined;
+  const what = `${describeRequest(request)} leads to`;
+  const url = URL.canParse(location, request.url.href) ? new URL(location, request.url) : undefined;
   if (!url || location.length > URL_LENGTH_MAX || !isHttp(url)) {
     throw new HttpBadResponseError(`${what} something that is not an http or https URL.`);
   }
-  if (asked.url.protocol === "https:" && url.protocol === "http:") {
+  if (request.url.protocol === "https:" && url.protocol === "http:") {
     throw new HttpRefusedAddressError(
       `${what} ${url.origin}, which was refused: it downgrades https to http.`,
     );
   }
   url.username = "";
   url.password = "";
-  const { privateHeaders, sign } = asked;
-  if (url.origin === asked.url.origin) return { url, privateHeaders, sign };
+  const { privateHeaders, sign } = request;
+  if (url.origin === request.url.origin) return { url, privateHeaders, sign };
   return { url, privateHeaders: {}, sign: undefined };
 }
 

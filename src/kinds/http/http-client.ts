@@ -88,11 +88,11 @@ export class HttpClient {
    *   HttpBadResponseError; the signal's reason when it aborts.
    */
   async send(
-    asked: HttpRequest,
+    request: HttpRequest,
     signal: AbortSignal,
     onHeaders?: (head: Pick<HttpAnswer, "status" | "header">) => void,
   ): Promise<HttpAnswer> {
-    const { method, url, headers, privateHeaders, sign, body } = asked;
+    const { method, url, headers, privateHeaders, sign, body } = request;
     const { undici, guard, responseTimeoutMs } = this.#options;
     try {
       if (guard && !this.#isConnectorUsed) {
@@ -111,15 +111,15 @@ export class HttpClient {
       });
       const header = (name: string) => [response.headers[name] ?? []].flat()[0];
       onHeaders?.({ status: response.statusCode, header });
-      const read = await this.#read(asked, response);
-      return { status: response.statusCode, request: asked, body: read, header };
+      const read = await this.#read(request, response);
+      return { status: response.statusCode, request, body: read, header };
     } catch (error) {
       if (signal.aborted) throw signal.reason;
-      throw asHttpError(error, describeRequest(asked), this.#options);
+      throw asHttpError(error, describeRequest(request), this.#options);
     }
   }
 
-  async #read(asked: HttpRequest, response: Dispatcher.ResponseData): Promise<Buffer> {
+  async #read(request: HttpRequest, response: Dispatcher.ResponseData): Promise<Buffer> {
     const { body, statusCode, headers } = response;
     const bytesMax = this.#options.responseBytesMax;
     // The read below reports errors; later ones concern nobody.
@@ -127,14 +127,14 @@ export class HttpClient {
     const sent = {
       chunks: body[Symbol.asyncIterator](),
       encoding: String(headers["content-encoding"] ?? ""),
-      length: asked.method === "HEAD" ? 0 : Number(headers["content-length"]),
+      length: request.method === "HEAD" ? 0 : Number(headers["content-length"]),
     };
     try {
       if (bytesMax === 0) return Buffer.alloc(0);
       const read = statusCode >= 200 && statusCode < 300 ? readBytes : readExcerpt;
       return await read(sent, bytesMax);
     } catch (error) {
-      throw error instanceof EtaskError ? unreadable(asked, error, bytesMax) : error;
+      throw error instanceof EtaskError ? unreadable(request, error, bytesMax) : error;
     } finally {
       body.destroy();
     }
@@ -152,14 +152,14 @@ export class HttpClient {
   }
 }
 
-function unreadable(asked: HttpRequest, cause: EtaskError, bytesMax: number): EtaskError {
+function unreadable(request: HttpRequest, cause: EtaskError, bytesMax: number): EtaskError {
   if (cause.code === "PAYLOAD_TOO_LARGE") {
     return new HttpBodyTooLargeError(
-      `${describeRequest(asked)} returned more than ${bytesMax} bytes. Raise responseBytesMax, ` +
+      `${describeRequest(request)} returned more than ${bytesMax} bytes. Raise responseBytesMax, ` +
         "or have the server return a reference to the data.",
     );
   }
-  const text = `The response to ${describeRequest(asked)} cannot be read. ${cause.message}`;
+  const text = `The response to ${describeRequest(request)} cannot be read. ${cause.message}`;
   return new HttpBadResponseError(text, { cause });
 }
 

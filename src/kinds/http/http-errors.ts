@@ -47,9 +47,7 @@ export function isRetryable(status: number): boolean {
   return status >= 500 || RETRYABLE.has(status);
 }
 
-/**
- * There was no complete answer: no connection, a broken one, or too long a silence. Worth a retry.
- */
+/** No complete answer came: no connection, a broken one, or too long a silence. Worth a retry. */
 export class HttpUnreachableError extends EtaskError {
   readonly code = "HTTP_UNREACHABLE";
 }

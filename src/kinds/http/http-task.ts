@@ -5,8 +5,8 @@
  * answers 202 with a `Location`, ask there until the work has ended → the answer is the result. No
  * state is kept outside of the store: if the worker dies at any step, the next attempt makes the
  * same request again. All attempts of a task send the same `Idempotency-Key`, so the server can
- * recognize work that it has already done: a step its `idempotencyKey`, unless its parent's
- * record lacks `keyed`, and any other task its id. They also send a fence that grows, so the
+ * recognize work that it has already done: a step sends its `idempotencyKey` (unless its parent's
+ * record lacks `keyed`), and any other task its id. They also send a fence that grows, so the
  * server can refuse an attempt that was overtaken.
  */
 

@@ -80,20 +80,20 @@ async function ask(
   next: HttpRequest,
   { redirectsMax }: PollRules,
   signal: AbortSignal,
-  survives: boolean,
+  toleratesFailure: boolean,
 ): Promise<HttpAnswer | undefined> {
   try {
     return await exchange(client, next, redirectsMax, signal);
   } catch (error) {
-    if (survives && error instanceof HttpUnreachableError) return undefined;
+    if (toleratesFailure && error instanceof HttpUnreachableError) return undefined;
     throw error;
   }
 }
 
 function pauseOf(answer: HttpAnswer, { everyMs }: PollRules, clock: Clock): number {
-  const wished = retryAfterMs(answer.header, clock.now());
-  if (wished === undefined) return everyMs;
-  return Math.min(Math.max(wished, PAUSE_MS_MIN), PAUSE_MS_MAX);
+  const askedMs = retryAfterMs(answer.header, clock.now());
+  if (askedMs === undefined) return everyMs;
+  return Math.min(Math.max(askedMs, PAUSE_MS_MIN), PAUSE_MS_MAX);
 }
 
 /** A 202 may contain the progress as JSON: `{ "progress": 42, "detail": … }`. */

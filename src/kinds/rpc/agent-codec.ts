@@ -21,7 +21,7 @@ export class AgentCodec {
   /** Encodes what the agent writes. */
   readonly store: Store;
   readonly #coder: Coder;
-  /** A task may be removed while its method runs. */
+  /** The codec context of each recent task, because a task may be removed while its method runs. */
   readonly #tasks = new Map<string, CodecContext>();
 
   constructor(store: Store, codec: Codec | undefined, clock: Clock) {
@@ -31,7 +31,7 @@ export class AgentCodec {
 
   /**
    * Checks that the agent can decode the task of a call. Returns `promised` decoded: the result
-   * that an earlier life of the agent has stored for the call, if any.
+   * that the agent stored for the call before a reboot (`restarts.ts`), if any.
    *
    * @throws DecodeFailedError (`DECODE_FAILED`), or the store's error.
    */

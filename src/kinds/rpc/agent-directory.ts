@@ -3,9 +3,9 @@
  *
  * All tasks that call agents of a store share one directory. It follows the keys under `agent/`
  * while somebody uses it and for {@link KEEP_IDLE_MS} afterwards, so that successive calls cost no
- * listing; then it drops everything and closes its connections. The incarnation identifies one life
- * of an agent. Calls are notified when their agent's key goes, and when another life has taken its
- * name. An agent without a key is remembered as long as it has calls.
+ * listing; then it drops everything and closes its connections. A *life* is one run of an agent,
+ * identified by its random `incarnation`. Calls are notified when their agent's key goes, and when
+ * another life has taken its name. An agent without a key is remembered as long as it has calls.
  *
  * While the store is away, the directory stays as it was: an agent that cannot reach the store
  * keeps its lease for a while, and calls under way do not need the store. When the store is closed,
@@ -42,7 +42,7 @@ export class AgentDirectory {
   readonly #agents = new Map<string, KnownAgent>();
   #users = 0;
   #following: AbortController | undefined;
-  #known = false;
+  #isListed = false;
   #changed: Deferred<void> = createDeferred<void>();
   #cancelIdleTimer: CancelTimer = () => {};
 
@@ -67,7 +67,7 @@ export class AgentDirectory {
 
   /** Whether the agents have been listed. */
   get known(): boolean {
-    return this.#known;
+    return this.#isListed;
   }
 
   /**
@@ -79,7 +79,7 @@ export class AgentDirectory {
   async listed(signal?: AbortSignal): Promise<void> {
     const { clock } = this.runtime;
     const until = clock.monotonic() + LISTED_MS_MAX;
-    while (!this.#known) {
+    while (!this.#isListed) {
       signal?.throwIfAborted();
       const ms = until - clock.monotonic();
       if (ms <= 0) throw new StoreUnavailableError("The agents could not be listed in time.", "no");
@@ -147,7 +147,7 @@ export class AgentDirectory {
   close(): void {
     this.#following?.abort();
     this.#following = undefined;
-    this.#known = false;
+    this.#isListed = false;
     for (const agent of this.#agents.values()) agent.retire();
     this.#agents.clear();
   }
@@ -177,7 +177,7 @@ export class AgentDirectory {
     const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
     for (const name of [...this.#agents.keys()]) if (!seen.has(name)) this.#remove(name);
     for (const entry of entries) this.#put(entry);
-    this.#known = true;
+    this.#isListed = true;
     this.#notify();
   }
 

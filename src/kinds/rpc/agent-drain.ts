@@ -1,5 +1,5 @@
 /**
- * An agent's side of a drain.
+ * An agent's side of a drain, in which its node finishes its calls and gets no new ones.
  *
  * The key of a drained agent says `free: 0`, so no Beat releases ordinary tasks for it. It also
  * says whether the last call has ended, and how many tasks with `whileDrained` the agent would

@@ -9,10 +9,7 @@ import type { Restarts } from "./restarts.ts";
 import { AgentNotBackError } from "./rpc-errors.ts";
 
 const WITHIN_MS_MAX = 86_400_000;
-/**
- * Whatever ends a node may also end the command that triggered it, and that failure may arrive
- * before the agent stops.
- */
+/** A reboot may kill the command that triggered it this long before the agent stops. */
 const TOGETHER_MS = 2_000;
 
 /** What an agent provides for calls that end it. */
@@ -23,7 +20,10 @@ export interface AgentEndDeps extends Runtime {
   readonly restarts: () => Restarts | undefined;
 }
 
-/** Handles a call that ends its agent, from the moment when its method has announced it. */
+/**
+ * A call whose method has called `call.endsAgent`, as before a reboot. It stores a *promise* that
+ * the call succeeds if the agent is back in time (`restarts.ts`), and waits for the agent to stop.
+ */
 export class AgentEnd {
   readonly #deps: AgentEndDeps;
   readonly #request: CallRequest;
@@ -91,7 +91,7 @@ export class AgentEnd {
   async follow(result: unknown, signal: AbortSignal): Promise<void> {
     const { clock, stopping } = this.#deps;
     this.#result = result;
-    // Without the result, the next life still knows that the method was called.
+    // Without the result, the restarted agent still knows that the method was called.
     const keep = async () => this.#deps.restarts()?.promise(this.#request, this.#timeLeft, result);
     if (result !== undefined) await untilAnswered(keep, this.#deps, stopping).catch(() => {});
     // A cancel does not undo a reboot, so a recorded call keeps its permits.
@@ -116,7 +116,7 @@ export class AgentEnd {
     await untilOver({ ms: TOGETHER_MS, clock, signals });
     if (stopping.aborted) return true;
     this.#isWithdrawn = true;
-    // Must happen before the failure is reported, or the next life might report a success.
+    // Must happen before the failure is reported, or the restarted agent might report a success.
     const withdraw = async () => this.#deps.restarts()?.withdraw(this.#request);
     await untilAnswered(withdraw, this.#deps, stopping).catch(() => {});
     return false;

@@ -1,5 +1,5 @@
 /**
- * One stream of a call to an agent, from its request to its end.
+ * The worker's side of one gRPC stream to an agent, from the call's request to its end.
  *
  * As long as the connection holds, the stream reports the end. If it breaks, the cause may be the
  * agent, its process or the network. If the agent's key goes, its lease has expired because the
@@ -8,8 +8,9 @@
  * arrive: an agent that stops sends its results and then removes its key, by different ways.
  *
  * If the attempt must stop because of a cancel or a time limit, the agent is told, and the end of
- * its handler is awaited like that of any handler; after {@link OBEY_MS} the call is abandoned. If
- * only the worker has to stop, the call is left to the next one, provided that the agent keeps it.
+ * its handler is awaited like that of any handler; after {@link STOP_WAIT_MS} the call is
+ * abandoned. If only the worker has to stop, the call is left to the next one, provided that the
+ * agent keeps it.
  */
 
 import { type ServiceError, status } from "@grpc/grpc-js";
@@ -42,7 +43,7 @@ import {
 import { type Whereabouts, whereabouts } from "./whereabouts.ts";
 
 const SETTLE_MS = 500;
-const OBEY_MS = 60_000;
+const STOP_WAIT_MS = 60_000;
 /** How often an agent without a key is asked for its state. */
 const ASK_MS = 1_000;
 /** How often an agent is asked during a call, to find a connection that has died silently. */
@@ -163,7 +164,7 @@ function reasonOf(reason: unknown): string {
   return reason instanceof AttemptAbortedError ? reason.reason : "cancelled";
 }
 
-/** Tells the agent when the attempt must stop, and by `notify` if it had to before the call. */
+/** Cancels the call at the agent when the attempt aborts; `notify` does so for an earlier abort. */
 function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownAgent) {
   const { directory, context, tls } = options;
   const { clock } = directory.runtime;
@@ -176,7 +177,7 @@ function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownA
   };
   const onAbort = async () => {
     if (isKept(options) && agent.record.keeps && isLeftToNext(signal)) return call.cancel();
-    giveUpAfter(OBEY_MS);
+    giveUpAfter(STOP_WAIT_MS);
     const { id: task, fence, calls } = context;
     const request = { task, fence, reason: reasonOf(signal.reason), worker: calls?.worker ?? "" };
     const answer = agent.connection(tls).cancel(request, clock);

@@ -117,25 +117,25 @@ function agentCredentials(
   signal: AbortSignal,
   renewed: () => void,
 ): ServerCredentials {
-  let shown = tls?.();
-  if (shown?.cert === undefined || shown.key === undefined) {
+  let current = tls?.();
+  if (current?.cert === undefined || current.key === undefined) {
     return ServerCredentials.createInsecure();
   }
-  const pair = { private_key: shown.key, cert_chain: shown.cert };
-  const asks = shown.ca !== undefined;
-  const credentials = ServerCredentials.createSsl(shown.ca ?? null, [pair], asks);
+  const pair = { private_key: current.key, cert_chain: current.cert };
+  const checksClients = current.ca !== undefined;
+  const credentials = ServerCredentials.createSsl(current.ca ?? null, [pair], checksClients);
   const renewable = credentials as unknown as Renewable;
   let cancelTimer: CancelTimer;
-  const look = () => {
+  const checkRenewal = () => {
     const now: TlsMaterial | undefined = tls?.();
-    if (now !== shown && now !== undefined) {
+    if (now !== current && now !== undefined) {
       renewable.updateSecureContextOptions?.(now);
       renewed();
     }
-    shown = now;
-    cancelTimer = clock.after(POLL_MS, look);
+    current = now;
+    cancelTimer = clock.after(POLL_MS, checkRenewal);
   };
-  look();
+  checkRenewal();
   onAbort(signal, () => cancelTimer());
   return credentials;
 }

@@ -1,18 +1,17 @@
 /**
  * An agent: a process on a node that serves methods to tasks.
  *
- * It first listens and then registers, so whoever finds it can call it. It may lose its presence
- * (`presence.ts`) because the store could not be reached for too long or considered the agent dead.
- * Then it continues and registers again as the same life, and callers that still reach it know that
- * it lives. Only if another agent has taken its name by then does it tell its handlers to stop; it
- * serves again, as another life, when the name is free.
+ * It first listens and then registers its key in the store (`presence.ts`), so whoever finds it can
+ * call it. If it loses its lease, it continues and registers again with the same `incarnation`, the
+ * id of this *life* of the agent. Only if another agent has taken its name by then does it tell its
+ * handlers to stop; it serves again, as a new life, when the name is free.
  *
- * If the store goes back in time, the agent continues too (`call-recovery.ts`).
+ * If the store loses writes in a restore, the agent continues too (`call-recovery.ts`).
  *
  * After `stop`: no new call is accepted, and the presence says so; calls continue up to `drain`;
- * the rest is told to stop, and gets {@link OBEY_MS}; the results that no worker has confirmed are
- * stored; the presence is removed; the server closes. If the process dies at any step, its lease
- * expires.
+ * the rest is told to stop, and gets {@link STOP_WAIT_MS}; the results that no worker has confirmed
+ * are stored; the presence is removed; the server closes. If the process dies at any step, its
+ * lease expires.
  *
  * A method that still runs then keeps its call, and so its permits. `stop` resolves, but the
  * presence and the server stay until the last such method ends. They do not keep the process alive,
@@ -72,7 +71,7 @@ import { isCallWanted } from "./task-wanted.ts";
 import { Waitlist } from "./waitlist.ts";
 
 /** How long to wait for handlers that were told to stop. */
-const OBEY_MS = 5_000;
+const STOP_WAIT_MS = 5_000;
 /** A store that is away must not keep an agent from stopping. */
 const LEAVE_MS = 2_000;
 const TIDY_MS = 30_000;
@@ -99,13 +98,13 @@ export class Agent implements AsyncDisposable {
   #server: AgentServer | undefined;
   #presence: AgentPresence | undefined;
   #restarts: Restarts | undefined;
-  /** Its role in the store lets it record calls. */
-  #records = false;
-  /** Aborts at the next registration, which may change that. */
+  /** Whether its role in the store lets it record calls. */
+  #mayRecord = false;
+  /** Aborts at the next registration, which may change `#mayRecord`. */
   #registered = new AbortController();
   #hasEnrolled = false;
   #missingFile: PackageReplacedError | undefined;
-  #lives: Promise<unknown> | undefined;
+  #loops: Promise<unknown> | undefined;
   #forgetSignals = () => {};
   #stopped: Promise<void> | undefined;
 
@@ -154,7 +153,7 @@ export class Agent implements AsyncDisposable {
       graceMs,
       dispatcher: this.#dispatcher,
       recorder: this.#recorder,
-      records: () => this.#records,
+      records: () => this.#mayRecord,
       report: async () => this.#presence?.report({ recalls: this.#recovery.recalls }) ?? false,
     });
     this.#strays = new StrayCalls({
@@ -188,8 +187,8 @@ export class Agent implements AsyncDisposable {
       const first = await this.#waitlist.read();
       return first === undefined ? first : isIdleOrder(first) ? "idle" : "ordinary";
     };
-    this.#lives = Promise.all([
-      this.#live(),
+    this.#loops = Promise.all([
+      this.#stayRegistered(),
       runLoop("drain", options, stop, () => this.#followDrain()),
       runLoop("drain", options, stop, () => this.#tidyWaitlist(stop)),
       this.#capacityReporter.run({ slots: dispatcher, report, waits }, options, stop),
@@ -261,7 +260,7 @@ export class Agent implements AsyncDisposable {
     return this.stop();
   }
 
-  async #live(): Promise<void> {
+  async #stayRegistered(): Promise<void> {
     const stop = this.#stop.signal;
     while (!stop.aborted) {
       const { lost } = (this.#presence as AgentPresence).session;
@@ -329,16 +328,16 @@ export class Agent implements AsyncDisposable {
     const node = { host: hostname(), labels, methods, at: clock.now(), layout: LAYOUT_MAX };
     const enrolment = await enrolNode(this.#store, name, node, !this.#hasEnrolled);
     this.#hasEnrolled = true;
-    this.#records = enrolment !== undefined;
-    this.#waitlist.expects = this.#records;
+    this.#mayRecord = enrolment !== undefined;
+    this.#waitlist.expects = this.#mayRecord;
     return enrolment;
   }
 
   /** Reads the store only now, because an earlier life could write there while it had the name. */
   async #open(incarnation: string): Promise<void> {
     const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
-    dispatcher.isDrained = this.#records && (await isDrained(store, name));
-    this.#restarts = await Restarts.read(store, name, this.#records);
+    dispatcher.isDrained = this.#mayRecord && (await isDrained(store, name));
+    this.#restarts = await Restarts.read(store, name, this.#mayRecord);
     this.#restarts.forgetEnded(clock, this.#stop.signal);
     await this.#waitlist.read();
     dispatcher.incarnation = incarnation;
@@ -355,7 +354,7 @@ export class Agent implements AsyncDisposable {
     };
     while (!stop.aborted) {
       const ends = AbortSignal.any([stop, this.#registered.signal]);
-      if (this.#records) await followDrain(this.#store, this.name, notify, ends);
+      if (this.#mayRecord) await followDrain(this.#store, this.name, notify, ends);
       else await aborted(ends);
     }
   }
@@ -363,7 +362,7 @@ export class Agent implements AsyncDisposable {
   async #tidyWaitlist(stop: AbortSignal): Promise<void> {
     while (!stop.aborted) {
       await pause(this.#options, TIDY_MS, stop);
-      if (this.#records && !stop.aborted) await this.#waitlist.tidy();
+      if (this.#mayRecord && !stop.aborted) await this.#waitlist.tidy();
       if (this.#dispatcher.isDrained) this.#drain.changed();
     }
   }
@@ -396,7 +395,7 @@ export class Agent implements AsyncDisposable {
     const { clock } = this.#options;
     this.#stop.abort();
     this.#dispatcher.open = false;
-    await this.#lives;
+    await this.#loops;
     const until = clock.monotonic() + drainMs;
     if (this.running > 0) {
       const left = this.#presence?.report({ leaving: true }).catch(() => {});
@@ -405,10 +404,10 @@ export class Agent implements AsyncDisposable {
     }
     const abortedCalls = this.running;
     this.#dispatcher.abortAll("stopping");
-    await within(this.#dispatcher.idle(), { ms: OBEY_MS, clock });
+    await within(this.#dispatcher.idle(), { ms: STOP_WAIT_MS, clock });
     this.#dispatcher.refuseRest();
     const outlasts = this.#dispatcher.begun.length > 0;
-    await this.#storeEnds(Math.max(OBEY_MS, until - clock.monotonic()));
+    await this.#storeEnds(Math.max(STOP_WAIT_MS, until - clock.monotonic()));
     // A method may have ended meanwhile, and its end must be stored too.
     if (outlasts) void this.#outliveMethods().catch(reportFailure);
     else await this.#leave();
@@ -434,7 +433,7 @@ export class Agent implements AsyncDisposable {
     const endNow = () => this.#presence?.session.endNow() ?? [];
     const forget = isSystemClock(this.#options.clock) ? beforeProcessEnds(endNow) : undefined;
     await this.#dispatcher.untilBegunEnd();
-    await this.#storeEnds(OBEY_MS);
+    await this.#storeEnds(STOP_WAIT_MS);
     forget?.();
     await this.#leave();
   }

@@ -1,7 +1,7 @@
 /**
- * Offers a call to an agent.
+ * The worker's side of a call, once its agent is chosen.
  *
- * If the agent records the call, that record decides whenever the stream does not
+ * If the agent records the call in the store, that record is read whenever the stream fails
  * (`follow-call.ts`). Otherwise a call whose connection breaks continues on a new one, if the agent
  * is alive and keeps calls; it fails with `RPC_UNAVAILABLE`, `AGENT_RESTARTED` or `AGENT_GONE` if
  * not. Its method is assumed to have begun unless the agent says otherwise (`call-state.ts`).
@@ -36,7 +36,7 @@ export async function callAgent(
   if (failure) throw new NotAccepted(failure);
   if (!isRecorded) return callUnrecorded(options, agent);
   return offerRecorded(options, agent, seen).catch((error: unknown) => {
-    // Nodes that only serve tasks with labels need no key, but cannot record without it.
+    // Nodes that only serve tasks with labels need no codec key, but cannot record without it.
     const lacksKey = error instanceof NotAccepted && error.cause instanceof DecodeFailedError;
     if (!lacksKey || typeof options.choice === "string") throw error;
     return callUnrecorded({ ...options, isRecorded: false }, agent);

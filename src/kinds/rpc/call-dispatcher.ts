@@ -1,45 +1,35 @@
 /**
- * Decides which calls an agent accepts, and takes them through their states (`call-state.ts`).
+ * Decides which calls an agent accepts, and runs their methods (`call-state.ts` has the states).
  *
- * A task has at most one handler here at a time. Every call has the fence of its attempt, which
- * grows from attempt to attempt, so of two calls for one task the higher fence is the current
- * attempt:
+ * A new call passes these checks in order: protocol and method; its fence; a free slot; the
+ * waitlist (`waitlist.ts`). A node that is about to reboot has no slots, and a drained one has them
+ * only for tasks with `whileDrained` (`agent-drain.ts`). Last, if the worker asks for that, the
+ * call is *recorded* in the store (`call-recorder.ts`). A worker that finds the record takes the
+ * task for started, so a call that may still be refused must not have one.
  *
- * - A call with a lower fence than the highest that is remembered for its task is refused.
- * - A call with the same request as the running one takes that over, with its progress so far. The
- *   same applies to a call that has ended, if its result may have been lost on the way
- *   (`served-call.ts`).
- * - Any other call with a higher fence ends the running one: its handler is told to stop, and its
- *   caller learns that the attempt is stale. The new call is accepted and waits for the end of the
- *   old handler. If that takes longer than {@link SUPERSEDE_MS}, the new one is refused and comes
- *   back later. A handler that ignores the request keeps its task, because two at once on one disk
- *   must never happen.
+ * A task has at most one handler here at a time. Every call carries the *fence* of its attempt, a
+ * revision that grows from attempt to attempt:
+ *
+ * - A call with a lower fence than the highest seen for its task is refused.
+ * - A call with the same request takes over the running one, or an ended one whose result may have
+ *   been lost on the way (`served-call.ts`).
+ * - Any other call with a higher fence aborts the running one and waits for its handler to end.
+ *   After {@link SUPERSEDE_MS} it is refused and comes back later, because two handlers must never
+ *   work on one disk at once.
  *
  * A copy of the store issues fences too, and a restored one may repeat them. So before another
  * caller may take over or end a recorded call, the agent's own store must confirm that it holds the
  * task. That verdict overrides the fences. Without an answer, the caller has to try again.
  *
- * If there is no free slot, an ordinary call takes that of an idle one in the same way: the idle
- * one is told to stop, and the other waits here for its end. If it were refused instead, the idle
- * one could be back first.
+ * Without a free slot, an ordinary call aborts the call of an idle task and waits in the same way.
+ * If it were refused instead, the idle task could be back first.
  *
- * A call that has a slot must still be next in the waitlist (`waitlist.ts`) and, if its caller asks
- * for that, its record (`call-recorder.ts`). A node that has announced its end has no slots, and a
- * drained one has them only for tasks with `whileDrained` (`agent-drain.ts`).
+ * After the process was frozen, it may read a call before the later messages about it. So for a
+ * moment it asks the store before it starts an unrecorded call.
  *
- * The record is written after all other checks. A worker that finds it takes the task for started,
- * so a call that may still be refused must not have one.
- *
- * After an agent was frozen, it finds calls that arrived meanwhile, while later messages about them
- * are still on their way. So for a moment it asks the store before it starts a call that is not
- * recorded.
- *
- * Nothing outlives the process: a restarted agent remembers no fences. There the incarnation helps,
- * which every call contains: a call for the agent's former life is refused. What remains is a
- * call without a record from a worker that has lost its task without knowing it, and hears of the
- * agent's new life first; the store then refuses its result.
- *
- * If the agent dies, its calls die with it.
+ * A restarted agent remembers no fences, but refuses calls that name its former `incarnation`. A
+ * worker that has lost its task unawares can still start an unrecorded call at the restarted agent;
+ * the store then refuses its result.
  */
 import { status } from "@grpc/grpc-js";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
@@ -65,7 +55,7 @@ import type { Waitlist, WaitlistSlots } from "./waitlist.ts";
 const SUPERSEDE_MS = 30_000;
 /** How long to wait for the store's answer whether a call is still wanted. */
 const WANTED_MS = 1_000;
-/** The same for whether a caller holds its task. Workers wait 5 s for an answer. */
+/** How long to wait for the store to confirm a caller. Workers wait 5 s for an answer. */
 const CONFIRM_MS = 4_000;
 const STOPPED = { is: "stopped" } as const;
 
@@ -93,7 +83,7 @@ export interface CallDispatcherOptions extends KeepOptions {
 
 /** Admits calls and runs their handlers. */
 export class CallDispatcher {
-  /** The current life of the agent, which calls must name. */
+  /** The id of this run of the agent, which calls must name. */
   incarnation = "";
   /** Whether calls are accepted. */
   open = false;
@@ -127,7 +117,7 @@ export class CallDispatcher {
     return this.#calls.open.some(({ state }) => state === "rebooting");
   }
 
-  #whyShut(isExempt: boolean): string | undefined {
+  #whyClosed(isExempt: boolean): string | undefined {
     if (this.isDrained && !isExempt) return "The node is drained.";
     return this.#isRebooting ? "The agent has announced that it will exit." : undefined;
   }
@@ -137,7 +127,6 @@ export class CallDispatcher {
     return this.#calls.of(task).some(hasSlot);
   }
 
-  /** Most concurrent calls. */
   get callsMax(): number {
     return this.#deps.callsMax;
   }
@@ -165,10 +154,10 @@ export class CallDispatcher {
 
   #needsConfirmation(request: CallRequest): boolean {
     const { task, fence, worker, idle } = request;
-    const known = this.#calls.newest(task);
+    const newest = this.#calls.newest(task);
     const isStale = fence < this.#calls.highestFence(task);
-    if (known?.isOfCaller(request) && !isStale) return false;
-    if (known?.isRecorded || this.#calls.of(task).some((call) => call.isRecorded)) return true;
+    if (newest?.isOfCaller(request) && !isStale) return false;
+    if (newest?.isRecorded || this.#calls.of(task).some((call) => call.isRecorded)) return true;
     const displaces = !idle && this.#calls.open.some(isPreemptible);
     return Boolean(worker) && (isStale || displaces);
   }
@@ -209,21 +198,21 @@ export class CallDispatcher {
       refuse(stream, refusal, true);
       return;
     }
-    const known = this.#calls.newest(task);
+    const newest = this.#calls.newest(task);
     const isStale = !overridesFence && fence < this.#calls.highestFence(task);
-    if (!isStale && known?.isFor(request)) {
+    if (!isStale && newest?.isFor(request)) {
       this.#calls.noteFence(task, fence);
-      known.takeOver(stream);
-      known.isExempt ||= isExempt;
-      this.#recordTakeover(known);
+      newest.takeOver(stream);
+      newest.isExempt ||= isExempt;
+      this.#recordTakeover(newest);
       return;
     }
-    const claim = !this.open ? GONE : isStale ? STALE : this.#claim(request, isExempt);
-    if (claim) {
-      this.#refuseWhenStored(stream, claim);
+    const slotRefusal = !this.open ? GONE : isStale ? STALE : this.#claim(request, isExempt);
+    if (slotRefusal) {
+      this.#refuseWhenStored(stream, slotRefusal);
       return;
     }
-    const older = this.#before(request);
+    const older = this.#predecessorOf(request);
     const call = new ServedCall(stream, this.#deps, (ending) =>
       warnOfInterruption(this.#deps.name, ending, this.#calls.open),
     );
@@ -255,7 +244,7 @@ export class CallDispatcher {
     return call !== undefined;
   }
 
-  /** Notes that the store has gone back in time. Returns the calls that it has or remembers. */
+  /** Notes that the store has lost writes. Returns all open and remembered calls. */
   noteLoss(): ServedCall[] {
     return this.#calls.noteLoss();
   }
@@ -265,7 +254,6 @@ export class CallDispatcher {
     return call.state === "ended" && (this.#calls.newest(call.request.task) ?? call) !== call;
   }
 
-  /** Tells all handlers to stop. */
   abortAll(reason: CallAbortReason): void {
     for (const call of this.#calls.open) call.abort(reason);
   }
@@ -291,7 +279,6 @@ export class CallDispatcher {
     }
   }
 
-  /** Whether there are no calls. */
   get isIdle(): boolean {
     return this.#calls.open.length === 0;
   }
@@ -321,17 +308,17 @@ export class CallDispatcher {
     return { status: status.INVALID_ARGUMENT, code: "AGENT_PROTOCOL", text };
   }
 
-  /** Takes the task for the call's fence, or returns why that is refused. */
+  /** Why a new call gets no slot, if so. Otherwise drops the task's older call that still waits. */
   #claim(request: CallRequest, isExempt: boolean): Refusal | undefined {
     const { task, idle } = request;
     const newest = this.#calls.of(task).at(-1);
     if (newest?.isOfCaller(request)) return busy("The agent is already serving this attempt.");
     const full = `The agent is at its limit of ${this.#deps.callsMax} concurrent calls.`;
-    const lack =
-      this.#whyShut(isExempt) ??
-      (this.freeWhileDrained === 0 && !this.#before(request) ? full : undefined) ??
+    const whyBusy =
+      this.#whyClosed(isExempt) ??
+      (this.freeWhileDrained === 0 && !this.#predecessorOf(request) ? full : undefined) ??
       (idle && !this.room.idle ? "The agent has no capacity for idle tasks." : undefined);
-    if (lack) return this.#refused(request, lack);
+    if (whyBusy) return this.#refuseAsBusy(request, whyBusy);
     if (newest?.state === "waiting") {
       newest.refuse(STALE);
       newest.abort("superseded");
@@ -340,7 +327,9 @@ export class CallDispatcher {
     return undefined;
   }
 
-  /** The caller may take a refusal to mean that the record of an earlier call has no end. */
+  /**
+   * Stores the end of the task's earlier call first, or its record would look open to the caller.
+   */
   #refuseWhenStored(stream: CallStream, refusal: Refusal): void {
     const [{ recorder }, { task }] = [this.#deps, stream.request];
     if (recorder.isWriting(task))
@@ -348,17 +337,14 @@ export class CallDispatcher {
     else refuse(stream, refusal, true);
   }
 
-  #refused(request: CallRequest, why: string): Refusal {
+  #refuseAsBusy(request: CallRequest, why: string): Refusal {
     this.#deps.waitlist.refused(request);
     this.#deps.refused();
     return busy(why);
   }
 
-  /**
-   * The call whose end a new one has to wait for: one of the same task, or an idle one whose slot
-   * it takes.
-   */
-  #before({ task, idle }: CallRequest): ServedCall | undefined {
+  /** The call that a new one must wait for: one of the same task, or an idle one that it evicts. */
+  #predecessorOf({ task, idle }: CallRequest): ServedCall | undefined {
     const older = this.#calls.of(task).find(hasSlot);
     if (older || idle || this.freeWhileDrained > 0) return older;
     return this.#calls.open
@@ -373,7 +359,7 @@ export class CallDispatcher {
       const bounds = { ms: SUPERSEDE_MS, clock, signals: [call.signal] };
       if (!(await within(this.#calls.untilRemoved(older), bounds))) {
         const late = "An earlier call is still running on the agent.";
-        call.refuse(call.abortRefusal ?? this.#refused(call.request, late));
+        call.refuse(call.abortRefusal ?? this.#refuseAsBusy(call.request, late));
       }
     }
     if (call.change("admit")) {
@@ -384,36 +370,36 @@ export class CallDispatcher {
       if (end?.is === "stopped") this.#deps.refused();
     }
     this.#calls.remove(call);
-    this.#settle();
+    this.#afterCall();
   }
 
   /** Runs the method of an admitted call, or refuses it. Resolves to what its record is to say. */
   async #run(call: ServedCall): Promise<MethodEnd | undefined> {
     const offered = call.request;
-    const before = this.#deps.restarts()?.resultOf(offered);
-    const checked = offered.hasCodec ? await this.#checkKey(call, before?.result) : before;
-    const refusal = checked && "code" in checked ? checked : await this.#whyNot(call);
+    const rebooted = this.#deps.restarts()?.resultOf(offered);
+    const checked = offered.hasCodec ? await this.#checkCodec(call, rebooted?.result) : rebooted;
+    const refusal = checked && "code" in checked ? checked : await this.#lastRefusal(call);
     if (refusal) return void call.refuse(refusal);
     const promised = checked && "result" in checked ? checked.result : undefined;
-    const end = call.run(before ? () => promised : this.#methodOf(call));
+    const end = call.run(rebooted ? () => promised : this.#methodOf(call));
     if (call.request !== offered) this.#recordTakeover(call);
     return end;
   }
 
-  /** Decodes the result that an earlier life has promised, or refuses a call for lack of a key. */
-  async #checkKey({ request }: ServedCall, promised: unknown) {
+  /** Decodes a result stored before a reboot, or refuses the call if the codec lacks its key. */
+  async #checkCodec({ request }: ServedCall, promised: unknown) {
     try {
       return { result: await this.#deps.codec.check(request, promised) };
     } catch (error) {
       if (error instanceof DecodeFailedError) return undecodable(error);
-      return this.#refused(request, "The agent could not read the task from the store.");
+      return this.#refuseAsBusy(request, "The agent could not read the task from the store.");
     }
   }
 
   /** Why the method of an admitted call must not begin. The last step is to record the call. */
-  async #whyNot(call: ServedCall): Promise<Refusal | undefined> {
+  async #lastRefusal(call: ServedCall): Promise<Refusal | undefined> {
     const { waitlist, wasAway } = this.#deps;
-    const later = (why: string) => this.#refused(call.request, why);
+    const later = (why: string) => this.#refuseAsBusy(call.request, why);
     if (!(await waitlist.admits(call.request, this.#slots()))) {
       return later("An earlier task is waiting.");
     }
@@ -423,9 +409,9 @@ export class CallDispatcher {
       return call.abortRefusal;
     }
     const isWanted = () => !call.hasExpired && !call.signal.aborted;
-    if (!this.#whyShut(call.isExempt) && (await this.#record(call, isWanted))) return undefined;
+    if (!this.#whyClosed(call.isExempt) && (await this.#record(call, isWanted))) return undefined;
     const unrecorded = "The agent could not record the call as accepted in the store.";
-    return later(this.#whyShut(call.isExempt) ?? unrecorded);
+    return later(this.#whyClosed(call.isExempt) ?? unrecorded);
   }
 
   #slots(): WaitlistSlots {
@@ -448,7 +434,7 @@ export class CallDispatcher {
     return this.#deps.methods.get(request.method) as AgentMethod;
   }
 
-  #settle(): void {
+  #afterCall(): void {
     this.#deps.freed();
     if (this.isDrained) this.#deps.drain.changed();
     if (!this.isIdle) return;

@@ -57,7 +57,7 @@ export class CallLog {
     return { call, first, lines: this.#lines.slice(first - this.#first) };
   }
 
-  /** Forgets all lines and starts to count anew, because a caller that does not count has them. */
+  /** Forgets all lines and starts to count anew, once a caller without `countsLog` has them. */
   restart(): void {
     this.#drop(this.#lines.length);
     this.#first = 0;

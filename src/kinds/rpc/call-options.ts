@@ -8,13 +8,13 @@ export interface CallOptions {
   readonly directory: AgentDirectory;
   /** The name of its agent, or what selects one. */
   readonly choice: string | NodeSelector;
-  /** If `choice` is narrowed: after how long a waiting task checks whether that still holds. */
+  /** If `choice` excludes some nodes: after how long a waiting task chooses again. */
   readonly reviewMs?: number;
   readonly method: string;
   readonly input: Buffer;
   /** How often the attempt has made the same call before. */
   readonly repeat: number;
-  /** Isolated handlers and those of `runHandler` lack the facts. */
+  /** Isolated handlers and those of `runHandler` lack the `AttemptFacts`. */
   readonly context: TaskContext<never> & Partial<AttemptFacts>;
   readonly tls: TlsFiles | undefined;
   readonly ifAbsent: "wait" | "fail";

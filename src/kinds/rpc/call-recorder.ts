@@ -1,6 +1,7 @@
 /**
- * An agent's side of `task/nodes/acceptances.ts`: it records the calls that it accepts, and the
- * ends of those that no worker has confirmed. It keeps trying while the store is away.
+ * Writes an agent's `accepted/` records (`task/nodes/acceptances.ts`): one before each method
+ * begins, and the method's end unless a worker stores the outcome first. It retries while the store
+ * is away.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -39,7 +40,7 @@ interface CallRecorderDeps extends Runtime {
   readonly giveUp: AbortSignal;
 }
 
-/** A record, and the epoch of the store in which it was seen. */
+/** A record, and the epoch in which it was seen. A restore ends the epoch, and may lose it. */
 interface SeenRecord {
   readonly accepted: Acceptance;
   readonly epoch: unknown;
@@ -57,9 +58,7 @@ export class CallRecorder {
     this.#deps = deps;
   }
 
-  /**
-   * Records that a call is accepted, unless that is recorded for its attempt. False if it is not.
-   */
+  /** Records a call as accepted, unless its attempt has that record. False if there is none. */
   async accept(
     request: CallRequest,
     incarnation: string,
@@ -84,7 +83,7 @@ export class CallRecorder {
     return accepted !== undefined;
   }
 
-  /** Stores how a call has ended: at once, or if it `isSent`, unless its worker confirms it. */
+  /** Stores how a call has ended. If the end `isSent`, its worker gets a moment to do so first. */
   ended(task: string, end: MethodEnd, isSent: boolean): void {
     if (!this.#open.has(task) && !this.isWriting(task)) return;
     void this.#write(task, async (hurry) => {
@@ -136,7 +135,8 @@ export class CallRecorder {
   }
 
   /**
-   * Ends the records of this life that a restore has brought back, except those of `known` tasks.
+   * Ends the records of this incarnation that a restore has brought back, except those of `known`
+   * tasks.
    *
    * @throws what the store throws.
    */

@@ -1,5 +1,5 @@
 /**
- * What an agent does when its store has gone back in time (`store/epochs.ts`).
+ * What an agent does when its store has lost writes in a failover or restore (`store/epochs.ts`).
  *
  * Its methods go on, and the calls that it remembers are the truth. So it compares each with the
  * store, and writes the records and ends that were lost (`CallRecorder.restore`). A record that has
@@ -45,7 +45,7 @@ export class CallRecovery {
   #calls: readonly ServedCall[] = [];
   #lostAt = 0;
   /** How often the calls were compared since the last loss; `undefined` if nothing is left. */
-  #rounds: number | undefined;
+  #comparisons: number | undefined;
   /** What the agent's key lists; `undefined` if it may not even have a key. */
   #reported: string | undefined;
 
@@ -53,7 +53,7 @@ export class CallRecovery {
     this.#deps = deps;
   }
 
-  /** The field of that name in the agent's key. */
+  /** The value of `recalls` in the agent's key. */
   get recalls(): readonly string[] {
     return this.#calls.slice(0, RECALLS_MAX).map(({ request }) => recallOf(request.task));
   }
@@ -63,7 +63,7 @@ export class CallRecovery {
     const calls = [...this.#deps.dispatcher.noteLoss(), ...this.#calls];
     this.#calls = [...new Set(calls)].filter(({ isRecorded }) => isRecorded);
     this.#lostAt = this.#deps.clock.monotonic();
-    this.#rounds = 0;
+    this.#comparisons = 0;
     this.#reported = undefined;
     this.#wakeup.wake();
   }
@@ -75,9 +75,9 @@ export class CallRecovery {
       while (!signal.aborted) {
         await this.compare();
         const ms =
-          this.#rounds === undefined
+          this.#comparisons === undefined
             ? Number.POSITIVE_INFINITY
-            : backoffMs(this.#rounds, PAUSE_FIRST_MS, PAUSE_MAX_MS, random);
+            : backoffMs(this.#comparisons, PAUSE_FIRST_MS, PAUSE_MAX_MS, random);
         await this.#wakeup.waitFor(ms, clock, signal);
       }
     });
@@ -89,11 +89,11 @@ export class CallRecovery {
    * @throws what the store throws.
    */
   async compare(): Promise<void> {
-    if (this.#rounds === undefined) return;
+    if (this.#comparisons === undefined) return;
     const { recorder, dispatcher, records } = this.#deps;
     const calls = this.#calls;
-    this.#rounds += 1;
-    // While the key is that of an earlier life, a worker would take any new record for lost.
+    this.#comparisons += 1;
+    // While the key is that of an earlier incarnation, a worker would take any new record for lost.
     if (!(await this.#report())) return;
     const remains = await mapConcurrent(calls, (call) => this.#restore(call));
     if (calls !== this.#calls) return;
@@ -102,7 +102,7 @@ export class CallRecovery {
     const known = new Set(left.map(({ request }) => request.task));
     if (records()) await recorder.endUnknown(dispatcher.incarnation, known);
     const isDone = (await this.#report()) && left === this.#calls && left.length === 0;
-    if (isDone) this.#rounds = undefined;
+    if (isDone) this.#comparisons = undefined;
   }
 
   /** Resolves to whether the call still waits for a worker. */

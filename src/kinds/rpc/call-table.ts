@@ -45,8 +45,8 @@ export class CallTable {
   }
 
   /**
-   * Forgets the fences, which a store that has gone back in time may issue again. Returns all
-   * calls: the open ones, and then the newest first.
+   * Forgets the fences, which a store that has lost writes may issue again. Returns all calls: the
+   * open ones, and then the newest first.
    */
   noteLoss(): ServedCall[] {
     this.#fences.clear();

@@ -92,9 +92,9 @@ export class CapacityReporter {
     const waiting = await waits();
     const { free, room } = slots;
     const full = free === 0 ? "all" : !room.idle ? "idle" : "";
-    const goesOn = full === "" ? waiting !== undefined : full === "idle" && waiting === "ordinary";
+    const canRun = full === "" ? waiting !== undefined : full === "idle" && waiting === "ordinary";
     const hasChanged = full !== this.#full && (mustReport || this.#full !== "");
-    if (hasChanged || goesOn || (mustReport && full === "")) {
+    if (hasChanged || canRun || (mustReport && full === "")) {
       this.#full = full;
       await report({ free, room });
     }

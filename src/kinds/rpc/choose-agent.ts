@@ -1,4 +1,4 @@
-/** Chooses the node of a call. That is all that labels do: the call is then like any other. */
+/** Chooses the agent for a call among those that match the task's name or labels. */
 import { firstFew } from "../../base/text/first-few.ts";
 import { judgeNode } from "../../broker/nodes/judge-node.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -15,7 +15,7 @@ import { isStartFailure } from "./start-failures.ts";
 
 /** How long a retry waits for a busy node rather than go back to one on which it has failed. */
 const BUSY_NODE_WAIT_MS = 3_600_000;
-/** The same if it has failed on the busy node too, but longer ago. */
+/** The same wait if the retry has failed on the busy node too, but longer ago. */
 const SECOND_TRY_MS = 10_000;
 /** The bounds of the pause after which a waiting retry looks at the nodes again. */
 const REVIEW_MS_MIN = 2_000;
@@ -64,10 +64,10 @@ async function avoidFailures(
   for (let except = failedAt; except.length > 0; except = except.slice(0, -1)) {
     const waitMs = except === failedAt ? busyWaitMs : Math.min(busyWaitMs, SECOND_TRY_MS);
     const avoided = [...except, ...broken];
-    const willDo = (agent: KnownAgent) =>
+    const isSuitable = (agent: KnownAgent) =>
       !avoided.includes(agent.name) &&
       rankOf(agent, options) <= (waitedMs < waitMs ? BUSY : DRAINED_OK);
-    if (!usable.some(willDo)) continue;
+    if (!usable.some(isSuitable)) continue;
     return { choice: without(choice, avoided), reviewMs: reviewMsOf(waitedMs, waitMs) };
   }
   return { choice: without(choice, broken), reviewMs: reviewMsOf(waitedMs, busyWaitMs) };
@@ -100,9 +100,9 @@ function brokenAmong(
 ): string[] {
   const failing = open.filter(({ startFailures }) => startFailures.keepsFailing(options.method));
   const broken = [...notStartedAt, ...failing.map(({ name }) => name)];
-  const willDo = (agent: KnownAgent) =>
+  const isSuitable = (agent: KnownAgent) =>
     !broken.includes(agent.name) && rankOf(agent, options) <= BUSY;
-  return broken.length > 0 && open.some(willDo) ? broken : [];
+  return broken.length > 0 && open.some(isSuitable) ? broken : [];
 }
 
 function without(choice: NodeSelector, nodes: readonly string[]): NodeSelector {
@@ -200,17 +200,17 @@ async function requireAbleNode(options: CallOptions): Promise<void> {
 /** Why none of these agents can take the call; `undefined` if one can. */
 function inabilityOf(agents: readonly KnownAgent[], options: CallOptions): Error | undefined {
   const { method, tls } = options;
-  const speaking = agents.filter(({ record }) => record.protocol === PROTOCOL);
-  const knowing = speaking.filter(({ record }) => record.methods.includes(method));
-  if (knowing.some(({ record }) => record.tls === (tls !== undefined))) return undefined;
-  const { text, record } = (knowing[0] ?? speaking[0] ?? agents[0]) as KnownAgent;
-  if (speaking.length === 0) {
+  const sameProtocol = agents.filter(({ record }) => record.protocol === PROTOCOL);
+  const withMethod = sameProtocol.filter(({ record }) => record.methods.includes(method));
+  if (withMethod.some(({ record }) => record.tls === (tls !== undefined))) return undefined;
+  const { text, record } = (withMethod[0] ?? sameProtocol[0] ?? agents[0]) as KnownAgent;
+  if (sameProtocol.length === 0) {
     return new AgentProtocolError(
       `The ${text} uses protocol version ${record.protocol}, but this worker uses ` +
         `version ${PROTOCOL}.`,
     );
   }
-  if (knowing.length === 0) {
+  if (withMethod.length === 0) {
     const methods = firstFew(record.methods);
     return new AgentMethodUnknownError(`The ${text} has no method ${method}; it has ${methods}.`);
   }

@@ -28,7 +28,7 @@ export class ClientCall {
   readonly #ending = createDeferred<CallEnd>();
   readonly #clock: Clock;
   readonly #events: LinkEvents;
-  readonly #cancelLate: CancelTimer;
+  readonly #cancelAcceptTimer: CancelTimer;
   #state: CallState = "offered";
   /** Of the stream: whether `ending` has resolved, and whether the status has arrived. */
   #settled = false;
@@ -44,14 +44,14 @@ export class ClientCall {
     this.#context = context;
     this.#clock = clock;
     this.#events = events;
-    stream.on("data", (event: CallEvent) => this.#take(event));
+    stream.on("data", (event: CallEvent) => this.#onEvent(event));
     stream.on("status", () => {
       this.#closed = true;
     });
     stream.on("error", (error: ServiceError) => this.#end({ kind: "status", error }));
     stream.on("end", () => this.#lost("The stream ended without a result."));
     const ms = isRecorded ? RECORDED_MS_MAX : ACCEPT_MS_MAX;
-    this.#cancelLate = clock.after(ms, () =>
+    this.#cancelAcceptTimer = clock.after(ms, () =>
       this.break(`The call was not accepted within ${ms} ms.`),
     );
   }
@@ -89,8 +89,8 @@ export class ClientCall {
     }
   }
 
-  #take(event: CallEvent): void {
-    this.#cancelLate();
+  #onEvent(event: CallEvent): void {
+    this.#cancelAcceptTimer();
     if (this.#settled) return;
     const before = this.#state;
     this.#state = nextState(before, changeOfEvent(event, before));
@@ -135,7 +135,7 @@ export class ClientCall {
   }
 
   #end(ending: CallEnd): void {
-    this.#cancelLate();
+    this.#cancelAcceptTimer();
     this.#settled = true;
     this.#ending.resolve(ending);
   }

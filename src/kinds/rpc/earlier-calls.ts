@@ -1,8 +1,8 @@
 /**
  * What the records of a task's earlier calls (`task/nodes/acceptances.ts`) mean for this attempt.
  *
- * An attempt first takes a call or a result that is its own, then a late result. Otherwise it waits
- * for a method that is known to run. Only then does it choose a node.
+ * If a record is of this very call, the attempt follows it, or uses its stored result. If another
+ * call of the task still runs, the attempt waits for it. Only otherwise does it choose a node.
  */
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import {
@@ -88,8 +88,9 @@ async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
 }
 
 /**
- * A manual retry waits for the call that it has inherited. Any other call that still runs is
- * replaced by its own agent, which a task with labels cannot rely on.
+ * Whether to wait for another call's end. A manual retry waits for the call from before it. An
+ * agent aborts any other old call when the new one arrives, but a task with labels may go
+ * elsewhere.
  */
 function mustAwait({ context, choice }: CallOptions, call: Acceptance): boolean {
   const { edition, outcomes, retriedAs } = call.record;

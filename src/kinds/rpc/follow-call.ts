@@ -50,17 +50,17 @@ export function offerRecorded(
   seen: number,
 ): Promise<unknown> {
   const call = new RecordedCall(options, agent.name);
-  return call.to(() => call.offer(agent, seen));
+  return call.run(() => call.offer(agent, seen));
 }
 
 /** Resolves to the result of a call that an agent has accepted before. Throws like `callAgent`. */
 export function followRecorded(options: CallOptions, accepted: Acceptance): Promise<unknown> {
   const call = new RecordedCall({ ...options, isRecorded: true }, accepted.agent);
-  return call.to(() => call.follow(accepted));
+  return call.run(() => call.follow(accepted));
 }
 
-/** What the end of a stream suggests, unless the record or an announced restart says otherwise. */
-interface Doubt {
+/** What a stream's end suggests about the call, unless the record or a reboot says otherwise. */
+interface Hint {
   readonly loss?: CallLoss;
   /** The agent has told the method to stop. */
   readonly stop?: Error;
@@ -74,7 +74,7 @@ class RecordedCall {
   /** The method's log has come by a stream. */
   #hasListened = false;
   /** Set once the method has announced that it ends its agent. */
-  #wake: (() => Promise<void>) | undefined;
+  #retakeSlot: (() => Promise<void>) | undefined;
 
   constructor(options: CallOptions, agent: string) {
     this.#options = options;
@@ -82,12 +82,12 @@ class RecordedCall {
     this.#agent = agent;
   }
 
-  /** Calls `end`, and gives the handler its slot back afterwards. */
-  async to(end: () => Promise<unknown>): Promise<unknown> {
+  /** Calls `end`. Afterwards takes the worker's slot again, if that was freed during a reboot. */
+  async run(end: () => Promise<unknown>): Promise<unknown> {
     try {
       return await end();
     } finally {
-      if (this.#wake) await this.#wake();
+      if (this.#retakeSlot) await this.#retakeSlot();
     }
   }
 
@@ -104,59 +104,59 @@ class RecordedCall {
     if (end.kind === "status" && !isBegun(end.state)) throw new NotAccepted(end.error);
     if (isLeftToNext(this.#options.context.signal)) throw end.error;
     const read = await this.#read();
-    const isIts = read !== undefined && isRecordOf(this.#options, read);
-    if (isIts || isBegun(end.state)) {
-      const found = isIts ? read : await this.#readAgain();
-      return this.follow(found, found.record.end ? {} : await this.#doubtAfter(agent, end));
+    const isOwnRecord = read !== undefined && isRecordOf(this.#options, read);
+    if (isOwnRecord || isBegun(end.state)) {
+      const found = isOwnRecord ? read : await this.#readAgain();
+      return this.follow(found, found.record.end ? {} : await this.#hintAfter(agent, end));
     }
     // A stale read does no harm here, because the record guards the outcome.
     if (agent.trust !== "lost") agent.trust = "suspect";
     throw new NotAccepted(end.error);
   }
 
-  async follow(first: Acceptance, before: Doubt = {}): Promise<unknown> {
+  async follow(first: Acceptance, before: Hint = {}): Promise<unknown> {
     const { directory, context } = this.#options;
     const { clock } = directory.runtime;
     const { signal, store } = context;
     let giveUpAt = Number.POSITIVE_INFINITY;
     this.#calls.accepted(this.#agent, first.record.begun);
-    for (let [found, doubt] = [first, before]; ; found = await this.#readAgain()) {
+    for (let [found, hint] = [first, before]; ; found = await this.#readAgain()) {
       const { end } = found.record;
       if (end) return this.#resultOf(found, await this.#calls.decodeEnd(this.#agent, end));
       this.#calls.note(this.#agent, { is: "open" });
       if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + NOTIFY_MS);
       if (isLeftToNext(signal) || clock.monotonic() > giveUpAt) throw signal.reason;
-      const judged = await this.#withRetry(() => judgeCall(store, found, doubt.loss, clock.now()));
+      const judged = await this.#withRetry(() => judgeCall(store, found, hint.loss, clock.now()));
       if (judged === "ended") continue;
       if (judged === "ends agent") {
-        this.#wake ??= this.#calls.rest();
+        this.#retakeSlot ??= this.#calls.rest();
         signal.throwIfAborted();
-      } else if (doubt.stop) {
+      } else if (hint.stop) {
         this.#calls.note(this.#agent, { is: "stopped" });
-        throw doubt.stop;
+        throw hint.stop;
       }
       const next = await this.#attach(found);
       if ("output" in next) return next.output;
-      doubt = next;
+      hint = next;
     }
   }
 
   /** Connects to the agent process that accepted the call, unless it has exited as announced. */
-  async #attach({ record }: Acceptance): Promise<Doubt | { readonly output: unknown }> {
+  async #attach({ record }: Acceptance): Promise<Hint | { readonly output: unknown }> {
     const { directory, context, tls } = this.#options;
     const { clock } = directory.runtime;
     const ms = this.#attachedAt + POLL_MS - clock.monotonic();
     const signals = context.signal.aborted ? [] : [context.signal];
     const bounds = { ms, clock, signals };
-    if (ms > 0) await (this.#wake ? within(directory.changed, bounds) : untilOver(bounds));
+    if (ms > 0) await (this.#retakeSlot ? within(directory.changed, bounds) : untilOver(bounds));
     this.#attachedAt = clock.monotonic();
     await directory.listed().catch(() => {});
     const agent = directory.lifeOf(this.#agent, { ...record, tls: tls !== undefined });
     try {
-      if (!agent || isLeftToNext(context.signal) || (this.#wake && !agent.open)) return {};
+      if (!agent || isLeftToNext(context.signal) || (this.#retakeSlot && !agent.open)) return {};
       const end = await this.#link(agent, record.begun);
       if (end.kind === "failure") throw end.error;
-      return end.kind === "result" ? end : await this.#doubtAfter(agent, end);
+      return end.kind === "result" ? end : await this.#hintAfter(agent, end);
     } finally {
       agent?.end();
     }
@@ -172,7 +172,7 @@ class RecordedCall {
       endsAgent: () => {
         // If this fails, the time starts when the call is judged.
         deadlineOfCall(this.#options, this.#agent).catch(() => {});
-        this.#wake ??= this.#calls.rest();
+        this.#retakeSlot ??= this.#calls.rest();
       },
     });
     if (end.kind === "result" || end.kind === "failure") {
@@ -182,10 +182,7 @@ class RecordedCall {
     return end;
   }
 
-  async #doubtAfter(
-    agent: KnownAgent,
-    end: LinkEnd & { kind: "status" | "broken" },
-  ): Promise<Doubt> {
+  async #hintAfter(agent: KnownAgent, end: LinkEnd & { kind: "status" | "broken" }): Promise<Hint> {
     const { signal } = this.#options.context;
     const { code } = end.error as { code?: string };
     const endsAgent = end.state === "rebooting";
@@ -195,7 +192,7 @@ class RecordedCall {
       // If the agent still had the call, it would have attached it to this stream.
       return isBegun(end.state) ? { stop: end.error } : { loss: "AGENT_GONE" };
     }
-    if (isLeftToNext(signal) || this.#wake) return {};
+    if (isLeftToNext(signal) || this.#retakeSlot) return {};
     const until = signal.aborted ? new AbortController().signal : signal;
     const found = end.found ?? (await whereabouts(this.#options, agent, until, false));
     // The store tells us whether another process has taken over the agent's name.

@@ -20,7 +20,7 @@ import { MESSAGE_BYTES_MAX, traceMetadata } from "./protocol.ts";
 /** Most messages of a stream that are collected if nobody handles them one by one. */
 const MESSAGES_MAX = 1_000;
 
-/** The check of requests. Agents share this entry, and need no reflection. */
+/** Checks the fields of requests. Loaded on demand, because agents share this entry point. */
 export const FIELDS: OnDemand<typeof import("./grpc-fields.ts")> = new OnDemand(
   () => import("./grpc-fields.ts"),
 );

@@ -39,7 +39,7 @@ export function withKnownFields(
 ): unknown {
   const type = requestTypes.get(method) ?? requestType(method);
   requestTypes.set(method, type);
-  return named(type, request, "", rules);
+  return rename(type, request, "", rules);
 }
 
 function requestType({ path, requestType }: GrpcMethod): protobuf.Type {
@@ -57,11 +57,11 @@ function requestType({ path, requestType }: GrpcMethod): protobuf.Type {
 }
 
 /** `path`: position of the message in the request, ending in a dot. */
-function named(type: protobuf.Type, message: unknown, path: string, rules: RequestRules): unknown {
+function rename(type: protobuf.Type, message: unknown, path: string, rules: RequestRules): unknown {
   if (!hasMembers(message, path)) return message;
   if (type.fullName === ".google.protobuf.Any" && "@type" in message) {
     const { "@type": url, ...members } = message;
-    return { ...(named(packedType(type, url), members, path, rules) as object), "@type": url };
+    return { ...(rename(packedType(type, url), members, path, rules) as object), "@type": url };
   }
   const result: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(message)) {
@@ -93,7 +93,7 @@ function valuesOf(
   const map = entry instanceof protobuf.Type && entry.options?.map_entry === true;
   const resolvedType = map ? (entry.fields.value?.resolvedType ?? null) : entry;
   const within = (member: unknown, at: string) =>
-    resolvedType instanceof protobuf.Type ? named(resolvedType, member, `${at}.`, rules) : member;
+    resolvedType instanceof protobuf.Type ? rename(resolvedType, member, `${at}.`, rules) : member;
   if (repeated && !map && Array.isArray(value)) {
     return value.map((member, index) => within(member, `${path}[${index}]`));
   }

@@ -73,10 +73,7 @@ function pushbackOf({ metadata }: ServiceError): number | undefined {
   return /^-?\d+$/.test(String(text)) ? Number(text) : -1;
 }
 
-/**
- * Either side may reject a message because of its size, and the next attempt would send the same
- * one.
- */
+/** Whether either side has rejected a message for its size, which a retry would not change. */
 function isTooLarge(error: ServiceError): boolean {
   return (
     error.code === status.RESOURCE_EXHAUSTED && /message larger than max/i.test(errorTextOf(error))

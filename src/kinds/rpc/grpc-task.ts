@@ -33,9 +33,7 @@ export interface GrpcTaskOptions<In, Parsed, Out, Progress>
    * of which there may be up to 1,000.
    */
   readonly onMessage?: (message: GrpcMessage, context: TaskContext<Progress>) => void;
-  /**
-   * Computes the task's result from the answer, a message or a list of them. Default: the answer.
-   */
+  /** Computes the result from the answer, a message or a list of them. Default: the answer. */
   response?(answer: unknown): Out;
   /** Sent with the request, besides the trace context and etask's own `etask-*` entries. */
   readonly metadata?: (
@@ -91,7 +89,7 @@ const DEADLINE_MS_MAX = 24 * 86_400_000;
  *
  * Statuses that no repetition can resolve fail the task at once, others only the attempt
  * (`RPC_FAILED`, `RPC_UNAVAILABLE`); a server's `grpc-retry-pushback-ms` is respected. The metadata
- * The metadata `etask-idempotency-key` is the task's `ctx.idempotencyKey`.
+ * `etask-idempotency-key` is the task's `ctx.idempotencyKey`.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when an option is not allowed, the description
  *   cannot be read, or there is no such service or method.

@@ -13,7 +13,7 @@ import { StartFailures } from "./start-failures.ts";
 
 /** How long an agent may take to answer. Long, because a method may block its event loop. */
 const PROBE_MS = 20_000;
-/** How long tasks wait in their slots for an agent's first answer, and for that of a suspect. */
+/** How long tasks wait in their slots for an agent's first answer, and for a suspect agent. */
 const UNTRIED_MS = 2_000;
 const SUSPECT_MS = 200;
 const REPORT_MS = 1_000;
@@ -22,7 +22,7 @@ const RECHECK_MS = 2_000;
 /** How long a refusal counts if the agent's key does not change. */
 const REFUSAL_MS = 1_000;
 
-/** A question whether an agent is there. */
+/** A health check that is under way. */
 export interface AgentProbe {
   readonly connection: AgentConnection;
   /** When it was sent, by the monotonic clock. */
@@ -38,9 +38,9 @@ interface Connected {
 }
 
 /**
- * One life of an agent, as seen by a worker. Its key may disappear for a while, for example when
- * the store was away. The life is over when another one's key has the name, or when nobody can find
- * it any more.
+ * A worker's view of one *life* of an agent (one `incarnation`): its record, its connections and
+ * whether it answers. Its key may disappear for a while, for example when the store was away. The
+ * life ends when another one has its name, or when nobody can find it any more.
  */
 export class KnownAgent {
   readonly name: string;
@@ -109,8 +109,8 @@ export class KnownAgent {
   }
 
   /**
-   * Resolves to why no call should be sent; `undefined` if the agent answers. Only a `waitsLong`
-   * caller waits long for that, and not for a suspect.
+   * Resolves to why no call should be sent; `undefined` if the agent answers. With `waitsLong` it
+   * waits up to 20 s, unless the agent is suspect already.
    */
   async reach(
     tls: TlsFiles | undefined,
@@ -131,7 +131,7 @@ export class KnownAgent {
     return new RpcUnavailableError(`The ${this.text} is not responding.`);
   }
 
-  /** Asks the agent whether it is there, unless that is under way. */
+  /** Sends a health check, unless one is under way. */
   probe(tls: TlsFiles | undefined): AgentProbe {
     const connection = this.connection(tls);
     if (this.#probe?.connection === connection) return this.#probe;
@@ -213,7 +213,7 @@ export class KnownAgent {
     this.retire();
   }
 
-  /** Nobody will find it any more: closes its connections after its last call. */
+  /** Closes its connections after its last call, once the directory has dropped it. */
   retire(): void {
     this.#retired = true;
     if (this.calls > 0) return;

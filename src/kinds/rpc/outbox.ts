@@ -109,7 +109,7 @@ export class Outbox {
 
   /** Sends the progress, unless a newer one replaces it first. */
   progress(percent: number, detail: Buffer): void {
-    if (this.#over) return;
+    if (this.#hasEnded) return;
     this.#progress = { event: "progress", progress: { percent, detail } };
     this.#progressWaits = true;
     this.#flush();
@@ -124,7 +124,7 @@ export class Outbox {
 
   /** Ends the call with its result or failure, after everything else. */
   end(last: CallEvent): void {
-    if (this.#over) return;
+    if (this.#hasEnded) return;
     this.#end = last;
     this.#flush();
   }
@@ -144,7 +144,7 @@ export class Outbox {
     this.#end = undefined;
   }
 
-  get #over(): boolean {
+  get #hasEnded(): boolean {
     return this.#closed || this.#end !== undefined;
   }
 

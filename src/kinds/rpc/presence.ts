@@ -7,8 +7,8 @@
  * finds its name taken calls the other at its address. If that answers with the incarnation in the
  * key, it is alive, and the name is refused immediately. Otherwise the other is dead or about to
  * end, and its key goes when its lease expires. That is awaited, so an agent that has crashed can
- * be restarted right away. An agent that lost its lease but is alive registers again as the same
- * life, and may find its own key.
+ * be restarted right away. An agent that lost its lease but is alive registers again with the same
+ * incarnation, and may find its own key.
  *
  * If the process dies at any step, the lease expires and the key goes.
  */
@@ -142,9 +142,7 @@ async function enter(
   }
 }
 
-/**
- * Waits until the key of an agent that does not answer has gone; removes the key if it is our own.
- */
+/** Waits until the key of a silent agent has gone, or removes the key if it is our own. */
 async function untilFree(
   store: Store,
   { clock, tls, dial }: ResolvedAgentOptions & { readonly dial: Dial },

@@ -41,9 +41,7 @@ const BUSY_MS = 1_000;
 /** How often a task checks whether its earlier call has ended, or widens its choice of nodes. */
 const EARLIER_CALL_MS = 2_000;
 
-/**
- * The codes of errors which say that the agent or the connection was lost, not the method failed.
- */
+/** The error codes for a lost agent or connection, as opposed to a failed method. */
 const LOSSES: ReadonlySet<string> = new Set(["AGENT_GONE", "AGENT_RESTARTED", "RPC_UNAVAILABLE"]);
 
 /** An agent that was called. `seen`: the revision of the agent's key before the call. */

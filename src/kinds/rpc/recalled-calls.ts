@@ -1,6 +1,7 @@
 /**
- * Leads a task back to its node when the store has lost the start of its call. The node lists the
- * task in its key (`call-recovery.ts`), but needs a moment to notice the loss.
+ * Routes a task with a running call back to its node, after a restore has lost the call's record.
+ * The node lists such tasks under `recalls` in its key (`call-recovery.ts`), but needs a moment to
+ * notice the loss.
  */
 import { createHash } from "node:crypto";
 import { within } from "../../base/async/within.ts";
@@ -11,7 +12,7 @@ import type { KnownAgent } from "./known-agent.ts";
 const NOTICE_MS = 10_000;
 const RECALL_LENGTH = 11;
 
-/** Stands for a task in the `recalls` of an agent's key. */
+/** The short hash by which `recalls` lists a task. */
 export function recallOf(task: string): string {
   return createHash("sha256").update(task).digest("base64url").slice(0, RECALL_LENGTH);
 }

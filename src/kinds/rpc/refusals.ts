@@ -35,7 +35,7 @@ export function busy(text: string): Refusal {
   return { status: status.RESOURCE_EXHAUSTED, code: "AGENT_BUSY", text };
 }
 
-/** For the call of a task whose key the agent lacks. */
+/** For the call of a task whose codec key the agent lacks. */
 export function undecodable({ message }: Error): Refusal {
   return { status: status.FAILED_PRECONDITION, code: "DECODE_FAILED", text: message };
 }

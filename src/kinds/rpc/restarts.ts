@@ -1,15 +1,16 @@
 /**
  * Handles calls that end their agent, such as a reboot of its node.
  *
- * After the end nobody is left to report the success of such a call. So the agent records in
- * advance that the call will have succeeded if the agent is back in time: `restart/{agent}/{task}`.
- * The worker checks the entry while the agent is absent, and fails the task when its time is over.
- * If the call is recorded, the worker ends it when the next life registers. Otherwise that life
- * answers the task's next call with the entry instead of calling the method again.
+ * A method that reboots its node cannot report its own success. So the agent first stores a
+ * *promise*, `restart/{agent}/{task}`: the call has succeeded if the agent is back in time. While
+ * the agent is absent, the worker checks that deadline and fails the task after it.
  *
- * An entry is removed when its task has ended: the agent checks all that it finds when it starts,
- * and then those that are left, because a task may end without calling it again. It stays while
- * its call has a record, which gets the late result from it.
+ * If the call also has an `accepted/` record, the worker completes it when the restarted agent
+ * registers. Otherwise that agent answers the task's next call from the promise, without running
+ * the method again.
+ *
+ * The restarted agent polls the tasks of old promises, and removes a promise once its task has
+ * ended and its call has no record left, which would need the promise for a late result.
  */
 
 import { aborted } from "../../base/async/aborted.ts";
@@ -39,35 +40,35 @@ import { isTaskWanted } from "./task-wanted.ts";
 
 const POLL_MS = 2_000;
 
-/** The recorded promises of one agent. */
+/** The stored promises of one agent. */
 export class Restarts {
   readonly #store: Store;
   readonly #agent: string;
-  /** Promises of the agent's earlier lives. */
-  readonly #left = new Map<string, RestartRecord>();
-  /** The tasks with a promise of this life, which ends soon after the first. */
+  /** By task, the promises from before this agent process started. */
+  readonly #inherited = new Map<string, RestartRecord>();
+  /** The tasks for which this process has stored a promise. */
   readonly #own = new Set<string>();
   /** Whether the agent's role allows it to record calls. */
-  readonly #records: boolean;
+  readonly #mayRecord: boolean;
 
   private constructor(store: Store, agent: string, records: boolean) {
     this.#store = store;
     this.#agent = agent;
-    this.#records = records;
+    this.#mayRecord = records;
   }
 
-  /** Reads the promises of an agent's earlier lives, and removes those that nobody needs. */
+  /** Reads the promises from before the restart, and removes those that nobody needs. */
   static async read(store: Store, agent: string, records: boolean): Promise<Restarts> {
     const restarts = new Restarts(store, agent, records);
-    await restarts.#readLeft();
+    await restarts.#readInherited();
     return restarts;
   }
 
-  /** The result of a call that an earlier life of the agent had, and that ended that life. */
+  /** The promised result, if this call is the one that restarted the agent. */
   resultOf({ task, method, edition }: CallRequest): { readonly result?: unknown } | undefined {
-    const record = this.#left.get(task);
-    const isIt = record?.method === method && record.edition === edition;
-    return isIt ? record : undefined;
+    const record = this.#inherited.get(task);
+    const isSameCall = record?.method === method && record.edition === edition;
+    return isSameCall ? record : undefined;
   }
 
   /**
@@ -97,7 +98,7 @@ export class Restarts {
       await this.#store.commit([{ guards, writes }]);
       return;
     }
-    // The first commit is refused, and returns the call's record. A read could be stale.
+    // These guards contradict, so the commit only returns the call's record. A read could be stale.
     let guards = [keyPresent(key), keyAbsent(key)];
     for (;;) {
       const [answer] = await this.#store.commit([{ guards, writes, otherwise: [key] }]);
@@ -118,50 +119,49 @@ export class Restarts {
     return (await readRestart(this.#store, this.#agent, task))?.edition === edition;
   }
 
-  /** Withdraws the promise. */
   async withdraw({ task }: CallRequest): Promise<void> {
-    this.#left.delete(task);
+    this.#inherited.delete(task);
     this.#own.delete(task);
     await write(this.#store, this.#agent, task, undefined);
   }
 
   /**
-   * Removes the entries of earlier lives once their tasks have ended, also those that a restore
-   * brings back, until `signal` aborts. Never rejects.
+   * Removes the old promises once their tasks have ended, also those that a restore brings back,
+   * until `signal` aborts. Never rejects.
    */
   forgetEnded(clock: Clock, signal: AbortSignal): Promise<void> {
     let mustRead = false;
     const read = async () => {
-      await this.#readLeft();
+      await this.#readInherited();
       mustRead = false;
     };
     return inEachEpoch(this.#store, signal, async (_, ends) => {
-      while (!ends.aborted && (mustRead || this.#left.size > 0)) {
+      while (!ends.aborted && (mustRead || this.#inherited.size > 0)) {
         if (mustRead) await read().catch(() => {});
         await untilOver({ ms: POLL_MS, clock, signals: [ends] });
         if (signal.aborted) return;
-        for (const task of [...this.#left.keys()]) await this.#forget(task).catch(() => {});
+        for (const task of [...this.#inherited.keys()]) await this.#prune(task).catch(() => {});
       }
       await aborted(ends);
       mustRead = true;
     });
   }
 
-  async #readLeft(): Promise<void> {
+  async #readInherited(): Promise<void> {
     const [store, agent] = [this.#store, this.#agent];
     for (const [task, record] of await listRestarts(store, agent)) {
       if (this.#own.has(task)) continue;
-      if (record) this.#left.set(task, record);
-      await (record ? this.#forget(task) : write(store, agent, task, undefined));
+      if (record) this.#inherited.set(task, record);
+      await (record ? this.#prune(task) : write(store, agent, task, undefined));
     }
   }
 
-  async #forget(task: string): Promise<void> {
+  async #prune(task: string): Promise<void> {
     if (await isTaskWanted(this.#store, task)) return;
-    const guards = this.#records ? [keyAbsent(acceptanceKey(this.#agent, task))] : [];
+    const guards = this.#mayRecord ? [keyAbsent(acceptanceKey(this.#agent, task))] : [];
     const writes = [restartWrite(this.#agent, task, undefined)];
     const [result] = await this.#store.commit([{ guards, writes }]);
-    if (result?.applied) this.#left.delete(task);
+    if (result?.applied) this.#inherited.delete(task);
   }
 }
 
@@ -184,7 +184,7 @@ export async function hasEnded(call: CallOptions): Promise<boolean> {
   );
 }
 
-/** When the agent that a task has ended must be back. Starts that time, unless it has begun. */
+/** The deadline for the return of the agent. The first call starts the countdown. */
 export async function deadlineOfCall(
   { context, directory }: CallOptions,
   agent: string,

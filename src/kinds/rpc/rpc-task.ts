@@ -200,15 +200,15 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
   if (calls?.isRepeat || followed) await calls?.recallLog();
   if (followed) {
     const stopped = (error: unknown) => afterError(error, { ...given, isRecorded: true });
-    return followRecorded(given, followed).catch(stopped).catch(failedOn(followed.agent));
+    return followRecorded(given, followed).catch(stopped).catch(rethrowWithNode(followed.agent));
   }
   await requireFirstCall(given);
   const ending = ifExpired(given) ?? (await ifForgotten(given));
   if (ending) return ending;
   if (awaited) return untilCallEnds(given, awaited);
   const options = { ...given, ...(await narrowChoice(given, records)) };
-  const agent = await chooseAgent(options).catch(failedOn(options.choice));
-  if (!agent) return untilPresent(options).catch(failedOn(options.choice));
+  const agent = await chooseAgent(options).catch(rethrowWithNode(options.choice));
+  if (!agent) return untilPresent(options).catch(rethrowWithNode(options.choice));
   const [call, called] = [
     { ...options, isRecorded: canRecord(options, agent) },
     { agent, seen: agent.revision },
@@ -228,14 +228,14 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
         },
         (error) => afterError(error, call, called),
       )
-      .catch(failedOn(agent.name));
+      .catch(rethrowWithNode(agent.name));
   } finally {
     agent.end();
   }
 }
 
-/** A handler that throws an error again, with the node if the choice names one. */
-function failedOn(choice: CallOptions["choice"]): (error: unknown) => never {
+/** A `catch` callback that adds the node to the error, if the choice names one. */
+function rethrowWithNode(choice: CallOptions["choice"]): (error: unknown) => never {
   return (error) => {
     throw typeof choice === "string" ? onNode(error, choice) : error;
   };
@@ -261,7 +261,7 @@ async function ifForgotten({ choice, context }: CallOptions): Promise<Snooze | u
   return isCancelled ? { ...snooze(0, "its cancellation"), unbegun: true } : undefined;
 }
 
-/** Reads the answer of `beforeCall`. A `false` must not be taken for consent. */
+/** Reads the answer of `beforeCall`. A `false` is refused, not read as "go on". */
 function pauseOf(answer: unknown): Snooze | undefined {
   if (answer === undefined) return undefined;
   if (isSnooze(answer)) return { ...answer, reason: answer.reason ?? "beforeCall", unbegun: true };

@@ -1,11 +1,12 @@
 /**
- * One call at an agent, from its admission to the end of its handler, and beyond.
+ * One call at an agent: runs its method, and keeps the outcome for a worker that asks again.
  *
  * Its caller is one attempt at a task. When the connection breaks because the caller is gone,
  * either the handler is told to stop immediately, or the call is kept, which happens if the task's
  * next attempt will come here. A kept call continues without a caller until that attempt takes it
  * over. It is told to stop if none has come within {@link KeepOptions.graceMs}, or as soon as the
- * store says that the task is over. That time begins anew whenever a caller cannot be confirmed.
+ * store says that the task is over. The grace period restarts whenever the store cannot confirm a
+ * new caller.
  */
 
 import { untilOver } from "../../base/async/within.ts";
@@ -49,7 +50,7 @@ export interface KeepOptions extends AgentEndDeps {
 export class ServedCall {
   /** Its task has `whileDrained`. */
   isExempt = false;
-  /** The store has gone back in time since its caller came, and may not know of its attempt. */
+  /** The store has lost writes since its caller came, and may not know of its attempt. */
   predatesLoss = false;
   readonly #deps: KeepOptions;
   readonly #onAnnounce: (call: ServedCall) => string | undefined;
@@ -59,9 +60,9 @@ export class ServedCall {
   readonly #outbox: Outbox;
   readonly #abort = new AbortController();
   /** Ends the wait for another caller. */
-  #caller: AbortController | undefined;
+  #callerWait: AbortController | undefined;
   /** Set while it is rebooting. */
-  #end: AgentEnd | undefined;
+  #agentEnd: AgentEnd | undefined;
   /** When the wait for another caller is over, by the monotonic clock. */
   #waitsUntil = 0;
   #digest: string | undefined;
@@ -156,13 +157,13 @@ export class ServedCall {
   isFor(request: CallRequest): boolean {
     const { method, input, outcomes = 0 } = this.#request;
     if (this.#state === "refused") return false;
-    const isOver = this.#state === "ended";
+    const hasEnded = this.#state === "ended";
     // The attempt of a recorded call follows it to its end, even if it was told to stop.
-    const isFollowed = this.isRecorded && !isOver && outcomes === request.outcomes;
+    const isFollowed = this.isRecorded && !hasEnded && outcomes === request.outcomes;
     if (!isFollowed && (!this.isKept || request.keep !== true || this.signal.aborted)) return false;
     if (request.method !== method || !this.#isOfEdition(request)) return false;
     if (request.repeat !== this.#request.repeat) return false;
-    if (isOver ? digestOf(request) !== this.digest : !request.input.equals(input)) return false;
+    if (hasEnded ? digestOf(request) !== this.digest : !request.input.equals(input)) return false;
     const { last, sent } = this.#outbox;
     // If an outcome was recorded since, a caller may have acted on this result already.
     if (!last || this.isOfCaller(request) || this.#request.outcomes === request.outcomes) {
@@ -172,7 +173,10 @@ export class ServedCall {
     return last.event === "result" && !sent;
   }
 
-  /** A lost task that etask has created again has a new time of creation, but its old key. */
+  /**
+   * Whether a request is of the same run of the task: its `edition` is its creation time and its
+   * counts of restarts. A task that was lost and created again has a new time, but its old key.
+   */
   #isOfEdition({ edition, idempotencyKey }: CallRequest): boolean {
     const own = this.#request;
     if (edition === own.edition) return true;
@@ -187,28 +191,28 @@ export class ServedCall {
     const { input, expiresAt = 0 } = this.#request;
     this.predatesLoss &&= this.isOfCaller(stream.request);
     this.#request = { ...stream.request, input, expiresAt };
-    this.#caller?.abort();
+    this.#callerWait?.abort();
     this.#outbox.dismiss(STALE);
     this.#listen(stream);
   }
 
-  /** Begins the time anew for which it continues without a caller. */
+  /** Restarts the grace period in which it continues without a caller. */
   prolong(): void {
     this.#waitsUntil = this.#deps.clock.monotonic() + this.#deps.graceMs;
   }
 
   /** Records again that its method ends the agent, if it does. Throws what the store throws. */
   async renewPromise(): Promise<void> {
-    if (this.#state === "rebooting") await this.#end?.renew();
+    if (this.#state === "rebooting") await this.#agentEnd?.renew();
   }
 
   /** Tells the handler to stop; only the first reason counts. */
   abort(reason: CallAbortReason): void {
     this.#abort.abort(new CallAbortedError(reason));
-    this.#caller?.abort();
+    this.#callerWait?.abort();
   }
 
-  /** Makes way for a newer attempt. A caller that has stopped the method still learns its end. */
+  /** Aborts for a newer attempt. A caller that has stopped the method still learns its end. */
   supersede(): void {
     const { reason } = (this.signal.reason ?? {}) as Partial<CallAbortedError>;
     const isAwaited = reason === "timeout" || reason === "cancelled";
@@ -220,7 +224,7 @@ export class ServedCall {
   refuse(refusal: Refusal): void {
     if (!isBegun(this.#state)) this.change("refuse");
     this.#outbox.refuse(refusal, this.#state === "refused");
-    if (this.#state === "refused") this.#caller?.abort();
+    if (this.#state === "refused") this.#callerWait?.abort();
   }
 
   /** Why the method of a call that was told to stop will not begin; `undefined` for other calls. */
@@ -243,7 +247,7 @@ export class ServedCall {
     const end = await this.#call(method);
     if (!end) this.refuse(GONE);
     this.change("end");
-    this.#caller?.abort();
+    this.#callerWait?.abort();
     // An ended call only has to recognize its input, which may be large.
     if (this.isKept) {
       this.#digest = this.digest;
@@ -270,16 +274,16 @@ export class ServedCall {
         { ...RESULT_RULES, task: this.request.method },
         checkGetters,
       );
-      await this.#end?.follow(result, this.signal);
-      if (this.#end) return undefined;
+      await this.#agentEnd?.follow(result, this.signal);
+      if (this.#agentEnd) return undefined;
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
       return { is: "result", result };
     } catch (error) {
-      return (await this.#end?.isUnderWay(this.signal)) ? undefined : this.#threw(error);
+      return (await this.#agentEnd?.isUnderWay(this.signal)) ? undefined : this.#fail(error);
     }
   }
 
-  #threw(error: unknown): MethodEnd {
+  #fail(error: unknown): MethodEnd {
     const reason = this.signal.aborted
       ? (this.signal.reason as CallAbortedError).reason
       : undefined;
@@ -290,8 +294,8 @@ export class ServedCall {
       this.refuse({ ...stop, ...(exit && { exit }) });
       return { is: "stopped", ...(exit && { failure: exit }) };
     }
-    const isLeft = reason === "disconnected" && this.isRecorded;
-    const failure = failureMessage(isLeft ? withoutWorker(error) : error);
+    const isAbandoned = reason === "disconnected" && this.isRecorded;
+    const failure = failureMessage(isAbandoned ? withoutWorker(error) : error);
     this.#outbox.end({ event: "failure", failure });
     return { is: "failure", failure: failure as TaskFailure };
   }
@@ -315,7 +319,7 @@ export class ServedCall {
   async #awaitCaller(): Promise<void> {
     const { clock, isWanted } = this.#deps;
     const caller = new AbortController();
-    this.#caller = caller;
+    this.#callerWait = caller;
     const { signal } = caller;
     this.prolong();
     while (!signal.aborted) {
@@ -359,7 +363,7 @@ export class ServedCall {
         requireKnownKeys("call.endsAgent", options, ["within"]);
         const end = new AgentEnd(this.#deps, this.request, options.within ?? "10m");
         await end.promise(this.signal);
-        this.#end = end;
+        this.#agentEnd = end;
         const warning = this.change("announce") && this.#onAnnounce(this);
         if (warning) this.#outbox.log(warning);
       },
@@ -374,7 +378,7 @@ const STOPS: Partial<Record<CallAbortReason, Refusal>> = {
   preempted: busy("The agent has no capacity for idle tasks."),
 };
 
-/** The same for reasons that only the next attempt learns of, by the record. */
+/** The same for reasons that only the next attempt learns, from the stored record. */
 const RECORDED_STOPS: Partial<Record<CallAbortReason, Refusal>> = {
   shutdown: busy("The call was stopped along with its worker."),
   "lease-lost": busy("The call was stopped along with its worker."),

@@ -1,6 +1,6 @@
 /**
- * A program that an agent could not start. That is the fault of the node, so a task with labels
- * loses only its attempt, and workers keep such tasks away from the node.
+ * Recognizes that an agent could not start a program. That is the fault of the node, so a task with
+ * labels loses only its attempt, and workers keep such tasks away from the node.
  *
  * The error's code alone does not prove that nothing ran: a method may pass on such an error after
  * other work. So a task with `atMostOnce` is retried only if the error has the agent's marker.
@@ -34,7 +34,7 @@ export function isStartFailure(error: unknown): boolean {
   return CODES.includes((Object(error) as ErrorFacts).code) || isNotStarted(error);
 }
 
-/** The methods that one life of an agent has lately failed to start for this worker. */
+/** The methods that an agent has lately failed to start for this worker. */
 export class StartFailures {
   readonly #clock: Clock;
   /** By method, the failures since its last success. Bounded by the worker's task types. */

@@ -38,7 +38,7 @@ export class StrayCalls {
   readonly #deps: StrayCallsDeps;
   readonly #wakeup = new Wakeup();
   /** The calls that are lost, or may be. */
-  #suspects: readonly ServedCall[] = [];
+  #watched: readonly ServedCall[] = [];
   /** When the agent last registered again, by the monotonic clock. */
   #returnedAt = 0;
   /** The tasks that the agent's key lists; `undefined` after a write that may have failed. */
@@ -50,7 +50,7 @@ export class StrayCalls {
 
   /** Call this when the agent has registered again, with the calls whose methods run. */
   noteReturn(calls: readonly ServedCall[]): void {
-    this.#suspects = calls.filter(({ isRecorded }) => isRecorded);
+    this.#watched = calls.filter(({ isRecorded }) => isRecorded);
     this.#returnedAt = this.#deps.clock.monotonic();
     if (this.#reported !== "") this.#reported = undefined;
     this.#wakeup.wake();
@@ -61,19 +61,19 @@ export class StrayCalls {
     return runLoop("lost calls", this.#deps, signal, async () => {
       while (!signal.aborted) {
         await this.#check();
-        const ms = this.#suspects.length > 0 ? POLL_MS : Number.POSITIVE_INFINITY;
+        const ms = this.#watched.length > 0 ? POLL_MS : Number.POSITIVE_INFINITY;
         await this.#wakeup.waitFor(ms, this.#deps.clock, signal);
       }
     });
   }
 
   async #check(): Promise<void> {
-    const suspects = this.#suspects;
+    const watched = this.#watched;
     const isInDoubt = this.#deps.clock.monotonic() < this.#returnedAt + DOUBT_MS;
-    const running = suspects.filter(({ state }) => state === "begun");
+    const running = watched.filter(({ state }) => state === "begun");
     const isStray = await mapConcurrent(running, (call) => this.#checkCall(call));
     const strays = running.filter((_, index) => isStray[index]);
-    if (suspects === this.#suspects) this.#suspects = isInDoubt ? running : strays;
+    if (watched === this.#watched) this.#watched = isInDoubt ? running : strays;
     await this.#report(strays.slice(0, STRAYS_MAX).map(({ request }) => request.task));
   }
 

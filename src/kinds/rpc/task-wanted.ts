@@ -23,8 +23,8 @@ export async function isTaskWanted(store: Store, id: string): Promise<boolean> {
 }
 
 /**
- * The same for a call. One from before a loss is also wanted if its task is missing, or has expired
- * because its start is missing.
+ * The same for a call. One from before the store lost writes is also wanted if its task is missing,
+ * or has expired because its start is missing.
  */
 export async function isCallWanted(store: Store, call: WantedCall): Promise<boolean> {
   if (await isTaskWanted(store, call.request.task)) return true;

@@ -1,5 +1,5 @@
 /**
- * Gives an agent's last free slots to its tasks by priority and age.
+ * Gives an agent's last free slots to its tasks in *order*: by priority, then age.
  *
  * Workers take tasks in parallel, so calls arrive in any order. The store knows the earlier ones:
  * those that wait in the agent's waitlist (`call/`), and those that are on their way (`expected/`).
@@ -8,9 +8,9 @@
  * a task that may go to another node: that counts only while it is in a waitlist by labels, or
  * reserved here.
  *
- * A slot is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
- * worker, or is cancelled meanwhile, holds up the others. If a call has been held up that long by a
- * succession of such tasks, all that come before it lose their slots.
+ * A slot is kept free for an earlier task for at most {@link KEPT_MS}. That bounds how long a task
+ * that waits for a limit or a worker, or is cancelled meanwhile, holds up the others. If a call has
+ * been held up that long by a succession of such tasks, all that come before it lose their slots.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { remember } from "../../base/collections/remember.ts";
@@ -31,7 +31,7 @@ import { isTaskWanted } from "./task-wanted.ts";
 
 const KEPT_MS = 5_000;
 /** Most tasks whose slots are kept. With more free slots, all of these can start anyway. */
-const HEAD = CONTESTED_SLOTS;
+const HEAD_SIZE = CONTESTED_SLOTS;
 /**
  * If it takes several reads to find the waitlists by labels, they are cached this long for each.
  */
@@ -39,7 +39,7 @@ const WAITLISTS_CACHED_MS = 100;
 /** How soon a role that lacks access to those waitlists is tried again. */
 const DENIED_MS = 30_000;
 
-/** The time of a task that is not remembered counts from when it first holds up another one. */
+/** The `until` of a task whose time starts only when it first holds up another one. */
 const NOT_YET = Number.POSITIVE_INFINITY;
 
 /** Tasks by id, with their order and until when their slot is kept. */
@@ -47,11 +47,11 @@ type Kept = Map<string, { readonly order: string; until: number }>;
 
 /** The slots of an agent. */
 export interface WaitlistSlots {
-  /** Not counting that of the call which is to begin. */
+  /** The free slots, not counting that of the call which is to begin. */
   readonly free: number;
-  /** Whether a task has one already. */
+  /** Whether a task has a slot already. */
   has(task: string): boolean;
-  /** On a drained node: whether a task could have one. */
+  /** On a drained node: whether a task could get a slot. */
   readonly isOpenTo?: (task: string) => Promise<boolean>;
 }
 
@@ -71,7 +71,7 @@ export class Waitlist {
   /** The calls that were refused for earlier tasks since the last admission, and since when. */
   readonly #heldUp = new Map<string, number>();
   /** Tasks before this order have lost their slots, as long as any of them is seen. */
-  #passed = "";
+  #cutoff = "";
   /** The Beat neither releases nor removes these tasks, so no slot is kept for them. */
   #unreadable: readonly string[] = [];
 
@@ -85,7 +85,7 @@ export class Waitlist {
   /** Reads the heads of the waitlists. Returns the order of the first task. */
   async read(): Promise<string | undefined> {
     const [named, labelled] = await Promise.all([
-      readWaitlist(this.#store, this.#agent, HEAD),
+      readWaitlist(this.#store, this.#agent, HEAD_SIZE),
       this.#readLabelled(),
     ]);
     for (const { id, order } of named) this.#keep(id, order);
@@ -100,15 +100,15 @@ export class Waitlist {
 
   /** Whether a call that has a slot may go next. If so, its task leaves the waitlist. */
   async admits({ task, order }: CallRequest, slots: WaitlistSlots): Promise<boolean> {
-    if (order && slots.free < HEAD) {
-      const before = await this.#before(order, slots);
+    if (order && slots.free < HEAD_SIZE) {
+      const before = await this.#tasksAhead(order, slots);
       const now = this.#clock.monotonic();
       if (new Map(before).size > slots.free) {
         const since = this.#heldUp.get(task) ?? now;
-        remember(this.#heldUp, task, since, HEAD);
+        remember(this.#heldUp, task, since, HEAD_SIZE);
         for (const [, other] of before) other.until = Math.min(other.until, now + KEPT_MS);
         if (now < since + KEPT_MS) return false;
-        this.#passed = order;
+        this.#cutoff = order;
       }
       // The tasks behind this one hold up no slot for now.
       for (const other of this.#labelled.values()) if (other.order > order) other.until = NOT_YET;
@@ -118,8 +118,8 @@ export class Waitlist {
     return true;
   }
 
-  /** The tasks that have a slot before this order. */
-  async #before(order: string, slots: WaitlistSlots) {
+  /** The earlier tasks for which a slot is kept. */
+  async #tasksAhead(order: string, slots: WaitlistSlots) {
     // In this order, because a task with labels that leaves its waitlist becomes an expected one.
     await this.read().catch(() => {});
     await this.#readExpected().catch(() => {});
@@ -127,22 +127,21 @@ export class Waitlist {
     const all = [...this.#waiting, ...this.#labelled, ...this.#expected].filter(
       ([id, other]) => other.until > now && !slots.has(id),
     );
-    if (all.every(([, other]) => other.order >= this.#passed)) this.#passed = "";
-    const before = all.filter(([, other]) => other.order >= this.#passed && other.order < order);
+    if (all.every(([, other]) => other.order >= this.#cutoff)) this.#cutoff = "";
+    const before = all.filter(([, other]) => other.order >= this.#cutoff && other.order < order);
     const competes = await Promise.all(before.map(([id]) => slots.isOpenTo?.(id) ?? true));
     return before.filter((_, index) => competes[index]);
   }
 
   /**
-   * Finds unreadable tasks, and deletes the entries that older workers left of ended tasks;
-   * compat(data).
+   * Finds unreadable tasks. compat(data): deletes entries that older workers left of ended tasks.
    */
   async tidy(): Promise<void> {
     const kept = [...this.#waiting].filter(([, { until }]) => until > this.#clock.monotonic());
     const ids = [...this.#unreadable, ...kept.map(([id]) => id)];
     const reads = await Promise.all(ids.map((id) => readRecords(this.#store, id)));
     this.#unreadable = reads.filter(({ unreadable }) => unreadable).map(({ id }) => id);
-    const head = await readExpected(this.#store, this.#agent, HEAD);
+    const head = await readExpected(this.#store, this.#agent, HEAD_SIZE);
     const wanted = await Promise.all(head.map(({ id }) => isTaskWanted(this.#store, id)));
     await forgetExpected(
       this.#store,
@@ -150,15 +149,13 @@ export class Waitlist {
     );
   }
 
-  /**
-   * Reads the first tasks that are on their way, and deletes the entries of those that are late.
-   */
+  /** Reads the first tasks under `expected/`, and deletes the entries of those that are late. */
   async #readExpected(): Promise<void> {
-    const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD) : [];
+    const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD_SIZE) : [];
     const [expected, now] = [keptOf(head, this.#expected), this.#clock.monotonic()];
     this.#expected = expected;
     const late = head.filter(
-      ({ id, order }) => order < this.#passed || (expected.get(id)?.until ?? NOT_YET) <= now,
+      ({ id, order }) => order < this.#cutoff || (expected.get(id)?.until ?? NOT_YET) <= now,
     );
     await forgetExpected(this.#store, late);
   }
@@ -179,7 +176,7 @@ export class Waitlist {
     }
     return (
       await mapConcurrent(this.#byLabels.callees, (waitlist) =>
-        readWaitlist(this.#store, waitlist, HEAD),
+        readWaitlist(this.#store, waitlist, HEAD_SIZE),
       )
     ).flat();
   }
@@ -188,11 +185,11 @@ export class Waitlist {
     if (this.#unreadable.includes(task)) return;
     const now = this.#clock.monotonic();
     this.#waiting.set(task, { order, until: now + KEPT_MS });
-    if (this.#waiting.size < 2 * HEAD) return;
+    if (this.#waiting.size < 2 * HEAD_SIZE) return;
     const current = [...this.#waiting].filter(([, { until }]) => until > now);
     current.sort(([, one], [, other]) => (one.order < other.order ? -1 : 1));
     this.#waiting.clear();
-    for (const [id, kept] of current.slice(0, HEAD)) this.#waiting.set(id, kept);
+    for (const [id, kept] of current.slice(0, HEAD_SIZE)) this.#waiting.set(id, kept);
   }
 }
 

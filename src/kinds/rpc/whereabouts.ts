@@ -1,10 +1,10 @@
 /**
  * Finds out what happened to an agent whose call was interrupted, or whose key has gone.
  *
- * The agent is asked for its state until something is certain: its own answer, that of another
- * life, the key of another life with its name, or a host that reports that nobody listens there any
- * more. A silent host may be cut off. It gets its lease's time while its key exists, and {@link
- * SILENT_MS} once that is gone.
+ * The agent is asked for its state until something is certain: its own answer, the answer or the
+ * key of a restarted agent (its next *life*), or a host that reports that nobody listens there any
+ * more. A silent host may be cut off. It gets its lease's time while its key exists, and
+ * {@link SILENT_MS} once that is gone.
  */
 import type { ServiceError } from "@grpc/grpc-js";
 import { untilOver, within } from "../../base/async/within.ts";
@@ -46,9 +46,9 @@ export async function whereabouts(
       { signals: [signal] },
     );
     if (health && "incarnation" in health) {
-      const isIt = health.incarnation === agent.record.incarnation;
-      agent.trust = isIt ? "trusted" : "lost";
-      return isIt ? "alive" : "restarted";
+      const isSameLife = health.incarnation === agent.record.incarnation;
+      agent.trust = isSameLife ? "trusted" : "lost";
+      return isSameLife ? "alive" : "restarted";
     }
     if (expected) return "gone";
     const silentMs = clock.monotonic() - begunAt;
