@@ -211,10 +211,8 @@ export class BackendHandle implements TaskHandle {
     try {
       if (store.inbox) await handle.#arrived(backend, signal);
       const openAt = () => handle.#knownOpenAt;
-      for await (const task of awaited(
-        watchTask(backend.store, handle.id, { signal, openAt }),
-        signal,
-      )) {
+      const changes = watchTask(backend.store, handle.id, { signal, openAt });
+      for await (const task of awaited(changes, signal)) {
         yield task;
         if (task.state && isFinal(task.state.state)) return;
       }

@@ -27,10 +27,8 @@ function pathDigest(path: string): string {
 
 /** The stored events that a position names. */
 export function eventsAt(position: string): { digest: string; offset: string }[] {
-  return [...position.matchAll(OWN_POSITION)].map(([, digest = "", offset = ""]) => ({
-    digest,
-    offset,
-  }));
+  const matches = [...position.matchAll(OWN_POSITION)];
+  return matches.map(([, digest = "", offset = ""]) => ({ digest, offset }));
 }
 
 /** A stored reset. A reader from `from` to `until` already skips the chunks that it cancels. */
@@ -177,15 +175,10 @@ export class ShownLog {
     const own = [...(this.of.streams?.parts ?? [])].filter(([, { name }]) => name === this.#name);
     if (this.of.task) return own.map(([part]) => this.reset(part, positionOf(part)));
     const { below = [] } = this.#above.log.of.link(this.#above.link);
-    return below
-      .filter(({ name }) => name === this.#name)
-      .map(({ part, task }) => ({
-        log: this,
-        position: positionOf(part),
-        begins,
-        part: path + part,
-        task,
-      }));
+    const inStream = below.filter(({ name }) => name === this.#name);
+    return inStream.map(({ part, task }) => {
+      return { log: this, position: positionOf(part), begins, part: path + part, task };
+    });
   }
 
   /** The stored resets of these parts and links. The cursor tracks the root task's own parts. */

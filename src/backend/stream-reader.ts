@@ -163,10 +163,8 @@ function createdAgain(id: string): HistoryLostError {
 export async function readStreamNames(deps: LocateDeps, id: string): Promise<string[]> {
   const found = await locateTask(deps, id, readTask);
   if (!found.value) throw notFound(found);
-  const head = await readStreamHead(
-    deps.store,
-    streamsPrefix(found.id, found.value.createRevision),
-  );
+  const prefix = streamsPrefix(found.id, found.value.createRevision);
+  const head = await readStreamHead(deps.store, prefix);
   if (!head?.shows) return Object.keys(head?.floors ?? {}).sort();
   const task = new ShownTask(found.id, found.value);
   await task.refresh((read) => read(deps.store));
@@ -267,10 +265,8 @@ class StreamReading {
   #subscribe(): Disposable {
     const { id } = this.#task;
     const own = [this.#name, LINKS].map((name) => streamEntriesRange(this.#prefix, name).start);
-    return this.#deps.streams.subscribe(
-      this.#shown ? { id } : { id, prefixes: own },
-      this.#updates,
-    );
+    const source = this.#shown ? { id } : { id, prefixes: own };
+    return this.#deps.streams.subscribe(source, this.#updates);
   }
 
   /** Starts to merge in the streams of the task's children. */

@@ -9,13 +9,13 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
+import { groupBy } from "../base/collections/group-by.ts";
 import { shownPayload } from "../base/values/envelope.ts";
 import { PastStore } from "../store/past-store.ts";
 import { sizeOf } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import type { TaskFailure } from "../task/failure.ts";
-import { shownFailure } from "../task/failure.ts";
+import { shownFailure, type TaskFailure } from "../task/failure.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { LISTED_BYTES_MAX } from "../task/read/outline.ts";
@@ -240,13 +240,9 @@ function treeOf(node: Node): TaskTree {
   const { stored, below, steps, special = new Map() } = node;
   const races = racesIn(special);
   const lost = new Set(races.flatMap((race) => race.lost));
-  const byName = new Map<string, Node[]>();
-  for (const each of below) {
-    const name = stepOfTask(each.stored.id.slice(stored.id.length + 1), steps);
-    const same = byName.get(name);
-    if (same) same.push(each);
-    else byName.set(name, [each]);
-  }
+  const stepNameOf = (child: Node) =>
+    stepOfTask(child.stored.id.slice(stored.id.length + 1), steps);
+  const byName = groupBy(below, stepNameOf);
   const names = [...new Set([...steps.keys(), ...byName.keys()])].filter(
     // The progress of a chunk is an internal detail.
     (name) => !(stored.spec.chunk && name === chunkKey(stored.spec)),

@@ -21,11 +21,6 @@ export type BulkOutcome =
   | { readonly kind: "done"; readonly result: PartResult }
   | { readonly kind: "missing"; readonly applied: "no" | "unknown" };
 
-/** Whether a part is known to have been applied. */
-export function isApplied(outcome: BulkOutcome | undefined): boolean {
-  return outcome?.kind === "done" && outcome.result.applied;
-}
-
 /** The outcomes in the order of the parts, and the first error, if any. */
 export interface BulkReport {
   readonly outcomes: readonly BulkOutcome[];
@@ -96,5 +91,5 @@ function* chunksOf(
 export async function commitEach(store: Store, parts: readonly Part[]): Promise<boolean[]> {
   const { outcomes, error } = await commitBulk(store, parts);
   if (error !== undefined) throw error;
-  return outcomes.map(isApplied);
+  return outcomes.map((outcome) => outcome.kind === "done" && outcome.result.applied);
 }

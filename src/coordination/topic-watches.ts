@@ -16,7 +16,7 @@ import type { CancelTimer } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { TopicChecks } from "./checks/topic-checks.ts";
-import { SharedWatch, type SharedWatchOwner } from "./shared-watch.ts";
+import { SharedWatch, type SharedWatchOwner, type TopicCatchUp } from "./shared-watch.ts";
 
 /** Most topics with watches of their own. */
 export const NARROW_MAX = 100;
@@ -137,10 +137,7 @@ export class TopicWatches<Listener> {
     );
   }
 
-  #createNarrow(
-    topic: string,
-    catchUp?: SharedWatchOwner<Listener>["catchUp"],
-  ): SharedWatch<Listener> {
+  #createNarrow(topic: string, catchUp?: TopicCatchUp<Listener>): SharedWatch<Listener> {
     const watch = new SharedWatch(this.#store, this.#runtime, {
       ...this.#owner,
       range: this.#owner.rangeOf(topic),

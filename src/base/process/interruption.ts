@@ -7,8 +7,8 @@
  * That error can arrive before the signal does. Node reports signals after all other I/O, and some
  * supervisors signal a process's children first. So the answer waits for signals that are due.
  */
-import { setMaxListeners } from "node:events";
 import { onAbort } from "../async/aborted.ts";
+import { sharedAbort } from "../async/shared-abort.ts";
 import { publish } from "../events/events.ts";
 import { type Clock, isSystemClock, nextTurn } from "../time/clock.ts";
 import { STOP_SIGNALS, type StopSignalName, TOGETHER_MS, whenAskedToStop } from "./stop-signals.ts";
@@ -22,7 +22,7 @@ const SIGTERM_TIMEOUT_MS = 20_000;
 export class Interruption {
   readonly #clock: Clock;
   readonly #stop: AbortSignal;
-  readonly #begun = new AbortController();
+  readonly #begun = sharedAbort();
   #forget: (() => void) | undefined;
   /** When each signal first arrived. */
   readonly #heardAt = new Map<StopSignalName, number>();
@@ -32,7 +32,6 @@ export class Interruption {
   constructor(clock: Clock, stop: AbortSignal) {
     this.#clock = clock;
     this.#stop = stop;
-    setMaxListeners(0, this.#begun.signal);
   }
 
   /** Follows this process's signals until {@link close}. A simulated process has none. */

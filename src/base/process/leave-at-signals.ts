@@ -11,8 +11,7 @@
  * SIGUSR2 ends even a program that awaits `run()`, shortly after that has returned. nodemon sends
  * it only once, and would wait forever for a program that also has a server.
  */
-import type { Clock } from "../time/clock.ts";
-import { isSystemClock, systemClock } from "../time/clock.ts";
+import { type Clock, isSystemClock, systemClock } from "../time/clock.ts";
 import { runLastActs } from "./last-acts.ts";
 import {
   createSignalListeners,

@@ -78,10 +78,8 @@ function readMaterial(
   if (before && isDeepStrictEqual(before, material)) return before;
   try {
     createSecureContext(material);
-  } catch (error) {
-    throw new InvalidOptionsError(`The tls files do not match: ${messageOf(error)}.`, {
-      cause: error,
-    });
+  } catch (cause) {
+    throw new InvalidOptionsError(`The tls files do not match: ${messageOf(cause)}.`, { cause });
   }
   return material;
 }
@@ -127,9 +125,7 @@ export function readPem(option: string, file: string): string {
     const bytes = readFileSync(file);
     const lines = new TextDecoder(markedCharset(bytes)).decode(bytes).split(/\r\n?|\n/);
     return lines.map((line) => line.trim()).join("\n");
-  } catch (error) {
-    throw new InvalidOptionsError(`${option} cannot be read: ${messageOf(error)}.`, {
-      cause: error,
-    });
+  } catch (cause) {
+    throw new InvalidOptionsError(`${option} cannot be read: ${messageOf(cause)}.`, { cause });
   }
 }

@@ -1,11 +1,5 @@
 /** `host:port`, with an IPv6 host in brackets. */
-export function addressText({
-  host,
-  port,
-}: {
-  readonly host: string;
-  readonly port: number;
-}): string {
+export function addressText({ host, port }: Readonly<{ host: string; port: number }>): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 

@@ -295,11 +295,8 @@ export async function startProcessGroup(order: ProcessOrder, clock: Clock): Prom
   await isReady;
   const pipes = openPipes(leader.pid as number, stdin !== undefined);
   if (pipes) for (const socket of leader.stdio.slice(0, 3)) socket?.destroy();
-  const {
-    stdin: input,
-    stdout,
-    stderr,
-  } = pipes ?? (leader as ChildProcessByStdio<Writable | null, Readable, Readable>);
+  const sockets = leader as ChildProcessByStdio<Writable | null, Readable, Readable>;
+  const { stdin: input, stdout, stderr } = pipes ?? sockets;
   const inputPipe = pipeAt(leader.pid as number, 4);
   const group = new ProcessGroup(
     { leader, warden, stdin: input, inputPipe, stdout, stderr, gate, control, errorOutput },

@@ -206,15 +206,9 @@ function requireSuccess(
       ? `exited with code ${exitCode}`
       : `was killed by ${signal}`;
   const stderrTail = withoutRedraws(stderr).trim().slice(-STDERR_SHOWN_MAX);
-  throw new CommandFailedError(
-    `${basename(program)} ${how}${stderrTail === "" ? "." : `: ${stderrTail}`}`,
-    {
-      exitCode,
-      signal,
-      stderr: stderrTail,
-      final: meaning === "final",
-    },
-  );
+  const message = `${basename(program)} ${how}${stderrTail === "" ? "." : `: ${stderrTail}`}`;
+  const final = meaning === "final";
+  throw new CommandFailedError(message, { exitCode, signal, stderr: stderrTail, final });
 }
 
 /**

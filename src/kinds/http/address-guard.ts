@@ -134,11 +134,7 @@ function requireHost(entry: unknown): string {
   if (typeof entry === "string" && /^(\*\.)?[a-z\d_]([a-z\d_.-]*[a-z\d])?$/i.test(entry)) {
     return entry.toLowerCase();
   }
-  throw notAllowed(entry);
-}
-
-function notAllowed(entry: unknown): InvalidOptionsError {
-  return new InvalidOptionsError(
+  throw new InvalidOptionsError(
     'allowPrivate must name hosts ("intranet", "*.svc.local"), IP addresses or networks ' +
       `("10.1.0.0/16"), without ports; got ${shown(entry)}.`,
   );

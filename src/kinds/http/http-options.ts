@@ -155,6 +155,7 @@ export function resolveHttpOptions<Parsed, Out, In>(
   if (body !== undefined && typeof body !== "function") {
     throw new InvalidOptionsError(`body must be a function of the input; got ${shown(body)}.`);
   }
+  const bytesMax = responseBytesMax ?? RESPONSE_BYTES_DEFAULT;
   return {
     definition,
     output,
@@ -165,12 +166,7 @@ export function resolveHttpOptions<Parsed, Out, In>(
     guard: createAddressGuard(typeof allowPrivate === "boolean" ? [] : allowPrivate),
     allowAll: allowPrivate === true,
     redirects: requireInteger("redirects", redirects ?? 5, 0, REDIRECTS_LIMIT),
-    responseBytesMax: wholeBytes(
-      "responseBytesMax",
-      responseBytesMax ?? RESPONSE_BYTES_DEFAULT,
-      1,
-      RESPONSE_BYTES_LIMIT,
-    ),
+    responseBytesMax: wholeBytes("responseBytesMax", bytesMax, 1, RESPONSE_BYTES_LIMIT),
     responseTimeoutMs: durationMs("responseTimeout", responseTimeout ?? "5m", 1, DAY_MS),
     sign: sign && resolveSign(sign),
     poll: poll === false ? undefined : resolvePoll(poll ?? {}),

@@ -68,9 +68,8 @@ export function jsonBytes({ body, header }: HttpAnswer): Buffer {
 }
 
 function bad(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {
-  return new HttpBadResponseError(`The response to ${describeRequest(answer.request)} ${what}.`, {
-    cause,
-  });
+  const text = `The response to ${describeRequest(answer.request)} ${what}.`;
+  return new HttpBadResponseError(text, { cause });
 }
 
 /**
@@ -91,14 +90,11 @@ function statusError(answer: HttpAnswer, now: number): HttpStatusError {
   const text = bodyText(answer.body, answer.header("content-type") ?? "", false);
   const body = text.trim().slice(0, EXCERPT_LENGTH_MAX);
   const suffix = body === "" ? "." : `: ${body}`;
-  return new HttpStatusError(
-    `${describeRequest(answer.request)} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd() +
-      suffix,
-    {
-      status,
-      body,
-      retryAfterMs: retryAfterMs(answer.header, now),
-      final: !isRetryable(status) && !isOwnConflict(answer, body),
-    },
-  );
+  const statusText = `${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
+  return new HttpStatusError(`${describeRequest(answer.request)} returned ${statusText}${suffix}`, {
+    status,
+    body,
+    retryAfterMs: retryAfterMs(answer.header, now),
+    final: !isRetryable(status) && !isOwnConflict(answer, body),
+  });
 }

@@ -1,8 +1,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { untilOver } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { Duration } from "../../base/time/duration.ts";
-import { durationMs } from "../../base/time/duration.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { CallRequest } from "./protocol.ts";
 import type { Restarts } from "./restarts.ts";

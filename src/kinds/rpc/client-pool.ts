@@ -35,18 +35,13 @@ export class ClientPool {
   }
 
   #take(address: string): Pooled {
-    const known = this.#clients.get(address);
+    let pooled = this.#clients.get(address);
     const material = this.#tls?.(FILES_MS);
     // Renewed certificates need a new client; the old one closes after its last call.
-    const pooled =
-      known?.material === material && known
-        ? known
-        : {
-            client: createGrpcClient(address, material),
-            material,
-            users: 0,
-            cancelIdle: () => {},
-          };
+    if (!pooled || pooled.material !== material) {
+      const client = createGrpcClient(address, material);
+      pooled = { client, material, users: 0, cancelIdle: () => {} };
+    }
     this.#clients.set(address, pooled);
     pooled.cancelIdle();
     pooled.users += 1;

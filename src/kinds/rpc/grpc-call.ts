@@ -87,9 +87,7 @@ export async function encodedRequest(target: GrpcTarget, request: unknown): Prom
   } catch (error) {
     throw new InvalidInputError(
       `The request for ${name} does not match the service definition: ${messageOf(error)}.`,
-      {
-        cause: error,
-      },
+      { cause: error },
     );
   }
 }

@@ -122,10 +122,8 @@ export class KnownAgent {
     const { at, failure } = this.probe(tls);
     const waitMs = this.trust === "suspect" ? SUSPECT_MS : waitsLong ? PROBE_MS : UNTRIED_MS;
     const bounds = { ms: Math.max(0, at + waitMs - clock.monotonic()), clock, signals: [signal] };
-    const answer = await within(
-      failure.then((error) => ({ error })),
-      bounds,
-    );
+    const outcome = failure.then((error) => ({ error }));
+    const answer = await within(outcome, bounds);
     if (answer) return answer.error && this.#errorOf(answer.error, tls);
     if (this.trust === "untried" && !signal.aborted) this.trust = "suspect";
     return new RpcUnavailableError(`The ${this.text} is not responding.`);

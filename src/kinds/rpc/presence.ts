@@ -106,11 +106,8 @@ export async function register(
     ...certificateOf(options),
   };
   const unlisted = new AbortController();
-  const session = await enter(store, { clock, random }, record, {
-    key,
-    also,
-    ends: unlisted.signal,
-  });
+  const sessionOptions = { key, also, ends: unlisted.signal };
+  const session = await enter(store, { clock, random }, record, sessionOptions);
   return {
     incarnation,
     session,

@@ -109,18 +109,9 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
   given: RpcTaskOptions<In, Parsed, Out, Progress>,
 ): BaseTask<In, Out, Progress> {
   requireKnownKeys("rpcTask", given, OPTIONS);
-  const {
-    input,
-    output,
-    agent,
-    method,
-    ifAbsent = "wait",
-    beforeCall,
-    tls,
-    progress: _typeOnly,
-    ...options
-  } = given;
-  requireRoute(agent);
+  const { input, output, progress: _typeOnly, ...others } = given;
+  const { agent, method, ifAbsent = "wait", beforeCall, tls, ...options } = others;
+  if (typeof agent !== "function") requireChoice(agent);
   requireTaskName(method, "method");
   requireOneOf("ifAbsent", ifAbsent, ["wait", "fail"]);
   requireSchema(output);
@@ -209,10 +200,8 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
   const options = { ...given, ...(await narrowChoice(given, records)) };
   const agent = await chooseAgent(options).catch(rethrowWithNode(options.choice));
   if (!agent) return untilPresent(options).catch(rethrowWithNode(options.choice));
-  const [call, called] = [
-    { ...options, isRecorded: canRecord(options, agent) },
-    { agent, seen: agent.revision },
-  ];
+  const call = { ...options, isRecorded: canRecord(options, agent) };
+  const called = { agent, seen: agent.revision };
   try {
     // The chosen agent may have replaced a node that was forgotten since the check above.
     const forgotten = await ifForgotten(options);
@@ -278,10 +267,6 @@ function nameOf<Input>(agent: Route<Input>["agent"], input: Input): string | und
   } catch {
     return undefined;
   }
-}
-
-function requireRoute(agent: unknown): void {
-  if (typeof agent !== "function") requireChoice(agent);
 }
 
 function requireChoice(choice: unknown): AgentChoice {

@@ -269,11 +269,8 @@ export class ServedCall {
         throw new FinalError("The task expired while its call was being recorded.");
       const input = decodeValue(this.request.input);
       const returned = await outside(() => method(input, this.#context()));
-      const result = copyResult(
-        returned,
-        { ...RESULT_RULES, task: this.request.method },
-        checkGetters,
-      );
+      const rules = { ...RESULT_RULES, task: this.request.method };
+      const result = copyResult(returned, rules, checkGetters);
       await this.#agentEnd?.follow(result, this.signal);
       if (this.#agentEnd) return undefined;
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });

@@ -143,10 +143,8 @@ export class Waitlist {
     this.#unreadable = reads.filter(({ unreadable }) => unreadable).map(({ id }) => id);
     const head = await readExpected(this.#store, this.#agent, HEAD_SIZE);
     const wanted = await Promise.all(head.map(({ id }) => isTaskWanted(this.#store, id)));
-    await forgetExpected(
-      this.#store,
-      head.filter((_, index) => !wanted[index]),
-    );
+    const ended = head.filter((_, index) => !wanted[index]);
+    await forgetExpected(this.#store, ended);
   }
 
   /** Reads the first tasks under `expected/`, and deletes the entries of those that are late. */
@@ -174,11 +172,8 @@ export class Waitlist {
       const until = this.#clock.monotonic() + (reads - 1) * WAITLISTS_CACHED_MS;
       this.#byLabels = { callees: own.map(({ callee }) => callee), until };
     }
-    return (
-      await mapConcurrent(this.#byLabels.callees, (waitlist) =>
-        readWaitlist(this.#store, waitlist, HEAD_SIZE),
-      )
-    ).flat();
+    const readHead = (callee: string) => readWaitlist(this.#store, callee, HEAD_SIZE);
+    return (await mapConcurrent(this.#byLabels.callees, readHead)).flat();
   }
 
   #keep(task: string, order: string): void {

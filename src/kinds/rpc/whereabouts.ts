@@ -41,10 +41,8 @@ export async function whereabouts(
     if (agent.trust !== "lost") agent.trust = "suspect";
     if (agent.replaced) return "restarted";
     const asked = agent.connection(tls).health(clock, PROBE_MS);
-    const health = await within(
-      asked.catch((error: ServiceError) => error),
-      { signals: [signal] },
-    );
+    const answer = asked.catch((error: ServiceError) => error);
+    const health = await within(answer, { signals: [signal] });
     if (health && "incarnation" in health) {
       const isSameLife = health.incarnation === agent.record.incarnation;
       agent.trust = isSameLife ? "trusted" : "lost";
