@@ -4,7 +4,7 @@
  * compat(data): older versions of etask may use the same store. They would run a task without its
  * steps, end it without telling its parent, sweep it too early, exceed its limits, begin it twice,
  * or skip its undo. So a task with features that they do not know is stored where they do not look:
- * in shards of its own, under an id with a mark, in records of a version that they do not read.
+ * in shards of its own, under an id with a marker, in records of a version that they do not read.
  * After its end, all versions can read its state, so that they see the end if they wait for it. All
  * other tasks are written as they always were.
  *
@@ -32,10 +32,10 @@ export interface Level {
 
 /**
  * A version that knows a level knows all before it, and a task is stored at the last level that it
- * needs. compat(data): another feature that older versions must not handle takes one more line,
- * with version 5, shard 890 and the mark `.`: ranges go from the first mark to the last. Only the
- * lines of limits are common to all levels: older workers report the record of such a task there
- * and skip it.
+ * needs. compat(data): another feature that older versions must not handle takes one more row, with
+ * version 5, shard 890 and the marker `.`: ranges go from the first marker to the last. Only the
+ * subqueues of limits are common to all levels: older workers report the record of such a task
+ * there and skip it.
  */
 export const LEVELS: readonly Level[] = [
   { version: 1, marker: "", shard: 0, needs: () => true },
@@ -70,5 +70,5 @@ export function neededLevel(
 
 const NOTHING: Partial<Counts> = {};
 
-/** The marks of all levels. */
+/** The markers of all levels. */
 export const MARKERS: string = LEVELS.map(({ marker }) => marker).join("");

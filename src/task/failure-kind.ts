@@ -9,7 +9,9 @@ import {
 } from "./failure.ts";
 import type { FailReason } from "./records/entry-records.ts";
 
-/** The forms that libraries give their codes. Tokens, ids, addresses and sentences have others. */
+/**
+ * The patterns of the codes that libraries use. Tokens, ids, addresses and sentences have others.
+ */
 const PLAIN_CODES = [
   /^[A-Z]{1,15}\d{0,3}(_([A-Z]{1,15}\d{0,3}|\d{3}))*$/, // EACCES, ERR_HTTP2_ERROR
   /^(-?\d{1,5}|(?=.*\d)[\dA-Z]{5})$/, // 503, 42P01
@@ -85,12 +87,12 @@ export function wordOfKind(kind: string): string {
   return kind.replace(ONLY, "").replace(CODE, "").replace(STATUS, "status ");
 }
 
-/** Whether a code has a form that libraries use. */
+/** Whether a code has a pattern that libraries use. */
 export function isPlainCode(code: string): boolean {
   return code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((pattern) => pattern.test(code));
 }
 
-/** Whether an error's name has the form of a class. */
+/** Whether an error's name looks like that of a class. */
 export function isPlainClass(name: string): boolean {
   return name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name);
 }

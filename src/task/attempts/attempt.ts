@@ -50,7 +50,7 @@ export interface AttemptCosts {
   set(cost: number, limit: string | undefined): boolean;
   /** Refunds the start, because the steps pay for themselves, unless its real cost was set. */
   refundEstimate(): void;
-  /** Notes the pools of the budgets that keep a step from starting. */
+  /** Notes the budgets (`{limit}/{key}`) that keep a step from starting. */
   waitFor(semaphores: readonly string[]): void;
   /**
    * Refunds the start if the handler has not begun, or if `isUnbegun`. Returns the payments once

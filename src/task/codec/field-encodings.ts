@@ -10,7 +10,7 @@ import type { UserField } from "./user-fields.ts";
 /** Short, so that a digest tells groups apart but says little about a message. */
 const DIGEST_LENGTH = 6;
 
-/** A value in a record, and the function that puts its other form there. */
+/** A value in a record, and the function that replaces it with its encoded or decoded version. */
 export interface Replacement<From, To> {
   readonly from: From;
   put(to: To): void;

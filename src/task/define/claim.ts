@@ -89,7 +89,7 @@ export type ResolvedClaim =
   | { readonly kind: "throttle"; readonly key: string; readonly perMs: number }
   | ({ readonly kind: "debounce"; readonly key: string } & ResolvedDebounce);
 
-/** `unique.replace`, in the form in which requests store it; compat(data). */
+/** `unique.replace`, as requests store it; compat(data). */
 interface ResolvedReplace {
   readonly replace?: true;
   readonly always?: true;

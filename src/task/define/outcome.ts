@@ -16,7 +16,7 @@ export interface Snooze {
   readonly [BRAND]: "snooze";
   readonly delayMs: number;
   readonly reason: string | undefined;
-  /** @internal The task continues sooner if one of these agents has room. */
+  /** @internal The task continues sooner if one of these agents has a free slot. */
   readonly calls?: AgentWait | undefined;
   /** The agent with the task stopped; this uses up an attempt only if it happens repeatedly. */
   readonly stopped?: Error | undefined;

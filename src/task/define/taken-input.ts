@@ -51,7 +51,7 @@ export function takeInput(
   return async () => taken(copy, await parseWith(schema, `input${at} of ${name}`, copy));
 }
 
-/** Takes several inputs for one task, which validates each when its turn comes. */
+/** Takes several inputs for one task, which validates each just before it handles it. */
 export function takeChunk(
   task: RegisteredTask,
   given: readonly unknown[],

@@ -75,7 +75,7 @@ test("task: a class is a task too", async () => {
   ]);
 });
 
-test("task: options of many tasks may depend on input and place", async () => {
+test("task: options of many tasks may depend on input and index", async () => {
   const task = new Reboot();
   const enqueuer = createNotingEnqueuer();
   task.bind(enqueuer);

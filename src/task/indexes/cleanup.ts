@@ -1,6 +1,6 @@
 /**
  * The cleanup index: keys that belong to a task, but outlast the commit that removes it.
- * compat(data): that commit has no room for them, and may come from a version that does not know
+ * compat(data): that commit has no space for them, and may come from a version that does not know
  * them.
  *
  * An entry is written with its task's spec, or later under a guard that the task exists. So its

@@ -16,7 +16,7 @@ export function deadlineWrites(spec: SpecRecord, format?: TaskFormat): Write[] {
 
 type Records = readonly [spec: SpecRecord, state: StateRecord];
 
-/** The writes that replace the entries of a task whose deadlines or form change. */
+/** The writes that replace the entries of a task whose deadlines or format change. */
 export function deadlinesMoved(from: Records, to: Records): Write[] {
   const [old, next] = [
     deadlineWrites(from[0], formatOf(...from)),

@@ -6,7 +6,7 @@ import type { IndexedTask } from "../records/index-entries.ts";
 import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
-/** Deletes the mark of a task that ends without having done its work. */
+/** Deletes the marker of a task that ends without having done its work. */
 export function markerDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   if (!isFinal(to.state) || !task.replace) return [];
   if (mayHaveWorked(to, Boolean(from.began))) return [];

@@ -14,8 +14,8 @@ import { ownTags } from "../tags.ts";
 import { cleanupWrite } from "./cleanup.ts";
 
 /**
- * In place of all tags of a hook whose commit has no room for their entries. Every erasure reads
- * this index too.
+ * In place of all tags of a hook whose commit cannot hold their entries. Every erasure reads this
+ * index too.
  */
 export const UNINDEXED = "etask:unindexed";
 

@@ -31,7 +31,7 @@ export function callKey(
   return `${PREFIX.call}${calleeOf(choice)}/${callOrder(at)}${marker}/${id}`;
 }
 
-/** The place of a task in the line of its agent, as text that sorts. */
+/** The position of a task in the waitlist of its agent, as text that sorts. */
 export function callOrder(at: ReadyPosition): string {
   return `${levelOf(at)}${at.sequence}`;
 }
@@ -98,7 +98,7 @@ export function parseCallKey(key: string): WaitingCall | undefined {
   return callee === undefined ? undefined : { callee, order, id };
 }
 
-/** A task in the line of an agent. */
+/** A task in the waitlist of an agent. */
 export interface WaitingCall {
   readonly callee: string;
   /** See {@link callOrder}. */

@@ -54,10 +54,10 @@ export function parseClaimDeadlineKey(key: string): { at: number; claim: string 
   return { at: parsed.at, claim };
 }
 
-/** The prefix of all zombie marks. No limit has the name `!`. */
+/** The prefix of all zombie markers. No limit has the name `!`. */
 export const ZOMBIE_MARKERS: string = `${PREFIX.permit}!/`;
 
-/** `permit/!/{name}/{key}#~`: the prefix of the zombie marks of a claim. */
+/** `permit/!/{name}/{key}#~`: the prefix of the zombie markers of a claim. */
 export function zombiesPrefix(claim: string): string {
   return `${ZOMBIE_MARKERS}${claim.slice(PREFIX.unique.length)}#~`;
 }

@@ -3,7 +3,7 @@ import { digestOf } from "../../base/values/digest.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
-/** The marks of the workers that serve exactly these queues, or of all workers. */
+/** The busy flags of the workers that serve exactly these queues, or of all workers. */
 export function fullRange(queues?: readonly string[]): KeyRange {
   if (!queues) return prefixRange(PREFIX.full);
   return prefixRange(`${PREFIX.full}${digestOf(queues.toSorted()).slice(0, 8)}/`);

@@ -60,7 +60,7 @@ export function keyText(stored: string | undefined): string | undefined {
   if (!stored?.startsWith(TEXT_PREFIX)) return stored;
   const [text = "", digest] = stored.slice(TEXT_PREFIX.length).split(":");
   const beginning = Buffer.from(text, "base64url").toString();
-  // An ordinary id that only begins with the mark.
+  // An ordinary id that only begins with the prefix.
   if (text === "" || encode(beginning) !== text) return stored;
   return digest === undefined ? beginning : `${beginning}…#${digest}`;
 }

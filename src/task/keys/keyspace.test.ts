@@ -193,7 +193,7 @@ test.each(["due/", "due/x", "due/202601010000/1/a", "due/202601010000/0000000000
   },
 );
 
-test("keys: hands belong to their worker and sort by batch; workers to nobody", () => {
+test("keys: in-flight lists belong to their worker and sort by batch; workers to nobody", () => {
   expect(workerOfInFlightKey(inFlightKey("w1", 3))).toBe("w1");
   expect(inFlightKey("w1", 9) < inFlightKey("w1", 10)).toBe(true);
   expect(inRange(inFlightRange("w1"), inFlightKey("w1", 10))).toBe(true);

@@ -40,7 +40,7 @@ export function taskKey(id: string, part: TaskKeySuffix): string {
 
 /**
  * `task/{id}#attempt-{slot}`: an attempt that did not end the task. The {@link ATTEMPTS_KEPT} slots
- * are used in turn, so the last attempts are kept.
+ * form a ring, so the last attempts are kept.
  */
 export function attemptKey(id: string, attempt: number): string {
   return `${PREFIX.task}${id}#attempt-${String((attempt - 1) % ATTEMPTS_KEPT).padStart(2, "0")}`;
@@ -178,7 +178,7 @@ export function mayHaveSteps(key: string): boolean {
   return MARKED.test(key);
 }
 
-/** Any mark, as a pattern. */
+/** Any marker, as a pattern. */
 const MARKER = `[${MARKERS.replace("-", "\\-")}]`;
 const MARKED = new RegExp(`/${MARKER}`);
 
@@ -198,17 +198,17 @@ function parseTimedKey(family: FamilyName, key: string): { at: number; id: strin
 
 const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/${MARKER}?(.+)$`);
 
-/** `hand/{worker}/{batch}`: what a worker took in one commit. */
+/** `hand/{worker}/{batch}`: an in-flight list, the tasks that a worker took in one commit. */
 export function inFlightKey(worker: string, batch: number): string {
   return `${PREFIX.hand}${worker}/${String(batch).padStart(8, "0")}`;
 }
 
-/** All hand entries of one worker, or of all workers. */
+/** All in-flight lists of one worker, or of all workers. */
 export function inFlightRange(worker?: string): KeyRange {
   return prefixRange(worker === undefined ? PREFIX.hand : `${PREFIX.hand}${worker}/`);
 }
 
-/** The worker in a hand key; `undefined` for other keys. */
+/** The worker in the key of an in-flight list; `undefined` for other keys. */
 export function workerOfInFlightKey(key: string): string | undefined {
   const parts = key.split("/");
   return parts.length === 3 && parts[0] === "hand" ? parts[1] : undefined;
@@ -333,7 +333,7 @@ export function parseFailedKey(key: string): { queue: string; at: number; id: st
 
 const FAILED_KEY = /^failed\/([^/]+)\/(\d{13})\/(.+)$/;
 
-/** `signal/{worker}/{id}`: news for the worker about a task that it runs. */
+/** `signal/{worker}/{id}`: a notification for the worker about a task that it runs. */
 export function signalKey(worker: string, id: string): string {
   return `${PREFIX.signal}${worker}/${id}`;
 }

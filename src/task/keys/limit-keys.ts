@@ -1,10 +1,10 @@
 /**
  * The keys of limits.
  *
- * A task waits in one line with all tasks that have the same limits: `ready/{queue}/9/{names}/
- * {bucket}/{keys}/{order}`. If the first task of a line cannot start, none of the line can, and
- * other lines are not blocked. The names and keys of several limits are joined by `+`, and a `/` in
- * a key is written as `~`; no name or key contains either.
+ * A task waits in one subqueue with all tasks that have the same limits:
+ * `ready/{queue}/9/{names}/ {bucket}/{keys}/{order}`. If the first task of a subqueue cannot start,
+ * none of its tasks can, and other subqueues are not blocked. The names and keys of several limits
+ * are joined by `+`, and a `/` in a key is written as `~`; no name or key contains either.
  */
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
@@ -12,8 +12,8 @@ import { PREFIX } from "./families.ts";
 import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
 
 /**
- * Number of ranges over which lines are spread, because on etcd a read costs as much as all keys of
- * its range.
+ * Number of ranges over which subqueues are spread, because on etcd a read costs as much as all
+ * keys of its range.
  */
 export const SUBQUEUE_BUCKETS = 64;
 
@@ -40,7 +40,7 @@ interface KeyedLimit {
   readonly cost?: number | undefined;
 }
 
-/** The pool to which a limit's permits belong: `{name}/{key}`. */
+/** The semaphore to which a limit's permits belong: `{name}/{key}`. */
 export function semaphoreOf({ name, key = "" }: Pick<KeyedLimit, "name" | "key">): string {
   return `${name}/${key}`;
 }
@@ -68,7 +68,7 @@ export function budgetKey(semaphore: string): string {
   return `${BUDGETS}${semaphore}`;
 }
 
-/** The pool in a key of {@link budgetKey}; `undefined` for other keys. */
+/** The budget's `{name}/{key}` in a key of {@link budgetKey}; `undefined` for other keys. */
 export function budgetSemaphore(key: string): string | undefined {
   return key.startsWith(BUDGETS) ? key.slice(BUDGETS.length) : undefined;
 }
@@ -88,7 +88,7 @@ export function heldRange(prefix: string): KeyRange {
   return prefixRange(`${PREFIX.held}${prefix}`);
 }
 
-/** The permits of one pool, or of all pools of a limit. */
+/** The permits of one semaphore, or of all semaphores of a limit. */
 export function permitRange({ name, key }: { name: string; key?: string | undefined }): KeyRange {
   return prefixRange(
     key === undefined ? `${PREFIX.permit}${name}/` : `${PREFIX.permit}${name}/${key}#`,
@@ -113,7 +113,7 @@ export function parsePermitKey(
   };
 }
 
-/** The line in which a task with these limits waits: `{names}/{bucket}/{keys}`. */
+/** The subqueue in which a task with these limits waits: `{names}/{bucket}/{keys}`. */
 export function subqueueOf(limits: readonly KeyedLimit[]): string {
   const names = limits.map(({ name }) => name).join("+");
   const keys = limits.map(subqueuePart).join("+");
@@ -129,57 +129,57 @@ function bucketText(bucket: number): string {
   return String(bucket).padStart(2, "0");
 }
 
-/** The prefix of the keys of all tasks in a line. */
+/** The prefix of the keys of all tasks in a subqueue. */
 export function subqueuePrefix(queue: string, subqueue: string): string {
   return `${subqueuesPrefix(queue)}${subqueue}/`;
 }
 
-/** The key of a task that waits in a line. */
+/** The key of a task that waits in a subqueue. */
 export function subqueueKey(subqueue: string, at: ReadyPosition): string {
   return `${subqueuePrefix(at.queue, subqueue)}${levelOf(at)}${at.sequence}`;
 }
 
-/** The range of the line in which the task with this key waits. */
+/** The range of the subqueue in which the task with this key waits. */
 export function subqueueRange(key: string): KeyRange {
   return prefixRange(key.slice(0, key.length - readyOrder(key).length));
 }
 
-/** All lines of a queue. */
+/** All subqueues of a queue. */
 export function subqueuesRange(queue: string): KeyRange {
   return prefixRange(subqueuesPrefix(queue));
 }
 
-/** The lines of a queue whose tasks have limits of these names; of one bucket, or of all. */
+/** The subqueues of a queue whose tasks have limits of these names; of one bucket, or of all. */
 export function subqueuesOf(queue: string, names: string, bucket?: number): KeyRange {
   const of = `${subqueuesPrefix(queue)}${names}/`;
   return prefixRange(bucket === undefined ? of : `${of}${bucketText(bucket)}/`);
 }
 
-/** Whether a waiting task's key is in a line. */
+/** Whether a waiting task's key is in a subqueue. */
 export function isSubqueueKey(key: string): boolean {
   return key.startsWith("9/", key.indexOf("/", PREFIX.ready.length) + 1);
 }
 
-/** Whether a waiting task's key is in a line whose limits have no keys. */
+/** Whether a waiting task's key is in a subqueue whose limits have no keys. */
 export function isInKeylessSubqueue(key: string): boolean {
   return /\/\d\d\/[+#]*\/[^/]+$/.test(key);
 }
 
-/** The names of the limits, joined, in a key or prefix of a line; `undefined` for other keys. */
+/** The joined names of the limits in a subqueue's key or prefix; `undefined` for other keys. */
 export function limitNamesIn(key: string): string | undefined {
   return /^ready\/[^/]+\/9\/([^/]+)\//.exec(key)?.[1];
 }
 
 /**
  * The key of each limit in a waiting task's key, or "" where it has none; `undefined` for keys
- * outside of lines, and for workflows that have paid a budget.
+ * outside of subqueues, and for workflows that have paid a budget.
  */
 export function limitKeysIn(key: string): string[] | undefined {
   const keys = /^ready\/[^/]+\/9\/[^/]+\/\d\d\/([^/#]*)\//.exec(key)?.[1];
   return keys?.replaceAll("~", "/").split("+");
 }
 
-/** The key of the limit `name` in a line, or "" if it has none; `undefined` without that limit. */
+/** The key of the limit `name` in a subqueue, or "" if it has none; else `undefined`. */
 export function limitKeyIn(subqueue: string, name: string): string | undefined {
   const at = limitNamesIn(subqueue)?.split("+").indexOf(name) ?? -1;
   return limitKeysIn(subqueue.replaceAll("#", ""))?.[at];

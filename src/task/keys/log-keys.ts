@@ -5,7 +5,7 @@
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
-/** Number of entries in the log of a task; they are used in turn, so the newest lines are kept. */
+/** Number of entries in the log of a task; they form a ring, so the newest lines are kept. */
 export const LOG_SLOTS = 4;
 
 /** `log/{id}#{slot}`: some lines of a task's log. */

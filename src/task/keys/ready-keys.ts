@@ -19,13 +19,13 @@ const ALL_SHARDS: readonly number[] = LEVELS.flatMap((level) =>
 
 const RARE_SHARDS = ALL_SHARDS.filter(isRareShard);
 
-/** The place of a waiting task in its queue. */
+/** The position of a waiting task in its queue. */
 export interface ReadyPosition {
   readonly queue: string;
   readonly priority: number;
   /** 26 characters that sort by the time of enqueueing. */
   readonly sequence: string;
-  /** It waits for a host that has room, behind all tasks that are not idle. */
+  /** It waits for a host that has headroom, behind all tasks that are not idle. */
   readonly idle?: true;
 }
 
@@ -93,7 +93,7 @@ export function isRareShard(shard: number): boolean {
   return firstShardLike(shard) > 0;
 }
 
-/** All waiting tasks of a queue above the first level, without those in lines. */
+/** All waiting tasks of a queue above the first level, without those in subqueues. */
 export function rareRange(queue: string): KeyRange {
   const [first, last] = [Math.min(...RARE_SHARDS), Math.max(...RARE_SHARDS)];
   return { start: shardPrefix(queue, first), end: shardRange(queue, last).end };
@@ -131,7 +131,7 @@ export function parseReadyKey(key: string): ReadyPosition | undefined {
   return match[2] ? { ...position, idle: true } : position;
 }
 
-/** Matches keys in a shard and in a line of tasks with the same limits, see `limit-keys.ts`. */
+/** Matches keys in a shard and in a subqueue of tasks with the same limits, see `limit-keys.ts`. */
 const READY_KEY = /^ready\/([^/]+)\/(?:\d+|9\/[^/]+\/\d\d\/[^/]*)\/(x?)(\d)([0-9A-Z]{26})$/;
 
 /** The shard of a task: {@link hash} of its id, modulo {@link QUEUE_SHARDS}. */

@@ -169,9 +169,7 @@ export function idOfOverKey(key: string): string {
   return key.slice(PREFIX.over.length);
 }
 
-/**
- * `bell/{id}`: written when there is news for a running task, which it must read before it sleeps.
- */
+/** `bell/{id}`: tells a running workflow of a change that it must read before it sleeps. */
 export function bellKey(id: string): string {
   return `${PREFIX.bell}${id}`;
 }

@@ -58,8 +58,8 @@ const COUNT_DIGITS = 8;
 const ATTEMPT_EVENTS = 2 ** 26;
 
 /**
- * The place of an event in its stream, as text that sorts. `revision` is that of the task's state
- * under which it was written, so an attempt need not find out where the last one stopped.
+ * The position of an event in its stream, as text that sorts. `revision` is that of the task's
+ * state under which it was written, so an attempt need not find out where the last one stopped.
  */
 export function streamOffset(revision: Revision, count: number): string {
   return revisionText(revision) + count.toString(36).padStart(COUNT_DIGITS, "0");

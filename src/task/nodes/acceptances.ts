@@ -59,7 +59,7 @@ export interface Offerer {
   readonly worker: string;
   /** The revision of the task's state. */
   readonly revision: Revision;
-  /** The task's place in the line of the agent. */
+  /** The task's position in the waitlist of the agent. */
   readonly order: string;
   /** The task has `whileDrained`. */
   readonly whileDrained?: boolean;

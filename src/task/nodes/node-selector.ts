@@ -1,8 +1,8 @@
 /**
- * Which nodes may run a task that chooses by labels, and the lines in which such tasks wait.
+ * Which nodes may run a task that chooses by labels, and the waitlists in which such tasks wait.
  *
- * Tasks with the same selector share a line under `call/`. compat(data): a selector is stored as
- * labels, whose further names begin with `@`, so that it has the keys that 0.4.0 has stored.
+ * Tasks with the same selector share a waitlist under `call/`. compat(data): a selector is stored
+ * as labels, whose further names begin with `@`, so that it has the keys that 0.4.0 has stored.
  */
 import { afterKey } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
@@ -12,7 +12,7 @@ import { decodeCall } from "../records/decode.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/** An agent keeps places for earlier tasks only while it has fewer free slots than this. */
+/** An agent keeps slots for earlier tasks only while it has fewer free slots than this. */
 export const CONTESTED_SLOTS = 32;
 
 /** The conditions that a node must meet. */
@@ -79,7 +79,7 @@ export function decodeSelector(stored: Labels): NodeSelector {
   };
 }
 
-/** The line of the tasks that wait with one selector. */
+/** The waitlist of the tasks that wait with one selector. */
 export interface LabelWaitlist {
   readonly callee: string;
   readonly selector: NodeSelector;
@@ -87,7 +87,7 @@ export interface LabelWaitlist {
 
 const PAGE = 32;
 
-/** All lines, and the number of reads that it took: at most one for each, and one more. */
+/** All waitlists, and the number of reads that it took: at most one for each, and one more. */
 export async function readLabelWaitlists(
   store: Store,
 ): Promise<{ waitlists: LabelWaitlist[]; reads: number }> {

@@ -2,8 +2,9 @@ import { PREFIX } from "../keys/families.ts";
 import type { InFlightRecord } from "../records/records.ts";
 
 /**
- * `hand/{worker}/stopping`: the worker is stopping, and still runs tasks. It sorts after all hands
- * of the worker and reads like one without tasks, so code that removes those removes it last.
+ * `hand/{worker}/stopping`: the worker is stopping, and still runs tasks. It sorts after all
+ * in-flight lists of the worker and reads like one without tasks, so code that removes those
+ * removes it last.
  */
 export function stoppingKey(worker: string): string {
   return `${PREFIX.hand}${worker}/stopping`;
@@ -26,8 +27,8 @@ export function lentKey(worker: string): string {
 /**
  * `hand/{worker}/stray`: the worker's process crashed by an unhandled error. It lists the task that
  * caused it, unless that belonged to another worker of the process. compat(data): it sorts last and
- * reads like a hand, so versions that do not know it take that task for the one that was started
- * last.
+ * reads like an in-flight list, so versions that do not know it take that task for the one that was
+ * started last.
  */
 export function strayKey(worker: string): string {
   return `${PREFIX.hand}${worker}/stray`;
@@ -38,5 +39,5 @@ export function exitedKey(worker: string): string {
   return `${PREFIX.hand}${worker}/exited`;
 }
 
-/** The value of the other keys: a hand without tasks. */
+/** The value of the other keys: an in-flight list without tasks. */
 export const NO_TASKS: InFlightRecord = { queues: {} };

@@ -28,7 +28,7 @@ const PAGE = 500;
 const TRIES_MAX = 10;
 /** Most ids in a report. */
 export const IDS_KEPT = 1_000;
-/** Concurrent changes. They share commits, and a task to be cancelled goes on until its turn. */
+/** Concurrent changes. They share commits, and a task keeps running until it is cancelled. */
 const ACTS_AT_ONCE = 64;
 
 /** Options for a change of many tasks. */

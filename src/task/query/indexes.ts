@@ -91,7 +91,7 @@ async function* inKeyOrder(
 
 /**
  * In one queue, first the tasks without limits, from all shards in the order of taking; then those
- * with limits, line by line. A cursor is a place in that order, or a key in a line.
+ * with limits, subqueue by subqueue. A cursor is a position in that order, or a key in a subqueue.
  */
 async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;

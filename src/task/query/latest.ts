@@ -13,9 +13,9 @@
  * 3. **Other ids** are sorted by the revision that created their tasks.
  * 4. **Merge.** Of the next tasks in these two orders, the newer one comes first.
  *
- * Ties are sorted by id. Clocks and revisions can disagree, so a cursor has a place in each order:
- * `{time}/{id},{revision}/{id}`. Whether the time in an id is real shows only when its task is
- * read, so the survey puts such an id into both orders, and one of them passes over it.
+ * Ties are sorted by id. Clocks and revisions can disagree, so a cursor has a position in each
+ * order: `{time}/{id},{revision}/{id}`. Whether the time in an id is real shows only when its task
+ * is read, so the survey puts such an id into both orders, and one of them passes over it.
  *
  * The survey is bounded. If there are too many ids without a time, or too many runs, the store's
  * history is replayed instead: it shows what was created in the last minutes, whatever the ids, but
@@ -65,7 +65,7 @@ const AHEAD_MS_MAX = 60_000;
 /** Most tasks from an index that are read for one page. */
 const RARE_MAX = 2_000;
 
-/** A place in the order by revision, whose `ms` is the revision. */
+/** A position in the order by revision, whose `ms` is the revision. */
 type RevisionPosition = TimePosition;
 
 /** A step in one of the two orders: a task, or the end of a span. */
@@ -93,7 +93,7 @@ interface Survey {
 interface Search extends Listing {
   readonly range: KeyRange;
   readonly now: number;
-  /** Only tasks behind these places are listed. Without the second, the first decides alone. */
+  /** Only tasks after these positions are listed. Without the second, the first decides alone. */
   readonly after: TimePosition;
   readonly afterCreated: RevisionPosition | undefined;
 }
@@ -314,7 +314,7 @@ async function readSpan(
   return { timed, keys, cut: false };
 }
 
-/** Those behind a place, in the order of the list. */
+/** The tasks after a position, in the order of the list. */
 function newestFirst<Timed extends TimePosition>(
   all: readonly Timed[],
   after: TimePosition | undefined,

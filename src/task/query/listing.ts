@@ -30,7 +30,7 @@ export interface Listed {
   readonly task?: StoredTask;
 }
 
-/** The task for {@link Listed}. A large one is left out, and read again when its turn comes. */
+/** The task for {@link Listed}. A large one is left out, and read again when it is needed. */
 export function unlessLarge(task: StoredTask): Pick<Listed, "task"> {
   return isLarge(task) ? {} : { task };
 }
@@ -56,7 +56,7 @@ export interface TimePosition {
   readonly id: string;
 }
 
-/** The place in the cursor of a list by time; `undefined` without a cursor. */
+/** The position in the cursor of a list by time; `undefined` without a cursor. */
 export function positionIn(cursor: string | undefined): TimePosition | undefined {
   if (cursor === undefined) return undefined;
   const [, ms, id = ""] = /^(\d{1,15})\/(.*)$/s.exec(cursor) ?? [];

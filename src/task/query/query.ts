@@ -40,7 +40,7 @@ const INDEXES: Readonly<Record<TaskOrder, TaskIndex>> = {
 
 /** Reading one task by itself costs about as much as this many keys in a range. */
 const KEYS_PER_READ = 20;
-/** Tasks that are checked together, unless the page has room for more. */
+/** Tasks that are checked together, unless the page can take more. */
 const CHECKED_MIN = 16;
 
 /** The orders in which tasks can be listed. */
@@ -126,7 +126,7 @@ export async function queryIndex<Item>(
   throw new Error(`The index ${query.order} ended before its last part.`);
 }
 
-/** A cursor is a place in the tag's index. */
+/** A cursor is a position in the tag's index. */
 async function* byTag(listing: Listing): AsyncGenerator<IndexSlice, void> {
   let { cursor } = listing;
   if (cursor !== undefined && !isTagPosition(cursor)) throw wrongCursor(cursor);

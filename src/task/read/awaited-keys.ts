@@ -147,7 +147,10 @@ export class AwaitedKeys implements AsyncDisposable {
     });
   }
 
-  /** Doubts the wait whose turn it is. Each watch asks for that, and one in each period counts. */
+  /**
+   * Doubts the next wait in the round-robin. Each watch asks for that, and one in each period
+   * counts.
+   */
   #doubtNext(): void {
     const now = this.#runtime.clock.monotonic();
     const [next] = this.#rotation;

@@ -47,7 +47,7 @@ export function followAgents(store: Store, sink: FollowerSink, signal: AbortSign
   return follow(store, AGENTS_RANGE, sink, signal, true);
 }
 
-/** The first tasks in the line of an agent or a selector, in their order. */
+/** The first tasks in the waitlist of an agent or a selector, in their order. */
 export async function readWaitlist(
   store: Store,
   callee: string,
@@ -67,7 +67,7 @@ export async function readExpected(
   return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
 }
 
-/** Deletes the entries of at most 32 such tasks. They only lose their place. */
+/** Deletes the entries of at most 32 such tasks. They only lose their position. */
 export async function forgetExpected(store: Store, calls: readonly WaitingCall[]): Promise<void> {
   if (calls.length > 0)
     await store.commit([{ guards: [], writes: calls.map(expectedKey).map(del) }]);

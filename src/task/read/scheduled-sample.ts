@@ -17,7 +17,7 @@ export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
 const PROBES_MAX = 48;
 const PROBE_SIZE = { full: 5, small: 2 };
 
-/** Some scheduled tasks. Their types take turns, lowest ids first. */
+/** Some scheduled tasks. Their types are interleaved, lowest ids first. */
 export interface ScheduledSample {
   readonly due: readonly DueRecord[];
   /** There may be others. */

@@ -25,21 +25,21 @@ export interface Payment {
   readonly real?: 1;
 }
 
-/** The payments of a task, by pool. */
+/** The payments of a task, by budget (`{limit}/{key}`). */
 export type Paid = Readonly<Record<string, Payment>>;
 
 const NEXT = {
   id: "id",
-  /** The prefix of its line. */
+  /** The prefix of its subqueue. */
   line: "text",
   /** Its priority, and since when it has waited for a budget; the lowest goes first. */
   rank: "text",
   cost: "number",
-  /** No room is kept after this time, because the task may have no worker any more. */
+  /** No capacity is kept after this time, because the task may have no worker any more. */
   until: "number",
 } as const;
 
-/** The waiting task for which a budget keeps room. */
+/** The waiting task for which a budget keeps capacity. */
 export interface NextRecord extends RecordOf<typeof NEXT> {}
 
 interface BudgetKinds extends Kinds {

@@ -1,7 +1,7 @@
 /** What the store remembers of definitions from code, and what running processes declare. */
 import { COMMON, type Decoder, decoder, fitting, isObject } from "./record-members.ts";
 
-/** What has happened since a definition was stored. Its replacement has none of these marks. */
+/** What has happened since a definition was stored. Its replacement has none of these flags. */
 export interface DefinitionFlags {
   /** 1: a worker or Beat has run with it. */
   readonly ran?: number;
@@ -40,7 +40,7 @@ export interface DeclaringBeatRecord {
 
 const isDeclaration = fitting(COMMON, { hash: "text", version: "number?", knew: "texts?" });
 
-/** Whether `value` has the form of {@link Declarations}. */
+/** Whether `value` has the shape of {@link Declarations}. */
 export function isDeclarations(value: unknown): boolean {
   return isObject(value) && Object.values(value).every((each) => isDeclaration(each));
 }

@@ -51,7 +51,7 @@ const GUARDS: Guards<MemberKinds> = {
 /** Reads a worker's entry. */
 export const decodeWorker: Decoder<WorkerRecord> = decoder(GUARDS, WORKER);
 
-/** Reads a worker's mark. */
+/** Reads a worker's busy flag. */
 export const decodeFull: Decoder<FullRecord> = decoder(COMMON, FULL);
 
 /** Reads an agent's entry. */

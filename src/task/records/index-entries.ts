@@ -123,7 +123,7 @@ function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {
   return [{ key, stays: true, value: () => encodeRecord({ id }) }];
 }
 
-/** The entry by which an agent keeps the place of a task that is ready, or was just taken. */
+/** The entry by which an agent keeps a slot for a task that is ready, or was just taken. */
 export function expectedEntry(task: IndexedTask, state: StateRecord | undefined): IndexEntry[] {
   const callee = task.agent ?? state?.reserved;
   if (callee === undefined) return [];
@@ -150,8 +150,8 @@ function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
 }
 
 /**
- * The key under which a task waits to be taken: in the line of its limits, unless it has all their
- * permits.
+ * The key under which a task waits to be taken: in the subqueue of its limits, unless it has all
+ * their permits.
  */
 export function waitingKey(task: IndexedTask, state: StateRecord | undefined): string {
   const at = positionOf(task, state);
@@ -247,7 +247,7 @@ function dueValue(
 
 /** The entry is written together with the state, so it holds the same counters. */
 function readyValue(task: IndexedTask, state: StateRecord, format: TaskFormat): Uint8Array {
-  // Tasks with steps, steps themselves and snoozed tasks keep an older place.
+  // Tasks with steps, steps themselves and snoozed tasks keep an older position in the queue.
   const since = (task.parent || hasSteps(state) || hasYielded(state)) && {
     since: state.at,
   };

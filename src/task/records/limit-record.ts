@@ -8,7 +8,7 @@ import type { Kinds, RecordOf } from "./record-members.ts";
  * - `running`: while its handler runs;
  * - `unfinished`: from its first start until it has ended;
  * - `starts`: for the limit's period from each start, however long the task runs;
- * - `ready`: no permit; the number is how many tasks a key starts per turn.
+ * - `ready`: no permit; the number is how many tasks a key starts in a row in the round-robin.
  */
 export type LimitKind = "running" | "unfinished" | "starts" | "ready";
 
@@ -89,7 +89,7 @@ export interface LimitPause extends RecordOf<typeof LIMIT_PAUSE> {
 
 /** The checked fields of {@link PermitRecord}. */
 export const PERMIT = {
-  /** In the zombie mark of a step: the topmost task above it. */
+  /** In the zombie marker of a step: the topmost task above it. */
   root: "id?",
   /** The task that holds it; absent: the worker keeps it for any of its tasks. */
   id: "id?",
@@ -97,7 +97,7 @@ export const PERMIT = {
   worker: "text",
   /** Except for `starts`: the batch of that worker whose take wrote it. */
   hand: "number?",
-  /** The fence of that take, if the permit was written again in another form. */
+  /** The fence of that take, if the permit was written again in another format. */
   fence: "number?",
   /** Of `starts`: the latest time of the start, and how long it counts. */
   at: "number?",

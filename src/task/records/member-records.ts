@@ -133,7 +133,7 @@ export interface WorkerRecord extends Knowledge, RecordOf<typeof WORKER, MemberK
 
 /** The fields of {@link FullRecord}. */
 export const FULL = {
-  /** The queues for which it has no free slot: `*` for all, and none once it has room again. */
+  /** The queues for which it has no free slot: `*` for all, and none once it has one again. */
   queues: "texts",
   /** 1 if it has seen idle tasks lately, and cannot start one. */
   idle: "number?",
@@ -144,7 +144,7 @@ export interface FullRecord extends RecordOf<typeof FULL> {}
 
 /** The checked fields of {@link HeadroomRecord}. */
 export const HEADROOM = {
-  /** Why there is no room, as text; empty while there is. */
+  /** Why there is no headroom, as text; empty while there is. */
   why: "texts",
   /** CPU used by other processes, as a share of what this process may use, 0 to 1. */
   cpu: "number",
@@ -162,7 +162,7 @@ export const HEADROOM = {
  * little.
  */
 export interface HeadroomRecord extends RecordOf<typeof HEADROOM> {
-  /** Whether there is room for idle tasks. */
+  /** Whether there is headroom for idle tasks. */
   readonly idle: boolean;
 }
 
@@ -325,15 +325,15 @@ export const AGENT = {
   /** How long after its death the key is deleted. */
   ttlMs: "number",
   /**
-   * Number of further calls that it accepted when it last refused one or had room again; absent:
-   * not reported.
+   * Number of further calls that it accepted when it last refused one or had a free slot again;
+   * absent: not reported.
    */
   free: "number?",
   /** While its node is drained: the same for tasks with `whileDrained`. */
   freeWhileDrained: "number?",
   /** When the certificate that it serves expires. */
   certifiedUntil: "number?",
-  /** Its host's room for idle calls; absent: not reported. */
+  /** Its host's headroom for idle calls; absent: not reported. */
   room: "room?",
   /** After a restore: digests of the ids of tasks whose calls it has, which the store may lack. */
   recalls: "texts?",

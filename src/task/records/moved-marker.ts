@@ -1,6 +1,6 @@
 /**
- * The mark with which `etask store copy` closes its source. compat(data): it takes the place
- * of `meta`, and has a layout that no release reads, so that older releases refuse the store too.
+ * The marker with which `etask store copy` closes its source. compat(data): it takes the place of
+ * `meta`, and has a layout that no release reads, so that older releases refuse the store too.
  */
 import { COMMON, type Decoder, decodeObject, decoder, type RecordOf } from "./record-members.ts";
 import { encodeRecord } from "./records.ts";
@@ -16,13 +16,13 @@ const MARKER = {
   formerSchema: "whole",
 } as const;
 
-/** The fields that the mark adds to `meta`. */
+/** The fields that the marker adds to `meta`. */
 export interface MovedMarker extends RecordOf<typeof MARKER> {}
 
-/** Reads the mark from a `meta` with {@link LAYOUT_MOVED}. */
+/** Reads the marker from a `meta` with {@link LAYOUT_MOVED}. */
 export const decodeMarker: Decoder<MovedMarker> = decoder(COMMON, MARKER);
 
-/** `meta` with a mark. All of its other fields are kept. */
+/** `meta` with a marker. All of its other fields are kept. */
 export function withMarker(meta: Uint8Array, movedTo: string, copyId: string): Uint8Array {
   const fields = decodeObject(meta);
   const formerSchema = fields.schema;

@@ -2,7 +2,7 @@ import { type ReadyPosition, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
 import type { SpecRecord } from "./records.ts";
 import type { StateRecord } from "./state-record.ts";
 
-/** The fields of a task that determine its place in the queue. */
+/** The fields of a task that determine its position in the queue. */
 export type PositionFields = Pick<SpecRecord, "id" | "queue" | "priority"> &
   Partial<Pick<SpecRecord, "sequence" | "when">>;
 
@@ -11,7 +11,7 @@ export function sequenceOf(spec: PositionFields): string {
   return spec.sequence ?? spec.id.slice(-SEQUENCE_LENGTH);
 }
 
-/** The place of a waiting task: that in its spec, unless its state has another. */
+/** The position of a waiting task: that in its spec, unless its state has another. */
 export function positionOf(spec: PositionFields, state: StateRecord | undefined): ReadyPosition {
   const position = {
     queue: state?.queue ?? spec.queue,

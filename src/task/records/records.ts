@@ -84,7 +84,7 @@ export const SETTINGS = {
   totalMs: "number?",
   /** A task that has not ended after this time is reported as a finding. */
   warnMs: "number?",
-  /** The task runs only on a host that has room; absent: on any host. */
+  /** The task runs only on a host that has headroom; absent: on any host. */
   when: "idle?",
   /** How long one attempt may take, if the producer set it. */
   timeout: "timeout?",
@@ -111,9 +111,7 @@ export const SETTINGS = {
 
 /** The settings of a task with defaults filled in, as its spec and a schedule store them. */
 export interface TaskSettings extends RecordOf<typeof SETTINGS, TaskKinds> {
-  /**
-   * A running idle task can be stopped when its host has no room any more, or others need its slot.
-   */
+  /** A running idle task can be stopped when its host lacks headroom, or others need its slot. */
   readonly preempt?: true;
 }
 
@@ -238,9 +236,7 @@ export interface FirstEndRecord {
 export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKinds> {
   /** Absent when the task was given no input. */
   readonly input?: unknown;
-  /**
-   * Its place among tasks of the same priority; absent if it is the last 26 characters of the id.
-   */
+  /** Its position among tasks of equal priority; absent: the last 26 characters of the id. */
   readonly sequence?: string;
   /** The task is a chunk of a map: its input is a list, and the handler runs once for each item. */
   readonly chunk?: true | undefined;
@@ -412,7 +408,7 @@ export interface Counts extends RecordOf<typeof COUNTED, TaskKinds> {}
 export const READY = {
   id: "id",
   name: "text",
-  /** When it became ready, if its place in the queue is that of an earlier time. */
+  /** When it became ready, if its position in the queue is that of an earlier time. */
   since: "number?",
   /** A copy of `reserved` in the task's state. */
   reserved: "text?",

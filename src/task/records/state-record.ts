@@ -27,7 +27,7 @@ const SHARED = {
   takenAt: "number?",
   /** Why the task failed, or why its last attempt did. */
   error: "failure?",
-  /** Waiting again, or moved: its place, where that differs from the spec. */
+  /** Waiting again, or moved: its position in the queue, where that differs from the spec. */
   queue: "queue?",
   priority: "priority?",
   sequence: "sequence?",
@@ -74,7 +74,7 @@ const OWN = {
 
 /** The fields that only some states have; `FIELDS_OF` says which. */
 interface OwnFields extends RecordOf<typeof OWN, TaskKinds> {
-  /** The agent that must have room for it. */
+  /** The agent that must have a free slot for it. */
   readonly calls?: AgentChoice;
   /** What it waits for, in words. A pending task has this only while it is paused. */
   readonly waitsFor?: string;

@@ -49,7 +49,7 @@ test("statistics: what several workers wrote adds up, also after a way through t
   expect(sum.kinds[0]?.ran.sumMs).toBe(30);
 });
 
-test("statistics: a thousand queues do not make a thousand lines, and nothing is lost", () => {
+test("statistics: a thousand queues do not make a thousand rows, and nothing is lost", () => {
   const statistics = new Statistics();
   for (let n = 0; n < 1_000; n += 1) statistics.note(attempt({ queue: `q${n}` }), "succeeded");
   const { kinds } = statistics;

@@ -20,7 +20,7 @@ const PLAIN = formatOf({});
 const parent = { id: "p", generation: 1 };
 const limits = [{ name: "l", kind: "running", count: 1 }] as const;
 
-test("form: a task has another one from its first step on, or as a step, or with limits", () => {
+test("format: a task has another one from its first step on, or as a step, or with limits", () => {
   expect(formatOf({}, { attempt: 3, steps: 0 })).toBe(PLAIN);
   for (const format of [formatOf({ parent }), formatOf({ limits }), formatOf({}, { steps: 1 })]) {
     expect(format).toBe(WITH_STEPS);
@@ -28,17 +28,17 @@ test("form: a task has another one from its first step on, or as a step, or with
   expect(WITH_STEPS).not.toBe(PLAIN);
 });
 
-test("form: once it has ended a task with limits is swept like all others, one with steps not", () => {
+test("format: once it has ended a task with limits is swept like all others, one with steps not", () => {
   expect(formatOf({ limits }, {}, true)).toBe(PLAIN);
   expect(formatOf({ limits }, { steps: 1 }, true)).toBe(WITH_STEPS);
 });
 
-test("form: what every version may touch has the keys and records that it always had", () => {
+test("format: what every version may touch has the keys and records that it always had", () => {
   expect(PLAIN.readyKey("a", PLACE)).toBe(readyKey("a", PLACE));
   expect(PLAIN.encode({ a: 1 })).toEqual(encodeRecord({ a: 1 }));
 });
 
-test("form: no two levels share a place, and each is read by those who know it", () => {
+test("format: no two levels share a key range, and each is read by those who know it", () => {
   const places = LEVELS.flatMap(({ version, marker, shard }) => [
     version,
     marker,
@@ -59,7 +59,7 @@ test("form: no two levels share a place, and each is read by those who know it",
   expect(parseDeadlineKey(WITH_STEPS.deadlineKey(AT, "a/b"))).toEqual({ at: AT, id: "a/b" });
 });
 
-test("form: the ranges of a minute part what is swept with its steps from all others", () => {
+test("format: the ranges of a minute part what is swept with its steps from all others", () => {
   for (const format of [PLAIN, WITH_STEPS]) {
     for (const id of ["a", "A/b", "9", "#shared"]) {
       const key = format.expireKey(AT, id);

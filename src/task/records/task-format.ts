@@ -1,6 +1,7 @@
 /**
- * The form in which a task is stored: its keys, and the version of its records. It follows from the
- * task's features, so that only versions of etask that know them all handle the task (`apart.ts`).
+ * The format in which a task is stored: its keys, and the version of its records. It follows from
+ * the task's features, so that only versions of etask that know them all handle the task
+ * (`apart.ts`).
  */
 import { LEVELS, type Level, neededLevel, type TaskNeeds } from "../apart.ts";
 import { callKey } from "../keys/call-keys.ts";
@@ -38,7 +39,7 @@ export class TaskFormat {
 
   /**
    * The key under which it waits for an agent. A Beat deletes the entry of a task that it cannot
-   * read, but leaves one with a mark. Those that know these entries can all read version 2.
+   * read, but leaves one with a marker. Those that know these entries can all read version 2.
    */
   callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
     return callKey(choice, at, id, this.#level.version > 2 ? this.#level.marker : "");
@@ -62,15 +63,15 @@ export class TaskFormat {
 const FORMATS = LEVELS.map((level) => new TaskFormat(level));
 
 /**
- * The form of a task; `counts` are those of its state, if it has one. `ended`: the form of the
+ * The format of a task; `counts` are those of its state, if it has one. `ended`: the format of the
  * entries that it has after its end, when all versions can read its state.
  */
 export function formatOf(task: TaskNeeds, counts?: Partial<Counts>, ended?: boolean): TaskFormat {
   return FORMATS[neededLevel(task, counts, ended)] as TaskFormat;
 }
 
-/** The form of entries that only processes of this version should handle. */
+/** The format of entries that only processes of this version should handle. */
 export const NEWEST: TaskFormat = FORMATS.at(-1) as TaskFormat;
 
-/** The form of step records and mail. */
+/** The format of step records and mail. */
 export const WITH_STEPS: TaskFormat = formatOf({}, { steps: 1 });

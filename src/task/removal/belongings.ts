@@ -31,12 +31,12 @@ const MARKERS = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
-  /** Whether all tasks below it have ended, and no mark has yet to end their hooks. */
+  /** Whether all tasks below it have ended, and no marker has yet to end their hooks. */
   readonly ended: boolean;
   /** Whether they are below a task with `unique.replace`, whose successor may ask for them. */
   readonly hasClaim: boolean;
   readonly keys: readonly string[];
-  /** Hold until a step that {@link mayBeRetried} is retried, or the task gets such a mark. */
+  /** Hold until a step that {@link mayBeRetried} is retried, or the task gets such a marker. */
   readonly guards: readonly Guard[];
 }
 
@@ -63,7 +63,7 @@ export async function readBelongings(
   const keys = [
     ...tasks.flatMap(keysOf),
     ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
-    // Its other marks go with the task, because they may stand for the intent to remove it.
+    // Its other markers go with the task, because they may stand for the intent to remove it.
     bellKey(id),
     ...[...owners].slice(1).flatMap(markersOf),
   ];
@@ -87,7 +87,7 @@ export function aboveHooks(top: string, { task: { spec, state } }: TaskBelow): s
 
 /**
  * Whether a cancel without undos is under way below one of these tasks. Hooks outlive their tasks,
- * so they would start if a removal deleted its mark.
+ * so they would start if a removal deleted its marker.
  */
 export async function isAnyMarked(store: Store, ids: Iterable<string>): Promise<boolean> {
   for (const id of ids) if (await readNoUndoMarker(store, id)) return true;
@@ -110,7 +110,7 @@ export function withBelongings(own: Part, { keys, guards }: Belongings): Part | 
   return Math.max(part.guards.length, part.writes.length) <= PART_OPS_MAX ? part : undefined;
 }
 
-/** The marks that a child workflow may have. The removal of a forgotten one may have begun. */
+/** The markers that a child workflow may have. The removal of a forgotten one may have begun. */
 export function markersOf(id: string): string[] {
   return MARKERS.map((family) => `${PREFIX[family]}${id}`);
 }

@@ -20,7 +20,7 @@ class Dying extends PassingStore {
   }
 }
 
-test("erasures: the mark is deleted even if its writer dies", async () => {
+test("erasures: the marker is deleted even if its writer dies", async () => {
   const clock = createVirtualClock();
   const store = createMemoryStorage({ clock }).open();
   await markErasure(new Dying(store), "tenant:a").catch(() => {});

@@ -1,4 +1,6 @@
-/** The mark that an erasure leaves in the store's history, whose copies the feed must not show. */
+/**
+ * The marker that an erasure leaves in the store's history, whose copies the feed must not show.
+ */
 import { createHash } from "node:crypto";
 import { put } from "../../store/part.ts";
 import type { LeaseId, Revision, Store, WatchEvent } from "../../store/store.ts";

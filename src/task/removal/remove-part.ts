@@ -27,7 +27,7 @@ export function recordDeletes(id: string, attempts: number, hasLog: boolean): Wr
   return deletes;
 }
 
-/** Deletes the marks that stand for the intent to remove a workflow, and so go last. */
+/** Deletes the markers that stand for the intent to remove a workflow, and so go last. */
 export function intentDeletes(id: string): Write[] {
   return [del(removingKey(id)), del(overKey(id))];
 }

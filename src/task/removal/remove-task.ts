@@ -18,7 +18,7 @@ import { isFinal } from "../records/state.ts";
 import { removePart } from "./remove-part.ts";
 import { removalOf, removeTree } from "./remove-tree.ts";
 
-/** Thrown for a workflow that can only be removed once etcd has room again. Others still can. */
+/** Thrown for a workflow that can only be removed once etcd has space again. Others still can. */
 export class TooLargeForFullEtcdError extends StoreFullError {
   constructor(id: string, cause: StoreFullError) {
     super(

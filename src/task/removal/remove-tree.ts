@@ -51,7 +51,7 @@ import { removePart } from "./remove-part.ts";
 /** Most deletions per commit, a small share of the store's time. */
 export const DELETIONS_MAX = 200;
 
-/** With more failed undos than this, a part may have no room to guard them all. */
+/** With more failed undos than this, their guards may not fit into one part. */
 const UNDO_GUARDS_MAX = 20;
 
 /** Entries per read. One of the mail may have 150 kB. */
@@ -77,7 +77,7 @@ export interface RemovedTree {
 }
 
 /**
- * The writes that hide a task. The mark is in its progress, which every reader of the task gets,
+ * The writes that hide a task. The marker is in its progress, which every reader of the task gets,
  * and every release removes with it.
  */
 export function hidingWrites(task: StoredTask): Write[] {

@@ -12,7 +12,7 @@ import type { Counts, ReadyRecord } from "../records/records.ts";
 
 /**
  * Most ancestors that are checked when a step is taken: the topmost and the nearest ones. Few trees
- * are deeper, and a part has room for this many guards.
+ * are deeper, and this many guards fit into a part.
  */
 const ABOVE_MAX = 12;
 
@@ -36,7 +36,8 @@ export function stoppedBy(
 
 /**
  * The keys whose presence keeps a step from being taken: an ancestor has ended, or is running with
- * a cancel. A deep tree has no room for all cancels, so some of them count only from their end.
+ * a cancel. In a deep tree not all cancels fit into the part, so some of them count only from their
+ * end.
  */
 export function stopKeysOf(record: ReadyRecord): readonly string[] {
   const above = stoppedBy(record, record);

@@ -2,8 +2,9 @@
  * The order of a history (rules 1 and 3).
  *
  * The end of a function or a task is stored when it happens, so its revision orders it, and its key
- * breaks ties. Timers, signals, maps and races are recorded only when their turn has come, which
- * may be hours after later events were stored. So their records say which event they follow.
+ * breaks ties. Timers, signals, maps and races are recorded only when they are delivered to the
+ * handler, which may be hours after later events were stored. So their records say which event they
+ * follow.
  */
 import type { Position, StoredStep } from "./step-record.ts";
 

@@ -11,7 +11,7 @@ import { WITH_STEPS } from "../records/task-format.ts";
 const OVER = {
   /** When the task ended. */
   at: "whole",
-  /** 1: it was written with the mark of a cancel without undos, so the Beat looks for that. */
+  /** 1: it was written with the marker of a cancel without undos, so the Beat looks for that. */
   marked: "number?",
 } as const;
 

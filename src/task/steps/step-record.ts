@@ -162,7 +162,9 @@ export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
   readonly tally?: MapTally;
 }
 
-/** The place of an event in a history: `count` events after the one with that revision and key. */
+/**
+ * The position of an event in a history: `count` events after the one with that revision and key.
+ */
 export type Position = readonly [revision: Revision, key: string, count: number];
 
 /** How far the first `known` tasks of a map had got. */
