@@ -32,10 +32,9 @@ export interface Level {
 
 /**
  * A version that knows a level knows all before it, and a task is stored at the last level that it
- * needs. compat(data): another feature that older versions must not handle takes one more row, with
- * version 5, shard 890 and the marker `.`: ranges go from the first marker to the last. Only the
- * subqueues of limits are common to all levels: older workers report the record of such a task
- * there and skip it.
+ * needs. The subqueues of limits are common to all levels: an older worker that finds a newer task
+ * there reports its record and skips it. compat(data): the next level must have version 5, shard
+ * 890 and the marker `.`, because key ranges go from the first marker to the last.
  */
 export const LEVELS: readonly Level[] = [
   { version: 1, marker: "", shard: 0, needs: () => true },

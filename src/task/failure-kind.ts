@@ -1,4 +1,8 @@
-/** Tells kinds of failures apart by words that hold no users' data. */
+/**
+ * Names the kind of a failure, such as `EACCES` or `status:503`. Findings group failures by kind,
+ * and the filter `error` selects by it. Alerts show the kind, so it uses only codes and class names
+ * that are *plain*: they match the patterns of libraries, and so hold no user data.
+ */
 import {
   errorKind,
   failureCode,
@@ -9,9 +13,7 @@ import {
 } from "./failure.ts";
 import type { FailReason } from "./records/entry-records.ts";
 
-/**
- * The patterns of the codes that libraries use. Tokens, ids, addresses and sentences have others.
- */
+/** The patterns of libraries' codes. Tokens, ids, addresses and sentences do not match. */
 const PLAIN_CODES = [
   /^[A-Z]{1,15}\d{0,3}(_([A-Z]{1,15}\d{0,3}|\d{3}))*$/, // EACCES, ERR_HTTP2_ERROR
   /^(-?\d{1,5}|(?=.*\d)[\dA-Z]{5})$/, // 503, 42P01
@@ -20,11 +22,11 @@ const PLAIN_CODES = [
 ];
 const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
 const PLAIN_LENGTH_MAX = 64;
-/** A name alone would also select the errors of that class which are told apart by their codes. */
+/** Selects a class, without those of its errors that have a code, which are kinds of their own. */
 const ONLY = "only:";
-/** The errors of an API's client often differ in nothing but their status. */
+/** Selects a status, because the errors of an API's client often differ in nothing else. */
 const STATUS = "status:";
-/** A code alone would also select the errors with `noAlert`. */
+/** Selects a code, without the errors that have `noAlert`. */
 const CODE = "code:";
 
 /** The value of the filter `error` that selects just this kind of failure. An alert may show it. */

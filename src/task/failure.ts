@@ -85,7 +85,7 @@ const CAUSES_READ_MAX = 100;
 const ERRORS_MAX = 8;
 const ERRORS_STACK_LENGTH_MAX = 1_000;
 /** How many different errors of an `AggregateError` its message names, and at what length. */
-const NAMED = { max: 3, lengthMax: 150 };
+const LISTED_ERRORS = { max: 3, lengthMax: 150 };
 
 /** An error as one line, unless its message has several. */
 export function failureText({ name, message, cause, code = cause?.code }: TaskFailure): string {
@@ -143,18 +143,21 @@ function storedText(value: unknown, lengthMax: number): string {
 /** Adds the errors of an `AggregateError` to its message, which often says nothing of them. */
 function withErrors(message: string, errors: readonly TaskFailure[]): string {
   const [first] = errors;
-  const start = first?.message.slice(0, NAMED.lengthMax / 2).split("\n")[0];
+  const start = first?.message.slice(0, LISTED_ERRORS.lengthMax / 2).split("\n")[0];
   // A library has listed them already, or the error was rebuilt from the store.
-  if (!first || message.includes(start || partOf(first))) return message;
-  const parts = [...new Set(errors.map(partOf))];
-  const named = [...parts.slice(0, NAMED.max), ...(parts.length > NAMED.max ? ["…"] : [])];
+  if (!first || message.includes(start || errorLine(first))) return message;
+  const parts = [...new Set(errors.map(errorLine))];
+  const named = [
+    ...parts.slice(0, LISTED_ERRORS.max),
+    ...(parts.length > LISTED_ERRORS.max ? ["…"] : []),
+  ];
   const prefix = message && `${message.replace(/\.$/, "")}: `;
   return shortened(`${prefix}${named.join("; ")}`, MESSAGE_LENGTH_MAX);
 }
 
-/** One of those errors, with its class and code unless they add nothing. */
-function partOf({ name, message, cause, code = cause?.code }: TaskFailure): string {
-  const line = shortened(message.split("\n")[0] ?? "", NAMED.lengthMax);
+/** One error of an `AggregateError` as a line, with its class and code unless they add nothing. */
+function errorLine({ name, message, cause, code = cause?.code }: TaskFailure): string {
+  const line = shortened(message.split("\n")[0] ?? "", LISTED_ERRORS.lengthMax);
   const text = name === "Error" && line ? line : `${name}${line && `: ${line}`}`;
   return code && !text.includes(code) ? `${text} (${code})` : text;
 }
@@ -172,7 +175,7 @@ function chainOf(error: unknown): unknown[] {
 /** Errors that were rebuilt from a failure with `isFinal`. */
 const rebuiltFinal = new WeakSet<object>();
 
-/** The error of a failed step is always final, which says nothing about what the step threw. */
+/** `STEP_FAILED` does not count: it is always final, whatever the step has thrown. */
 function isFinalError(error: unknown): boolean {
   if (!isError(error)) return false;
   const code = memberOf(error, "code");
@@ -259,7 +262,7 @@ export function isCodeBelowFinal(failure: TaskFailure): boolean {
 }
 
 /**
- * Whether an error above {@link failureCode} may have been final, without a record of that.
+ * Whether an error that wraps the one with {@link failureCode} may have been final, unrecorded.
  * compat(data): before 0.9.0, an error with `final: true` left only the reason `no-retry`.
  */
 export function mayHideFinal(failure: TaskFailure): boolean {
@@ -552,7 +555,7 @@ export function isOutcomeUnknown(error: TaskFailure | undefined): boolean {
   return error !== undefined && (error.code === "OUTCOME_UNKNOWN" || isOutcomeUnknown(error.cause));
 }
 
-/** What stands for the error of an expired task. */
+/** The error that is reported for an expired task, which has none of its own. */
 export function expiredFailure(id: string): TaskFailure {
   const message = `Task ${id} was not started in time.`;
   return { name: "TaskExpiredError", code: "TASK_EXPIRED", message };

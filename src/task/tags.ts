@@ -1,6 +1,7 @@
 /**
  * Tags name what a task is about, such as a tenant or an order. A task never loses one. Those from
- * its definition also decide which calls may join it, so that tenants never mix.
+ * its definition also decide which enqueues with its id or key may join it, so that tenants never
+ * mix.
  */
 import { EtaskError, InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";

@@ -1,4 +1,4 @@
-/** Which attempt's handler is calling. `worker/run/strays.ts` sets this context. */
+/** Finds the task whose handler the running code belongs to. `worker/run/strays.ts` sets it. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { processWide } from "../../base/process/process-wide.ts";
 import { hookAtOrAbove } from "../keys/hook-names.ts";
@@ -7,7 +7,7 @@ import type { Attempt } from "./attempt.ts";
 /** The async context of handlers. Before Node 24, only some of them get one. */
 export const handlers: AsyncLocalStorage<Attempt | undefined> = new AsyncLocalStorage();
 
-/** In a runner, which has one task at a time: that task. */
+/** In an isolated thread or process, which runs one task at a time: that task. */
 export const isolatedTask: { id?: string } = processWide("isolated-task", () => ({}));
 
 /** The id of the task to which the running code belongs, if that is known. It may have ended. */

@@ -10,27 +10,21 @@ import { type Changes, toRunning } from "../records/next-state.ts";
 import type { ReadyRecord } from "../records/records.ts";
 import type { RunningState, StateRecord } from "../records/state-record.ts";
 
-/** One attempt at a task, held by one worker since the revision `fence`. */
+/** One attempt at a task, held by one worker. `fence` is the revision at which it took the task. */
 export interface Attempt {
   readonly id: string;
   readonly fence: Revision;
-  /**
-   * The revision of the task's state, if the attempt itself has changed it, as it does when it
-   * records the first step.
-   */
+  /** The revision of the task's state if the attempt has changed it, as its first step does. */
   readonly heldAt?: Revision;
   /** The state record by which it was taken, or the one that replaced it. */
   readonly state: RunningState;
-  /**
-   * When the handler must start at the latest, so that the permits for its start, with these keys,
-   * count long enough.
-   */
+  /** With a rate limit: the keys of its permits, and the latest start that these still cover. */
   readonly start?: { readonly by: number; readonly permits: readonly string[] };
   /** Present if it has budgets. */
   readonly costs?: AttemptCosts;
   /** Permits that its worker lends it. */
   readonly lent?: readonly LentPermit[];
-  /** Set if the attempt continues although another call of its handler began it: its calls. */
+  /** Set if an earlier call of the handler began this attempt: its calls at agents. */
   readonly accepted?: readonly Acceptance[];
   /** Its own trace, as `traceparent`. */
   readonly trace?: string;
@@ -73,7 +67,7 @@ export function attemptWith(attempt: Attempt, changes: Changes<RunningState>): A
   return { ...attempt, state: toRunning(attempt.state, attempt.state.at, changes) };
 }
 
-/** Fields that a task's state has from its first step on. */
+/** The fields that a task's state has from its first step on. */
 export function withSteps({ state, trace }: Attempt): Pick<StateRecord, "steps" | "trace"> {
   const first = state.trace ?? trace;
   return { steps: 1, ...(first === undefined ? undefined : { trace: first }) };
@@ -96,10 +90,7 @@ export function attemptHolds({
   return keyUnchanged(taskKey(id, "state"), heldAt ?? fence);
 }
 
-/**
- * The task of an attempt, as far as its index entries need it; works even if its spec is damaged or
- * that of another task.
- */
+/** The fields of the task that its index entries need, even if its spec is damaged or another's. */
 export function indexedTask(
   { ready, position }: Attempt,
   spec: IndexedTask | undefined = ready.spec,

@@ -8,7 +8,7 @@ import { failureOf, type TaskFailure } from "../failure.ts";
 const BYTES_MAX = 4_096;
 const FIELDS_MAX = 100;
 
-/** Stored in other ways; or hints, which must not steer the retries of the workflow. */
+/** These are stored separately, or are hints that must not steer the retries of the workflow. */
 const RESERVED: ReadonlySet<string> = new Set([
   "name",
   "message",
@@ -33,11 +33,11 @@ export function failureWithFields(thrown: unknown): TaskFailure {
  * `undefined` if there are none.
  */
 export function errorFieldsOf(error: object): TaskFailure["fields"] {
-  const names = attempted(() => Object.keys(error)) ?? [];
+  const names = unlessThrows(() => Object.keys(error)) ?? [];
   const copies = names
     .filter((name) => !RESERVED.has(name))
     .slice(0, FIELDS_MAX)
-    .flatMap((name) => attempted(() => copyOf(error, name)) ?? []);
+    .flatMap((name) => unlessThrows(() => copyOf(error, name)) ?? []);
   const fields: Record<string, unknown> = {};
   let total = 0;
   for (const { name, value, bytes } of copies.sort((a, b) => a.bytes - b.bytes)) {
@@ -55,7 +55,7 @@ function copyOf(error: object, name: string) {
 }
 
 /** A field may not be JSON, and a getter or a proxy may throw. */
-function attempted<T>(read: () => T): T | undefined {
+function unlessThrows<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {

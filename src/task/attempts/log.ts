@@ -100,8 +100,8 @@ export async function readLog(
   requireKnownKeys("log", options, ["after"]);
   const after = requireInteger("after", options.after ?? -1, -1, Number.MAX_SAFE_INTEGER);
   const lines: LogLine[] = [];
-  for (const { first, lines: its, texts } of await readLogRecords(store, id)) {
-    for (const [index, [at, attempt, text]] of its.entries()) {
+  for (const { first, lines: stored, texts } of await readLogRecords(store, id)) {
+    for (const [index, [at, attempt, text]] of stored.entries()) {
       const line = first + index;
       if (line > after)
         lines.push({ line, at: new Date(at), attempt, text: texts ? ENCRYPTED : text });

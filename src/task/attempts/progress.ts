@@ -53,9 +53,7 @@ const DETAIL_RULES: PayloadRules = {
   bytesMax: PROGRESS_DETAIL_BYTES_MAX,
 };
 
-/**
- * The write that records progress. Commit it with {@link attemptHolds}, alone or with an outcome.
- */
+/** Records progress. Commit it with {@link attemptHolds}, alone or with an outcome. */
 export function progressWrite(id: string, progress: ProgressRecord): Write {
   return put(taskKey(id, "progress"), encodeRecord(progress));
 }

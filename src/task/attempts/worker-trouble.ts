@@ -1,4 +1,4 @@
-/** A handler can throw errors with the same codes after it has had effects, so they do not tell. */
+/** Errors are recognized by identity, because a handler that has run can throw the same codes. */
 const troubles = new WeakSet<object>();
 
 /** Marks the error with which a worker, through no fault of the task, could not begin its work. */

@@ -1,6 +1,4 @@
-/**
- * Changes to a task from outside its attempts: read it, decide, and commit if it is still as read.
- */
+/** Changes a task from outside its attempts: read it, decide, and commit if it is still as read. */
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { commitWith, type Extras } from "../../store/extras.ts";
@@ -36,9 +34,9 @@ export function taskAsRead(task: StoredTask | TaskRecords): Guard[] {
 /** The decision about a task as it was read: a part to commit, or none. */
 export interface Decision<T> {
   readonly part?: Part;
-  /** The record of an action. */
+  /** The entry for the audit trail; see `actions.ts`. */
   readonly record?: Extras;
-  /** What the caller of the operation adds. */
+  /** Further guards and writes of the operation's caller. */
   readonly extras?: Extras | undefined;
   /** Even without a part, the answer must not rest on a stale read. */
   readonly confirm?: boolean | undefined;
@@ -95,7 +93,7 @@ export async function changeTask<T>(
  * change. Only a commit rules that out; this one changes nothing.
  */
 async function isCurrent(store: Store, task: StoredTask): Promise<boolean> {
-  // Such a store keeps its contract for reads too.
+  // A store whose watches are lossless never gives a stale read either.
   if (store.hasLosslessWatches) return true;
   const writes = [del(unusedKey(task.id))];
   const [result] = await store.commit([{ guards: taskAsRead(task), writes }]);

@@ -1,9 +1,11 @@
 /**
- * Lets a caller change a task that loops faster than the caller can read it and commit.
+ * Lets a caller change a task that loops with `again()` faster than the caller can read it and
+ * commit.
  *
- * A caller that keeps losing to new rounds writes `hold/{id}#{lease}`. The worker looks for such
- * keys between rounds, and starts the next round only when they are gone. The key is on a lease, so
- * a caller that dies holds the loop only until that expires.
+ * Each round of the loop rewrites the task. A caller whose commits keep being refused for that
+ * writes `hold/{id}#{lease}`. The worker looks for such keys between rounds, and starts the next
+ * round only when they are gone. The key is on a lease, so a caller that dies holds the loop only
+ * until that expires.
  */
 import { untilGone } from "../../coordination/follower.ts";
 import { put } from "../../store/part.ts";
@@ -14,8 +16,8 @@ import type { SpecRecord } from "../records/records.ts";
 
 const LEASE_MS = 10_000;
 const CHECK_MS = 1_000;
-/** A caller asks for a hold when it has lost in this many different rounds. */
-const LOSSES_MAX = 4;
+/** A caller asks for a hold when its commit was refused in this many different rounds. */
+const REFUSALS_MAX = 4;
 /** Most callers that a loop waits for at once. */
 const HOLDS_MAX = 100;
 
@@ -28,7 +30,7 @@ export class LoopHold implements AsyncDisposable {
   readonly #store: Store;
   readonly #id: string;
   #round: number | undefined;
-  #losses = 0;
+  #refusals = 0;
   #lease: LeaseId | undefined;
 
   constructor(store: Store, id: string) {
@@ -40,8 +42,8 @@ export class LoopHold implements AsyncDisposable {
   async lost({ round }: Pick<SpecRecord, "round">): Promise<void> {
     if (round === this.#round) return;
     this.#round = round;
-    this.#losses += 1;
-    if (this.#losses !== LOSSES_MAX) return;
+    this.#refusals += 1;
+    if (this.#refusals !== REFUSALS_MAX) return;
     const { id: lease } = await this.#store.grant(LEASE_MS);
     this.#lease = lease;
     const key = `${holdRange(this.#id).start}${lease}`;

@@ -1,10 +1,10 @@
-/** Explains a commit that is larger than the store allows to the user whose call has made it. */
+/** Turns the store's refusal of an oversized commit into an error that names the large values. */
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { InvalidCommitError } from "../../store/store-errors.ts";
 import { PREFIX } from "../keys/families.ts";
 import { parseTaskKey } from "../keys/keyspace.ts";
 
-/** A value is named if it has this share of the limit. */
+/** A value is named if it takes at least this share of the limit. */
 const NAMED_SHARE = 1 / 10;
 
 /** `PAYLOAD_TOO_LARGE` with the reason if the error is such a refusal; otherwise the error. */

@@ -21,7 +21,7 @@ const ABSENT = "undefined";
 const NO_CODEC =
   "it has no codec. Pass the codec to createApp or serveAgent, and --app to commands.";
 
-/** Work that is done already if it is `undefined`, as it is with a synchronous codec. */
+/** Work in progress; `undefined` if it is already done, as with a synchronous codec. */
 export type Pending = Promise<unknown> | undefined;
 
 /** The codec of one app or agent. Without one, it fails to decode whatever is encoded. */
@@ -81,7 +81,7 @@ export class Coder {
     };
     return this.#call(() => this.#codec?.encode?.(bytes, task), store)?.catch((cause: unknown) => {
       const text = `The codec could not encode the data of a task ${name}: ${textOf(cause)}`;
-      throw this.#reported(new StoreUnavailableError(text, "no", cause));
+      throw this.#report(new StoreUnavailableError(text, "no", cause));
     });
   }
 
@@ -95,7 +95,7 @@ export class Coder {
     };
     return this.#call(decode, (plain) => encoded.put(valueIn(plain)))?.catch((cause: unknown) => {
       const text = `The process cannot decode the encrypted data of ${task.name}: ${textOf(cause)}`;
-      throw this.#reported(new DecodeFailedError(text, { cause }));
+      throw this.#report(new DecodeFailedError(text, { cause }));
     });
   }
 
@@ -123,7 +123,7 @@ export class Coder {
     }
   }
 
-  #reported(error: Error): Error {
+  #report(error: Error): Error {
     const now = this.#clock.monotonic();
     if (now - this.#reportedAt < REPORT_EVERY_MS) return error;
     this.#reportedAt = now;
@@ -132,7 +132,7 @@ export class Coder {
   }
 }
 
-/** All of this work together. */
+/** Combines several pieces of work, without a promise if all are done. */
 export function allOf(work: readonly Pending[]): Pending {
   return work.some((each) => each) ? Promise.all(work) : undefined;
 }

@@ -1,12 +1,12 @@
 /**
  * Encodes the user data in everything that is written through it, so no writer can forget to.
  *
- * It is above the resolution of lost answers, which compares stored bytes and knows a part by its
- * identity. So each part is encoded once, however often it is committed.
+ * The store below it finds out whether a commit with a lost answer was applied, by comparing the
+ * stored bytes with the part's. So each part is encoded once, however often it is committed.
  *
- * A codec may take its time. Commits that name a key which an earlier one writes still reach the
- * store after that one; all others may overtake it, so one tenant's key holds up no other tenant.
- * If the codec fails, nothing is written, and the error is that of an outage.
+ * A codec may take its time. A commit that guards or writes a key of an earlier commit waits for
+ * it. All others may overtake it, so one tenant's slow encryption key holds up no other tenant. If
+ * the codec fails, nothing is written, and the error is that of an outage.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -31,7 +31,7 @@ import { contextOf, mayHaveUserData } from "./user-fields.ts";
 export interface EncodingOptions {
   /** The name and tags of a task that the writer holds. Those of other tasks are read. */
   readonly known?: (id: string) => CodecContext | undefined;
-  /** Called with the task whose fence guards a part that could not be encoded. */
+  /** Called with the id of the task whose write could not be encoded. */
   readonly failed?: (id: string) => void;
   /** For callers that do not repeat a write: how long to wait for a failing codec. */
   readonly retry?: { readonly ms: number; readonly runtime: Runtime };
@@ -57,7 +57,7 @@ export function encodingStore(
 class EncodingStore extends PassingStore {
   readonly #coder: Coder;
   readonly #options: EncodingOptions;
-  readonly #parts = new WeakMap<Part, Part>();
+  readonly #encodedParts = new WeakMap<Part, Part>();
   /** The plain specs of deposits, by their encoded bytes. */
   readonly #deposited = new WeakMap<Uint8Array, Uint8Array>();
   /** By key, the last commit that writes it and has not been sent yet. */
@@ -117,12 +117,15 @@ class EncodingStore extends PassingStore {
     for (const key of keys) this.#unsent.set(key, settled);
     const [own] = await settled;
     for (const key of keys) if (this.#unsent.get(key) === settled) this.#unsent.delete(key);
-    if (own.status === "rejected") return this.#commitIfStale(drafts, own.reason);
+    if (own.status === "rejected") return this.#refuseOrThrow(drafts, own.reason);
     return this.below.commit(drafts.map((each) => this.#encoded(each) as Part));
   }
 
-  /** A part that can never apply needs no encoding, so an attempt that has lost its task ends. */
-  async #commitIfStale(drafts: readonly DraftedPart[], failure: unknown): Promise<PartResult[]> {
+  /**
+   * Encoding has failed. If the store would refuse the unencoded parts anyway, returns that refusal
+   * instead of throwing, so that an attempt which has lost its task can end.
+   */
+  async #refuseOrThrow(drafts: readonly DraftedPart[], failure: unknown): Promise<PartResult[]> {
     const encoded = drafts.map((each) => this.#encoded(each));
     const refused: PartResult[] = [];
     const plain = drafts.filter((_, index) => !encoded[index]);
@@ -147,7 +150,7 @@ class EncodingStore extends PassingStore {
   }
 
   #drafted(part: Part): DraftedPart {
-    return { part, draft: this.#parts.has(part) ? undefined : new DraftWrites(part.writes) };
+    return { part, draft: this.#encodedParts.has(part) ? undefined : new DraftWrites(part.writes) };
   }
 
   #encode(draft: DraftWrites<Write | NewValue> | undefined): Pending {
@@ -156,11 +159,11 @@ class EncodingStore extends PassingStore {
 
   /** The encoded part, once there is one. An earlier commit may have sent its own meanwhile. */
   #encoded({ part, draft }: DraftedPart): Part | undefined {
-    const earlier = this.#parts.get(part);
+    const earlier = this.#encodedParts.get(part);
     if (earlier || !draft?.isEncoded) return earlier;
     const writes = draft.serialize();
     const encoded = writes === part.writes ? part : { ...part, writes };
-    this.#parts.set(part, encoded);
+    this.#encodedParts.set(part, encoded);
     return encoded;
   }
 

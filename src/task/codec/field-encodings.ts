@@ -69,7 +69,7 @@ export function encodedIn({
   };
 }
 
-/** Why a task waits for a key is written and read without one. A thrown error has a stack. */
+/** The errors that say a key is missing must be readable without it. Thrown errors have a stack. */
 function isAboutKey({ name: _, message, code, ...rest }: TaskFailure): boolean {
   const isOurs = code === "DECODE_FAILED" || message === UNDOS_GIVEN_UP.message;
   return isOurs && Object.keys(rest).length === 0;
@@ -79,7 +79,7 @@ function isAboutKey({ name: _, message, code, ...rest }: TaskFailure): boolean {
 function summary(failure: TaskFailure): TaskFailure {
   const short = failureSummary(failure);
   const hex = digestOf(commonMessage(short.message)).slice(0, DIGEST_LENGTH);
-  // Grouping ignores words with digits.
+  // The digest gets only letters, because the grouping of messages ignores words with digits.
   const digest = hex.replace(/\d/g, (digit) => "ghjkmnpqrs".charAt(Number(digit)));
   return { ...short, message: `${ENCRYPTED} (group ${digest})` };
 }

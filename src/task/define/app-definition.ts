@@ -1,8 +1,8 @@
-/** The options of an app as its definition, which commands, runners and tests read and change. */
+/** Lets commands, isolated handlers and tests read and change the options of a user's app. */
 import { processWide } from "../../base/process/process-wide.ts";
 import type { RegisteredTask } from "./task.ts";
 
-/** `AppOptions`. `app/app.ts` adds the other fields, because this floor cannot import them. */
+/** `AppOptions`. `app/app.ts` adds the other fields, because this layer cannot import them. */
 export interface AppDefinition {
   readonly tasks?: readonly RegisteredTask[];
 }

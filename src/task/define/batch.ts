@@ -83,7 +83,7 @@ export type CallTogether = (
   stop: { readonly signal: AbortSignal },
 ) => Promise<void>;
 
-/** Collects the tasks of a batch. */
+/** Collects the tasks of a batch in a worker, until it is full or its wait is over. */
 export interface BatchMeeting {
   /** Adds a task to the batch, whose handler is called when it is complete. */
   join(call: BatchedCall, callTogether: CallTogether): void;

@@ -23,7 +23,7 @@ export interface Named {
 /** An open app, as tasks see it. */
 export interface Host extends Enqueuer {
   readonly app: HandlerApp;
-  /** Number of its running handlers that have no async context; see {@link runFor}. */
+  /** The number of its running handlers that have no async context; see {@link runFor}. */
   unmarked: number;
   /**
    * Uses this definition from now on in place of the one with the same name, if there is one, and
@@ -35,38 +35,38 @@ export interface Host extends Enqueuer {
 /** All open apps of this process, the newest last. */
 const HOSTS = processWide("apps", () => new Set<Host>());
 /** Returns the app of the handler or the test to which the running code belongs. */
-const HERE = processWide("here", () => new AsyncLocalStorage<() => Host | undefined>());
+const CURRENT_HOST = processWide("here", () => new AsyncLocalStorage<() => Host | undefined>());
 /** Before Node 24, an `AsyncLocalStorage` in use slows down every promise of the process. */
-const IS_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
+const IS_CONTEXT_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 /** The tasks that several open apps list, and whether a test has set a context. */
-const IN_DOUBT = processWide("in-doubt", () => ({ tasks: new Set<Named>(), isTested: false }));
-/** The access to apps that open when it is used first. */
-const COMING = new WeakMap<Named, Enqueuer>();
+const AMBIGUOUS = processWide("in-doubt", () => ({ tasks: new Set<Named>(), isTested: false }));
+/** For each task, the app that has not been opened yet, and opens on first use. */
+const UNOPENED = new WeakMap<Named, Enqueuer>();
 const ENQUEUERS = new WeakMap<Named, Enqueuer[]>();
 const USED_LAST = new WeakMap<Named, Enqueuer>();
 const MADE_OF = new WeakMap<Named, readonly Named[]>();
-/** Lists from which a closed app was removed. */
-const LEFT = new WeakSet<readonly Enqueuer[]>();
+/** The lists in `ENQUEUERS` from which a closed app was removed. */
+const HAD_CLOSED_APP = new WeakSet<readonly Enqueuer[]>();
 const NONE: readonly Enqueuer[] = [];
 
 /** Connects a task to an app. Returns a function that disconnects it. */
 export function bindTask(task: Named, enqueuer: Enqueuer): () => void {
   const enqueuers = ENQUEUERS.get(task) ?? [];
   ENQUEUERS.set(task, enqueuers);
-  if (enqueuers.push(enqueuer) > 1) IN_DOUBT.tasks.add(task);
+  if (enqueuers.push(enqueuer) > 1) AMBIGUOUS.tasks.add(task);
   return () => {
     const index = enqueuers.indexOf(enqueuer);
     if (index >= 0) enqueuers.splice(index, 1);
-    if (enqueuers.length <= 1) IN_DOUBT.tasks.delete(task);
-    LEFT.add(enqueuers);
+    if (enqueuers.length <= 1) AMBIGUOUS.tasks.delete(task);
+    HAD_CLOSED_APP.add(enqueuers);
   };
 }
 
 /** Connects a task to an app that is opened when the task is used, as long as no other app is. */
 export function bindComing(task: Named, enqueuer: Enqueuer): () => void {
-  COMING.set(task, enqueuer);
+  UNOPENED.set(task, enqueuer);
   return () => {
-    if (COMING.get(task) === enqueuer) COMING.delete(task);
+    if (UNOPENED.get(task) === enqueuer) UNOPENED.delete(task);
   };
 }
 
@@ -83,9 +83,9 @@ export function addHost(host: Host, tasks: readonly Named[]): () => void {
   HOSTS.add(host);
   return () => {
     HOSTS.delete(host);
-    if (HOSTS.size > 0 || IS_CHEAP) return;
-    HERE.disable();
-    IN_DOUBT.isTested = false;
+    if (HOSTS.size > 0 || IS_CONTEXT_CHEAP) return;
+    CURRENT_HOST.disable();
+    AMBIGUOUS.isTested = false;
   };
 }
 
@@ -100,8 +100,8 @@ export function hostFor(host: Host): Host {
  * run, they cannot be told from other code, so that code uses their app until they have ended.
  */
 export function runFor<Out>(host: Host, attempt: () => Promise<Out>): Promise<Out> {
-  const isNeeded = IN_DOUBT.tasks.size > 0 || IN_DOUBT.isTested;
-  if (IS_CHEAP || isNeeded) return HERE.run(() => host, attempt);
+  const isNeeded = AMBIGUOUS.tasks.size > 0 || AMBIGUOUS.isTested;
+  if (IS_CONTEXT_CHEAP || isNeeded) return CURRENT_HOST.run(() => host, attempt);
   const running = attempt();
   const ended = () => (host.unmarked -= 1);
   host.unmarked += 1;
@@ -111,13 +111,13 @@ export function runFor<Out>(host: Host, attempt: () => Promise<Out>): Promise<Ou
 
 /** Assigns the rest of the calling function, a test, to the app that `host` returns. */
 export function enterHost(host: () => Host | undefined): void {
-  IN_DOUBT.isTested = true;
-  HERE.enterWith(host);
+  AMBIGUOUS.isTested = true;
+  CURRENT_HOST.enterWith(host);
 }
 
 /** The app of the handler or the test to which the running code belongs. */
 export function hostHere(): Host | undefined {
-  return HERE.getStore()?.();
+  return CURRENT_HOST.getStore()?.();
 }
 
 /** Connects a task to the apps of those from which it is made, as long as it has none itself. */
@@ -125,29 +125,29 @@ export function bindLike(task: Named, others: readonly Named[]): void {
   MADE_OF.set(task, others);
 }
 
-/** The access to the apps of a task, or else to those of the first one that it is made of. */
+/** The apps of a task, or else those of the first task that it was derived or composed from. */
 function enqueuersOf(task: Named): readonly Enqueuer[] {
   const own = ENQUEUERS.get(task) ?? NONE;
   const others = own.length > 0 ? undefined : MADE_OF.get(task);
   if (!others) return own;
   const all = [own, ...others.map(enqueuersOf)];
-  return all.find((each) => each.length > 0) ?? all.find((each) => LEFT.has(each)) ?? own;
+  return all.find((each) => each.length > 0) ?? all.find((each) => HAD_CLOSED_APP.has(each)) ?? own;
 }
 
-/** The access to an app that the task, or one that it is made of, would open. */
-function comingFor(task: Named): Enqueuer | undefined {
-  return COMING.get(task) ?? (MADE_OF.get(task) ?? []).map(comingFor).find((each) => each);
+/** The unopened app of the task, or of a task that it was derived or composed from. */
+function unopenedAppOf(task: Named): Enqueuer | undefined {
+  return UNOPENED.get(task) ?? (MADE_OF.get(task) ?? []).map(unopenedAppOf).find((each) => each);
 }
 
-/** The task that an app can list. */
+/** The original task, which an app can list, behind a derived or composed one. */
 function listedFor(task: Named): Named {
   const [first] = MADE_OF.get(task) ?? [];
   return first ? listedFor(first) : task;
 }
 
 /**
- * Gives a task that no app lists to the newest one that lists another of this name: its module was
- * loaded again, and the app has outlived that. Returns whether there is one.
+ * After a hot reload, an app still lists the old definition of a task. Gives the new definition to
+ * the newest app that lists this name, and returns whether there is one.
  */
 function isTakenOver(task: Named): boolean {
   if (![...HOSTS].reverse().some((host) => host.takeOver(task, true))) return false;
@@ -173,13 +173,13 @@ export function enqueuerOf(task: Named): Enqueuer {
     if (elsewhere) publish("etask:task:several-apps", { name: task.name });
   }
   if (enqueuer) return enqueuer;
-  const coming = comingFor(task);
-  if (coming) return coming;
+  const unopened = unopenedAppOf(task);
+  if (unopened) return unopened;
   const listed = listedFor(task);
-  if (!LEFT.has(enqueuers) && isTakenOver(listed)) return enqueuerOf(listed);
+  if (!HAD_CLOSED_APP.has(enqueuers) && isTakenOver(listed)) return enqueuerOf(listed);
   const { name } = listed;
   throw new TaskUnboundError(
-    LEFT.has(enqueuers)
+    HAD_CLOSED_APP.has(enqueuers)
       ? `Task ${name} belongs to a closed app. Use it before app.close(), or list it in ` +
           "createApp({ tasks: [...] }) again."
       : `Task ${name} is not registered with an open app. List it in createApp({ tasks: [...] }) ` +

@@ -112,9 +112,7 @@ const WAIT_MS_MIN = 10;
 const MAX_WAIT_FACTOR = 10;
 const KEY_FUNCTION = "({ userId }) => userId";
 const UNIQUE_MEMBERS = ["key", "again", "replace"];
-/**
- * Options refused with a debounce, which itself decides when the task is due and which task it is.
- */
+/** Options that are refused with a debounce, which decides the task's id and due time itself. */
 const AGAINST_DEBOUNCE = ["id", "in", "at", "expiresAt"];
 
 /**
@@ -261,7 +259,7 @@ function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKin
   switch (kind) {
     case "unique": {
       if (typeof unique !== "object") return { kind, key: unique as KeyOf<never> };
-      const { key, again = false, replace = false } = known("unique", unique, UNIQUE_MEMBERS);
+      const { key, again = false, replace = false } = checked("unique", unique, UNIQUE_MEMBERS);
       requireBoolean("unique.again", again);
       if (replace === false) return again ? { ...ONCE_MORE, key } : { kind, key };
       const replacing = resolveReplace(replace);
@@ -270,12 +268,12 @@ function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKin
       return { kind, key, ...replacing };
     }
     case "throttle": {
-      const { key, per } = known("throttle", throttle, ["key", "per"]);
+      const { key, per } = checked("throttle", throttle, ["key", "per"]);
       return { kind, key, perMs: durationMs("throttle.per", per, PER_MS_MIN, THROTTLE_MS_MAX) };
     }
     case "debounce": {
       const members = ["key", "wait", "maxWait", "payload"];
-      const { key, wait, maxWait, payload } = known("debounce", debounce, members);
+      const { key, wait, maxWait, payload } = checked("debounce", debounce, members);
       const waitMs = durationMs("debounce.wait", wait, WAIT_MS_MIN, YEAR_MS);
       const longest = maxWait ?? Math.min(MAX_WAIT_FACTOR * waitMs, YEAR_MS);
       return {
@@ -297,7 +295,7 @@ function resolveReplace(given: unknown): ResolvedReplace {
   );
 }
 
-function known<T extends object>(what: string, given: T | undefined, members: string[]): T {
+function checked<T extends object>(what: string, given: T | undefined, members: string[]): T {
   requireKnownKeys(what, given as T, members);
   return given as T;
 }

@@ -53,7 +53,7 @@ async function registerFor(module: string): Promise<void> {
   const [esm, cjs] = (await Promise.all(COMPILERS.map(load))) as [typeof Esm, typeof Cjs];
   const named = process.env.TSX_TSCONFIG_PATH;
   const register = (tsconfig?: string) => {
-    // The half for CommonJS has no option. Programs that handlers start must not inherit this.
+    // tsx's CommonJS hook reads only this variable. Child processes must not inherit it.
     if (tsconfig) process.env.TSX_TSCONFIG_PATH = tsconfig;
     try {
       esm.register(tsconfig ? { tsconfig } : {});
@@ -71,7 +71,7 @@ async function registerFor(module: string): Promise<void> {
 
 /** tsx takes a tsconfig only as a file, which it reads at once. */
 function withFileOf({ path, extended }: ModuleTsconfig, use: (file?: string) => void): void {
-  // A container with a read-only file system still has the second.
+  // A container with a read-only file system still has /dev/shm.
   const parent = extended && [tmpdir(), "/dev/shm"].find(isWritable);
   if (!parent) {
     use(path);

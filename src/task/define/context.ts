@@ -4,7 +4,7 @@ import type { StreamWriter, TaskStream } from "./stream.ts";
 
 /** Additional fields of the context, for tasks that run on an agent. */
 export interface AttemptFacts {
-  /** Changes when a task with this id is created again, by a retry or after its removal. */
+  /** Identifies this run of the task. It changes with a manual retry, `again()` or a reused id. */
   readonly edition: string;
   /** Number of attempts that ended with an outcome; snoozes count, lost workers do not. */
   readonly outcomes: number;
@@ -55,7 +55,7 @@ export interface AgentCalls {
   readonly whileDrained: true | undefined;
   /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
   requireRepeatable(why: string, options?: ErrorOptions): void;
-  /** The task has `atMostOnce`, and no record but an agent's could show that it has begun. */
+  /** The task has `atMostOnce`, and only an agent's record could show that it has already begun. */
   readonly mustBeFirst: boolean;
   /** The worker has a codec, so an agent that stores results may need one too. */
   readonly hasCodec: boolean;
@@ -92,7 +92,7 @@ export interface AgentCalls {
   rest(): () => Promise<void>;
   /** Only pauses the timeout. The returned function starts it anew. */
   pauseTimeout(): () => void;
-  /** The store that all lives of the worker share. Writes must use that of the context. */
+  /** The worker's store that outlasts a lost lease. Writes must use the store of the context. */
   readonly lastingStore: Store;
 }
 

@@ -1,6 +1,4 @@
-/**
- * Operations on a task from outside its handler. The broker implements them, handles offer them.
- */
+/** Operations on a task from outside its handler. The broker implements them for handles. */
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
@@ -145,9 +143,7 @@ export interface TaskControl {
   edit(id: string, input: unknown): Promise<Revision>;
   /** See `TaskHandle.signal`. */
   signal(...sent: SignalArguments): Promise<Revision>;
-  /**
-   * Sends a signal whose sender waits for an answer. Returns the key and revision of its record.
-   */
+  /** Sends a signal whose sender awaits an answer. Returns the key and revision of its record. */
   sendAsking(...sent: SignalArguments): Promise<{ readonly key: string; readonly at: Revision }>;
   /** See `TaskHandle.retry`. */
   retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;

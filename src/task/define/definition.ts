@@ -46,9 +46,7 @@ export interface HintedDefinition<In, Out, Progress>
   };
 }
 
-/**
- * The compiler reads an object in order, so a key function before `run` does not know its input.
- */
+/** The compiler infers fields in order, so a key function before `run` has no input type. */
 // biome-ignore lint/suspicious/noConfusingVoidType: that is the default of an unknown input
 type UntypedInput<In> = [In] extends [void]
   ? { "write run before this option, or give this parameter a type": never }

@@ -170,8 +170,8 @@ export interface ResolvedDelayOptions {
 }
 
 /**
- * All options of a task, and what every way in does with each. `OptionRow` explains the
- * columns, and `test/system/options/matrix.long.test.ts` tries every cell.
+ * All options of a task, and what each way of enqueueing (`delay`, HTTP, a schedule, a step…) does
+ * with each. `OptionRow` explains the columns; `test/system/options/matrix.long.test.ts` tries all.
  */
 export const OPTION_TABLE = {
   queue: {
@@ -449,7 +449,7 @@ export function optionsFor(call: OptionCall): readonly string[] {
   return optionsWhere(({ given }) => given[call]);
 }
 
-/** What a way in does with a definition's option; `undefined` if no definition can have it. */
+/** What a way of enqueueing does with a definition's option; `undefined` if none can have it. */
 export function cellOf(
   { defined, steps }: OptionRow,
   way: TopLevelWay | StepWay,
@@ -503,7 +503,7 @@ export function resolveDelayOptions(
   };
 }
 
-/** The options of a call by name that its spec would not tell from those that it left out. */
+/** The options that a call by name has set, where its spec alone would not show that. */
 function statedIn(given: DelayOptions): string[] {
   const stated: string[] = LATE.filter((option) => given[option] !== undefined);
   if (given.queue === DEFAULT_QUEUE) stated.push("queue");

@@ -58,6 +58,7 @@ export function requestsOf(
         "calls the agent.",
     );
   }
+  // Each step copies only if it adds a field.
   const requested = (input: unknown, checked: unknown): EnqueueRequest => {
     const stored = task.wrap ? task.wrap(input, delay) : input;
     const examined = examineClaim(task, delay, checked);

@@ -41,10 +41,7 @@ export interface EnqueueRequest {
 /** A value, or a promise of it. */
 export type Coming<T> = T | Promise<T>;
 
-/**
- * A task's access to the broker. `app/app.ts` provides it, so that tasks need not import the
- * broker.
- */
+/** A task's access to the broker. `app/app.ts` provides it, so tasks need not import the broker. */
 export interface Enqueuer {
   /** Identifies the app's store. */
   readonly place?: unknown;

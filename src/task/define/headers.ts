@@ -7,9 +7,7 @@ export type TaskHeaders = Readonly<Record<string, string>>;
 const HEADERS_MAX = 32;
 const HEADER_BYTES_MAX = 4_096;
 
-/**
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) for anything but texts, or too many of them.
- */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for anything but texts, or too many of them. */
 export function requireTaskHeaders(headers: unknown): TaskHeaders {
   if (headers === null || typeof headers !== "object" || Array.isArray(headers)) {
     throw new InvalidOptionsError(`headers must be an object of strings; got ${shown(headers)}.`);

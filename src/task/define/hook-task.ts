@@ -13,7 +13,7 @@ import type { RegisteredTask } from "./task.ts";
 
 const RETRY = { attempts: 10, backoff: "exponential", delay: "1s", max: "5m" } as const;
 
-/** It checks only tasks that were enqueued under the hook's name, and so stand for no failure. */
+/** Refuses a task that was enqueued under the hook's name. A real hook's input is not checked. */
 const NO_INPUT: StandardSchemaV1 = {
   "~standard": {
     version: 1,

@@ -11,10 +11,7 @@ export class InvalidInputError extends EtaskError {
 
 const ISSUES_SHOWN_MAX = 5;
 
-/**
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `schema` is a Standard Schema or
- *   `undefined`.
- */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a Standard Schema, or absent. */
 export function requireSchema(schema: unknown, option = "input"): void {
   if (schema === undefined) return;
   const standard = (schema as { "~standard"?: { validate?: unknown } } | null)?.["~standard"];

@@ -9,7 +9,7 @@ export type OptionsOfEach<In> = DelayOptions | ((input: In, index: number) => De
 /** An iterable whose inputs are read one by one; not a list, which is checked as a whole. */
 export type Source<In> = (Iterable<In> | AsyncIterable<In>) & { readonly length?: undefined };
 
-/** Excludes text, which is iterable, too. */
+/** Whether the inputs are an iterable. A string does not count. */
 export function isSource(inputs: unknown): boolean {
   if (typeof inputs !== "object" || inputs === null) return false;
   return Symbol.iterator in inputs || Symbol.asyncIterator in inputs;

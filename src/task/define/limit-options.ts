@@ -1,7 +1,6 @@
 /**
- * Limits of tasks, as users write them: how many run at once, or start within a period, for each
- * key. A limit's kind and number belong to its name, so tasks that use the same name share the
- * limit.
+ * Limits as users write them: how many tasks run at once, or start within a period, for each key. A
+ * limit's kind and number belong to its name, so tasks that use the same name share it.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
@@ -84,7 +83,7 @@ export function resolveLimits(
 ): readonly LimitRecord[] | undefined {
   const limits = given ?? definition;
   if (!limits) return undefined;
-  const keyed = listOf(task, limits).flatMap(({ limit, at, ...rest }) => {
+  const keyed = parseLimits(task, limits).flatMap(({ limit, at, ...rest }) => {
     const key = keyOf(limit.key, at, input);
     if (limit.key !== undefined && key === undefined) return [];
     const own = { ...rest, ...(key && { key }) };
@@ -136,7 +135,7 @@ export function declaredLimits(
   limits: LimitsOption | undefined,
 ): readonly DeclaredLimit[] {
   if (!limits) return [];
-  return listOf(task, limits).map(({ limit: { key, cost }, at, ...read }) => {
+  return parseLimits(task, limits).map(({ limit: { key, cost }, at, ...read }) => {
     const declared: DeclaredLimit = cost === undefined ? read : { ...read, budget: true };
     if (typeof key !== "function" && key !== undefined) {
       throw new InvalidOptionsError(
@@ -195,13 +194,16 @@ export function realCostOf(
   return limit === undefined ? { cost } : { cost, limit: requireTaskName(limit, "limit") };
 }
 
-interface Read extends Omit<LimitRecord, "key"> {
+interface ParsedLimit extends Omit<LimitRecord, "key"> {
   readonly limit: LimitOptions;
   /** Its path in the options, for messages. */
   readonly at: string;
 }
 
-function listOf(task: string, given: LimitOptions | readonly LimitOptions[]): readonly Read[] {
+function parseLimits(
+  task: string,
+  given: LimitOptions | readonly LimitOptions[],
+): readonly ParsedLimit[] {
   const isList = Array.isArray(given);
   const limits = (isList ? given : [given]) as readonly LimitOptions[];
   if (isList && (limits.length === 0 || limits.length > LIMITS_MAX)) {

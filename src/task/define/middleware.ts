@@ -110,9 +110,7 @@ export function requireMiddleware(
   );
 }
 
-/**
- * Runs `action` inside all middleware for enqueues, unless `signal` aborts before they reach it.
- */
+/** Runs the enqueue `action` inside all middleware, unless `signal` aborts before it begins. */
 export function aroundEnqueue<Result>(
   middleware: readonly Middleware[],
   call: EnqueueCall,
@@ -164,7 +162,7 @@ export function aroundAttempt<Result>(
 
 type Layer<End> = (next: (headers?: MoreHeaders, options?: MoreOptions) => Promise<End>) => unknown;
 
-interface Passage<Result, End> {
+interface Chain<Result, End> {
   readonly layers: readonly Layer<End>[];
   readonly ended: Promise<End>;
   readonly result: Deferred<Result>;
@@ -176,35 +174,31 @@ interface Passage<Result, End> {
  * Calls the layer at `index`, which calls the next one synchronously, so that an
  * `AsyncLocalStorage` that one layer sets up applies to the layers inside it.
  */
-function enter<Result, End>(
-  passage: Passage<Result, End>,
-  index: number,
-  headers: MoreHeaders,
-): void {
-  const { layers, ended, result, action } = passage;
+function enter<Result, End>(chain: Chain<Result, End>, index: number, headers: MoreHeaders): void {
+  const { layers, ended, result, action } = chain;
   const layer = layers[index];
   if (!layer) {
     const begin = async () => action(headers);
     begin().then(result.resolve, result.reject);
     return;
   }
-  let passed = false;
+  let hasCalledNext = false;
   const next = (more?: MoreHeaders, options?: MoreOptions) => {
-    if (passed) return ended;
-    passed = true;
+    if (hasCalledNext) return ended;
+    hasCalledNext = true;
     try {
-      passage.pass(more ?? {}, options);
-      enter(passage, index + 1, { ...headers, ...more });
+      chain.pass(more ?? {}, options);
+      enter(chain, index + 1, { ...headers, ...more });
     } catch (error) {
       result.reject(error);
     }
     return ended;
   };
   const returned = () => {
-    if (!passed) result.reject(new InvalidOptionsError(NEVER_PASSED));
+    if (!hasCalledNext) result.reject(new InvalidOptionsError(NEXT_NOT_CALLED));
   };
   const threw = async (error: unknown) => {
-    if (!passed) return result.reject(error);
+    if (!hasCalledNext) return result.reject(error);
     // The caller gets the error of the call itself, so only others are published.
     const own = await ended.then(
       () => true,
@@ -219,5 +213,5 @@ function enter<Result, End>(
   }
 }
 
-const NEVER_PASSED =
+const NEXT_NOT_CALLED =
   "A middleware returned without calling next(). Call next() to continue, or throw to reject.";

@@ -36,8 +36,8 @@ export interface ModuleTsconfig {
 }
 
 /**
- * The nearest tsconfig, extended so that JSX runs. That of the working directory still provides its
- * files, and the aliases and options that the nearest lacks; compat(api).
+ * The module's nearest tsconfig, extended so that JSX runs. compat(api): the tsconfig of the
+ * working directory (`outer`) still adds its files, and the aliases and options that this lacks.
  */
 export function tsconfigFor(module: string, reader: Reader, cwd = "."): ModuleTsconfig {
   const cache = createTsconfigCache();
@@ -135,7 +135,7 @@ function unlessBroken<T>(read: () => T | null): T | undefined {
   }
 }
 
-/** A tsconfig may only refer to others, as Vite's does. Then the one with the module counts. */
+/** A tsconfig may only refer to others, as Vite's does. Then use the one that has the module. */
 function nearestTo(module: string, reader: Reader, cache: Cache): Tsconfig | null {
   const nearest = reader.getTsconfig(dirname(module), FILE_NAME, cache);
   const hasModule = (each: Tsconfig | undefined) => each && reader.createFilesMatcher(each)(module);

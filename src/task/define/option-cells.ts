@@ -1,8 +1,11 @@
-/** The columns of `OPTION_TABLE`, and the reasons in its cells. An enqueue needs only the types. */
+/**
+ * The columns of `OPTION_TABLE` in `enqueue-options.ts`. That table has a row for each option of a
+ * task, and a cell for each way of enqueueing, such as a schedule or a step.
+ */
 import type { TaskView } from "../read/view.ts";
 import type { TaskSettings } from "../records/records.ts";
 
-/** When or why a way in refuses an option of the definition, warns of it, or ignores it. */
+/** Why a way of enqueueing refuses an option of the definition, warns of it, or ignores it. */
 export const CELL_REASONS = {
   "refuses:start": "the call must be able to start the task at any time",
   "refuses:tags": "if the new input gives other tags",
@@ -19,8 +22,8 @@ export const CELL_REASONS = {
 } as const;
 
 /**
- * What a way in does with an option of the definition. `yes`: it applies it as `delay` does.
- * `late`: it applies from the moment that a worker with the definition takes the task.
+ * What a way of enqueueing does with an option of the definition. `yes`: it applies it as `delay`
+ * does. `late`: it applies from the moment that a worker with the definition takes the task.
  */
 export type Cell = "yes" | "late" | keyof typeof CELL_REASONS;
 
@@ -41,8 +44,8 @@ export type OptionCall =
   | "change";
 
 /**
- * The ways in that differ from `delay` with the definition or a declaration. `byName` is any call
- * from a process that has neither; `edit` and `retry` give the task a new input.
+ * The ways of enqueueing that differ from `delay` with the definition or a declaration. `byName` is
+ * any call from a process that has neither; `edit` and `retry` give the task a new input.
  */
 export type TopLevelWay = "start" | "schedule" | "byName" | "edit" | "retry";
 

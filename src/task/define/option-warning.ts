@@ -1,4 +1,4 @@
-/** The warnings that `OPTION_TABLE` promises for steps, edits and retries. */
+/** Warns of a definition's options that a step, an edit or a retry ignores; see `OPTION_TABLE`. */
 import { publish } from "../../base/events/events.ts";
 import { cellOf, OPTION_TABLE, optionsWhere, type TaskOptions } from "./enqueue-options.ts";
 import { CELL_REASONS, type StepWay } from "./option-cells.ts";

@@ -23,7 +23,7 @@ export type RunnableTasks = Pick<Registry, "names" | "tasks" | "find">;
 /** The tasks of an app, by name. An implementation takes the place of its declaration. */
 export class Registry {
   readonly #tasks = new Map<string, RegisteredTask>();
-  /** All canvases but the first: they need not be listed, and share a name. */
+  /** All canvases (`chain`, `group`) but the first. They share one name. */
   readonly #canvases: RegisteredTask[] = [];
   readonly #declarations = new Set<RegisteredTask>();
 

@@ -8,7 +8,7 @@ const CAUSES =
   "schema depends on the time, as in a date that must be in the future. Roll back the deploy, " +
   "or move such a check to the caller.";
 
-/** A handler can throw `INVALID_INPUT` too, after it has had effects, so the code does not tell. */
+/** Errors are recognized by identity, because a handler that has run can throw the same code. */
 const refusals = new WeakSet<object>();
 
 /** Like {@link parseWith}, with an error that {@link isRefusedInput} recognizes. */

@@ -1,3 +1,4 @@
+/** Copies and checks the inputs of child tasks, when a workflow calls `ctx.run` or `ctx.map`. */
 import type { BytesMax } from "../../base/values/payload.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import type { LimitRecord } from "../records/limit-record.ts";

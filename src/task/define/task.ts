@@ -163,7 +163,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     const enqueuer = enqueuerOf(this);
     const request = requestOf(this, input, enqueuer.payloadBytesMax, options);
     const made = enqueuer.enqueue(request instanceof Promise ? await request : request, wait);
-    return this.#equipped(await made);
+    return this.#withMethods(await made);
   }
 
   /**
@@ -189,7 +189,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     const sent = { signal, id, value: copy };
     const coming = requestOf(this, input, bytesMax, delay);
     const request = coming instanceof Promise ? await coming : coming;
-    return this.#equipped(await enqueuer.enqueue({ ...request, signal: sent }, wait));
+    return this.#withMethods(await enqueuer.enqueue({ ...request, signal: sent }, wait));
   }
 
   /**
@@ -238,7 +238,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     };
     if (Array.isArray(inputs)) {
       const handles = await enqueuer.enqueueMany(mapped([...inputs], request), wait);
-      for (const handle of handles) this.#equipped(handle);
+      for (const handle of handles) this.#withMethods(handle);
       return handles as (TaskHandle<Out, Progress> & Methods)[];
     }
     if (isSource(inputs)) {
@@ -254,7 +254,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
    */
   handle(id: string, ...extra: []): TaskHandle<Out, Progress> & Methods {
     requireNoOptions("handle", extra);
-    return this.#equipped(enqueuerOf(this).handle(requireId(id)));
+    return this.#withMethods(enqueuerOf(this).handle(requireId(id)));
   }
 
   /** @internal Connects the task to an app. Returns how to disconnect it. */
@@ -262,7 +262,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     return bindTask(this, enqueuer);
   }
 
-  #equipped(handle: TaskHandle): TaskHandle<Out, Progress> & Methods {
+  #withMethods(handle: TaskHandle): TaskHandle<Out, Progress> & Methods {
     const own = handle as TaskHandle<Out, Progress>;
     const methods = this.methods?.(own);
     for (const [name, method] of Object.entries((methods as object | undefined) ?? {})) {
@@ -278,7 +278,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   }
 }
 
-// The steps that take a task. They stand here because a task's handler in turn takes these steps.
+// These steps take a task. Declaring them in `steps.ts` would make an import cycle.
 declare module "./steps.ts" {
   interface TaskSteps {
     /**
@@ -389,7 +389,7 @@ class DerivedTask extends BaseTask {
   }
 
   override run(input: unknown, context: TaskContext): unknown {
-    const base = (given: unknown, its: TaskContext) => this.#base.run(given, its);
+    const base = (given: unknown, ownContext: TaskContext) => this.#base.run(given, ownContext);
     const { run } = this.#extension;
     return run ? run(base, input as never, context as never) : base(input, context);
   }
@@ -479,9 +479,7 @@ export function defineTask(definition: object): unknown {
   return checked(new DefinedTask(definition as TaskDefinition<unknown, unknown, unknown>));
 }
 
-/**
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a task's name or an option is not allowed.
- */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if its name or an option is not allowed. */
 export function checkTask(task: RegisteredTask): void {
   requireTaskName(task.name);
   requireSchema(task.input);

@@ -44,10 +44,10 @@ export function changesOf(task: Named): TaskOptions | undefined {
   let changes: TaskOptions | undefined;
   let at = task;
   for (let each = DERIVED.get(at); each && !LISTED.has(at); each = DERIVED.get(at)) {
-    const member = fixedIn(each.changes);
+    const member = unstorableIn(each.changes);
     if (member !== undefined) {
       if (isListed(each.base)) throw needsName(task, member);
-      // A whole definition, which other processes list.
+      // No app here lists its base, so it may be a full definition that other processes list.
       break;
     }
     changes = { ...each.changes, ...changes };
@@ -90,8 +90,8 @@ export function isListed(task: Named): boolean {
   return false;
 }
 
-/** The first field that only workers with this definition can follow. */
-function fixedIn(changes: TaskOptions): string | undefined {
+/** The first change that cannot be stored with a task, because it is code or affects the worker. */
+function unstorableIn(changes: TaskOptions): string | undefined {
   const members = ["run", "mapError", "isolate", "onFailed", "replay"];
   const member = members.find((each) => each in changes);
   if (member !== undefined || !changes.retry) return member;

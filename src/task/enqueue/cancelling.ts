@@ -1,4 +1,7 @@
-/** A request never joins a task that is being cancelled, undone or removed: it would be lost. */
+/**
+ * An enqueue whose id is taken normally joins the existing task. That is refused while the task is
+ * being cancelled, undone or removed, because the new request would be lost with it.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import { EtaskError } from "../../base/errors.ts";
@@ -46,12 +49,11 @@ export function requireOtherJoinable(
   else publish("etask:task:joined-cancelled", { id: task.id, name: task.spec.name });
 }
 
-/** The advice for a request that is refused because of its id. */
 const ID_ADVICE = "Enqueue the new input with another id.";
 
-/** Whether a request asks for other work than the spec `there` with its id. Else it repeats it. */
-function isOtherRequest(spec: SpecRecord, there: Entry | undefined): boolean {
-  const stored = there && readOr(there, decodeSpec);
+/** Whether a request differs from the stored spec with its id, and so is no mere repetition. */
+function isOtherRequest(spec: SpecRecord, existing: Entry | undefined): boolean {
+  const stored = existing && readOr(existing, decodeSpec);
   if (!stored || stored.name !== spec.name || stored.sequence === spec.sequence) return false;
   // A loop no longer has the input with which it was enqueued.
   return loopRound(stored) === 1 && !isDeepStrictEqual(stored.input, spec.input);

@@ -1,4 +1,7 @@
-/** What a call by name lacks of its type's definition, and how to tell the caller. */
+/**
+ * A process that enqueues a task by name, without its definition, misses options such as its queue.
+ * This compares such a call with the definition that workers have published, for a warning.
+ */
 import { cellOf, type DelayOptions, optionsWhere } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";

@@ -1,4 +1,4 @@
-/** A handler that enqueues with the `unique` key of its own task gets no next task. */
+/** Catches a handler that enqueues with its own task's `unique` key, which creates no new task. */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import type { SpecRecord } from "../records/records.ts";

@@ -1,6 +1,6 @@
 /**
- * What a producer must know of a task type, as its workers have published it. A type that has only
- * ever had the defaults has no record, unless the store takes requests.
+ * Workers publish the options of each task type, for producers that enqueue it by name. A type that
+ * has only ever had the defaults has no record, unless the store takes requests from SQL.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
@@ -101,7 +101,7 @@ const NAMES_MAX = 1_000;
 export class PublishedDefinitions {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #known = new Map<string, { at: number; read: Promise<Found> }>();
+  readonly #cache = new Map<string, { at: number; read: Promise<Found> }>();
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
@@ -111,12 +111,12 @@ export class PublishedDefinitions {
   /** @throws StoreError; the next call then reads again. */
   find(name: string): Promise<Found> {
     const at = this.#clock.now();
-    const known = this.#known.get(name);
-    if (known && Math.abs(at - known.at) < KEPT_MS) return known.read;
-    if (this.#known.size >= NAMES_MAX) this.#known.clear();
+    const cached = this.#cache.get(name);
+    if (cached && Math.abs(at - cached.at) < KEPT_MS) return cached.read;
+    if (this.#cache.size >= NAMES_MAX) this.#cache.clear();
     const read = readPublished(this.#store, name);
-    read.catch(() => this.#known.delete(name));
-    this.#known.set(name, { at, read });
+    read.catch(() => this.#cache.delete(name));
+    this.#cache.set(name, { at, read });
     return read;
   }
 }

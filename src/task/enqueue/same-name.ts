@@ -1,4 +1,7 @@
-/** Decides whether a call may join the task that has its id or key. */
+/**
+ * An enqueue whose id or key is taken *joins* the existing task: it gets that task's handle. This
+ * is refused if the task has another name, or tags that may belong to another tenant.
+ */
 import type { Entry, Store } from "../../store/store.ts";
 import { IdTakenError } from "../define/enqueuer.ts";
 import { readOr } from "../read/task-reader.ts";
@@ -7,7 +10,7 @@ import type { SpecRecord } from "../records/records.ts";
 import { mayJoin, type Tagged, TagMismatchError } from "../tags.ts";
 import { readPublished } from "./published-definition.ts";
 
-/** Marks a call whose type counts as having tags until it is published. It is never stored. */
+/** Marks a call whose type is assumed to have tags until it is published. Never stored. */
 export const PRESUMES_TAGS: unique symbol = Symbol("presumes tags");
 
 /** What decides whether a call may join a task with its key. */
@@ -16,7 +19,7 @@ export type TaggedCall = Tagged & { readonly [PRESUMES_TAGS]?: boolean };
 /** What decides whether a call may join the task with its id. */
 export type JoiningCall = Pick<SpecRecord, "id" | "name"> & TaggedCall;
 
-/** A call in a transaction, of which its handle has to find out what has become. */
+/** An enqueue in a user's transaction. Its handle learns only later whether it created a task. */
 export interface DepositedCall extends JoiningCall {
   /** The {@link creatorOf} the task that is the call's own. */
   readonly creator?: string;
@@ -29,7 +32,7 @@ export function creatorOf({ call, sequence, id }: SpecRecord): string {
   return call ?? sequence ?? id;
 }
 
-/** What a handle keeps of a call whose task is to have the creator of `own`. */
+/** What the handle of such an enqueue keeps. `own` is the spec of the task that it would create. */
 export function depositedCall(call: SpecRecord, own: SpecRecord = call): DepositedCall {
   const { id, name, tags, definedTags } = call;
   const creator = creatorOf(own);
@@ -37,25 +40,25 @@ export function depositedCall(call: SpecRecord, own: SpecRecord = call): Deposit
 }
 
 /**
- * A call's own task is known by its creator, because a worker or an edit may have changed all else.
- * Only a task of another call is judged as a join.
+ * Checks that the call has created the stored task, or may join it. Only the creator is compared,
+ * because a worker or an edit may have changed all other fields.
  *
  * @throws IdTakenError or TagMismatchError from {@link clashWith}.
  */
 export async function requireOwnTask(
   store: Reader,
   call: DepositedCall,
-  there: Entry,
+  existing: Entry,
 ): Promise<void> {
-  const task = readOr(there, decodeSpec);
-  if (!task || creatorOf(task) !== call.creator) await requireSameName(store, call, there);
+  const task = readOr(existing, decodeSpec);
+  if (!task || creatorOf(task) !== call.creator) await requireSameName(store, call, existing);
 }
 
 /**
  * The error for a call that may be another tenant's. It omits the task's tags, which may name one.
  *
- * If neither has the tags of the definition, any tag may be the tenant's, so one set must contain
- * the other. Only if it does not is the store asked whether the definition has tags at all.
+ * If neither call nor task knows which tags come from the definition, any tag may name the tenant,
+ * so one set must contain the other. If neither does, the definition must have no tags at all.
  */
 export async function tagMismatch(
   store: Reader,
@@ -63,8 +66,8 @@ export async function tagMismatch(
   task: SpecRecord,
 ): Promise<TagMismatchError | undefined> {
   if (mayJoin(call, task)) {
-    const isKnown = call.definedTags ?? task.definedTags;
-    if (isKnown || contains(call, task) || contains(task, call)) return undefined;
+    const hasDefinedTags = call.definedTags ?? task.definedTags;
+    if (hasDefinedTags || contains(call, task) || contains(task, call)) return undefined;
     const published = await readPublished(store, task.name);
     if (!(published ? published.tags : call[PRESUMES_TAGS])) return undefined;
   }
@@ -77,8 +80,9 @@ export async function tagMismatch(
  * @throws TagMismatchError (`TAG_MISMATCH`) if the call may not replace the task.
  */
 export function requireReplaceable(call: Tagged, task: SpecRecord): void {
-  const isKnown = call.definedTags ?? task.definedTags;
-  const isSame = mayJoin(call, task) && (isKnown || contains(call, task) || contains(task, call));
+  const hasDefinedTags = call.definedTags ?? task.definedTags;
+  const isSame =
+    mayJoin(call, task) && (hasDefinedTags || contains(call, task) || contains(task, call));
   if (!isSame) throw mismatchOf(call, task);
 }
 
@@ -104,13 +108,13 @@ export async function requireSameTags(
   if (mismatch) throw mismatch;
 }
 
-/** The error for a task whose id belongs to the spec `there`, unless it may join that. */
+/** The error for a task whose id belongs to the spec `existing`, unless it may join that task. */
 export async function clashWith(
   store: Reader,
   task: JoiningCall,
-  there: Entry,
+  existing: Entry,
 ): Promise<Error | undefined> {
-  const other = readOr(there, decodeSpec);
+  const other = readOr(existing, decodeSpec);
   if (!other) return undefined;
   return other.name === task.name
     ? tagMismatch(store, task, other)
@@ -129,8 +133,8 @@ export function idTakenError({ id, name }: JoiningCall, other: string): IdTakenE
 export async function requireSameName(
   store: Reader,
   task: JoiningCall,
-  there: Entry,
+  existing: Entry,
 ): Promise<void> {
-  const clash = await clashWith(store, task, there);
+  const clash = await clashWith(store, task, existing);
   if (clash) throw clash;
 }

@@ -1,14 +1,14 @@
 /**
- * The cleanup index: keys that belong to a task, but outlast the commit that removes it.
- * compat(data): that commit has no space for them, and may come from a version that does not know
- * them.
+ * Deletes the keys that a removed task leaves behind, such as its tag entries and streams.
+ * compat(data): the commit that removes a task cannot delete them: they may not fit into it, and an
+ * older version does not know them. So whoever writes such keys lists them in a *cleanup entry*,
+ * `cleanup/{id}#{name}`. The remover or the Beat (`beat/cleaner.ts`) processes the entry later.
  *
- * An entry is written with its task's spec, or later under a guard that the task exists. So its
- * task is gone once the spec was absent at a later revision, whoever has the id now. Its name and
- * the keys that it lists must differ from those of any other task with the id.
+ * Ids can be reused, so the name and the listed keys must be unique to one task. An entry is only
+ * written while its task exists, so it is an *orphan* if the spec was absent at a later revision.
  *
- * Every deletion is guarded by the entry, which goes last. So any number of processes may clean up
- * at once, and one that dies leaves the rest to the Beat (`beat/cleaner.ts`).
+ * Every deletion is guarded by the entry, which is deleted last. So any number of processes may
+ * clean up at once, and after a crash the Beat does the rest.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -65,25 +65,25 @@ export function cleanupWrite(id: string, name: string, record: CleanupRecord): W
   return put(cleanupKey(id, name), encodeRecord(record));
 }
 
-/** Cleans up after tasks: ids, each with a revision at which no task had it. */
+/** Cleans up after removed tasks. `gone` maps each id to a revision at which no task had it. */
 export async function cleanUpAfter(
   store: Store,
   gone: ReadonlyMap<string, Revision>,
 ): Promise<void> {
   const ranges = [...gone.keys()].map(cleanupRange).sort((a, b) => (a.start < b.start ? -1 : 1));
-  const isOver = ({ key, modRevision }: Entry) =>
+  const isOrphan = ({ key, modRevision }: Entry) =>
     modRevision <= (gone.get(idOfCleanupKey(key) ?? "") ?? 0);
   while (ranges.length > 0) {
-    const entries = await entriesIn(store, ranges.splice(0, TASKS_AT_ONCE));
-    await carryOut(store, entries.filter(isOver));
+    const entries = await readEntries(store, ranges.splice(0, TASKS_AT_ONCE));
+    await deleteListedKeys(store, entries.filter(isOrphan));
   }
 }
 
 /**
- * The entries in sorted ranges, and some between them. Tasks that are removed together mostly have
- * adjacent ids, so one read tends to cover them all.
+ * Reads the entries of sorted ranges, and maybe some between them. Tasks that are removed together
+ * mostly have adjacent ids, so this tries one read, and then reads the remaining ranges one by one.
  */
-async function entriesIn(source: RangeSource, ranges: readonly KeyRange[]): Promise<Entry[]> {
+async function readEntries(source: RangeSource, ranges: readonly KeyRange[]): Promise<Entry[]> {
   const span = { start: ranges[0]?.start ?? "", end: ranges.at(-1)?.end ?? "" };
   const reader = ranges.length > 1 ? new PageReader(source) : source;
   const { entries, more } = await reader.range(span, { limit: 4 * ranges.length });
@@ -99,7 +99,10 @@ async function entriesIn(source: RangeSource, ranges: readonly KeyRange[]): Prom
   return found;
 }
 
-/** The same, and first after the tasks that were below them, which a repetition would not find. */
+/**
+ * Like {@link cleanUpAfter}, and also for their child tasks. Those go first, because a repeated
+ * call would not find them.
+ */
 export async function cleanUpTrees(
   store: Store,
   gone: ReadonlyMap<string, Revision>,
@@ -112,43 +115,46 @@ export async function cleanUpTrees(
   await cleanUpAfter(store, gone);
 }
 
-/** Reads the tasks of some entries, and cleans up after those that are gone. */
+/** Processes those entries whose task is gone, or whose id now belongs to a newer task. */
 export async function cleanUpOrphans(store: Store, entries: readonly Entry[]): Promise<void> {
   const owned = entries.flatMap((entry) => {
     const id = idOfCleanupKey(entry.key);
     return id === undefined ? [] : [{ entry, spec: taskKey(id, "spec") }];
   });
   const specs = new Set(owned.map(({ spec }) => spec));
-  const created = await createRevisions(store, specs);
+  const created = await readCreateRevisions(store, specs);
   const orphans = owned.flatMap(({ entry, spec }) => {
-    const at = created.get(spec);
-    return at !== undefined && at <= entry.modRevision ? [] : [entry];
+    const createdAt = created.get(spec);
+    return createdAt !== undefined && createdAt <= entry.modRevision ? [] : [entry];
   });
-  await carryOut(store, orphans);
+  await deleteListedKeys(store, orphans);
 }
 
-/** When these specs were created. They are read together until too much lies between them. */
-async function createRevisions(store: Store, specs: ReadonlySet<string>) {
+/**
+ * The revisions at which these specs were created. It reads them in ranges, until a range has too
+ * many other keys, and then one by one.
+ */
+async function readCreateRevisions(store: Store, specs: ReadonlySet<string>) {
   const created = new Map<string, Revision | undefined>();
-  const left = [...specs].sort();
-  while (left.length > 1) {
-    const keys = left.slice(0, SPECS_AT_ONCE);
+  const unread = [...specs].sort();
+  while (unread.length > 1) {
+    const keys = unread.slice(0, SPECS_AT_ONCE);
     const span = { start: keys[0] ?? "", end: afterKey(keys.at(-1) ?? "") };
     const { entries, more } = await store.range(span, { limit: 4 * keys.length, keysOnly: true });
     if (more) break;
     for (const { key, createRevision } of entries) created.set(key, createRevision);
-    left.splice(0, keys.length);
+    unread.splice(0, keys.length);
   }
-  await readBounded(store, left, async (key, store) => {
+  await readBounded(store, unread, async (key, store) => {
     const { entries } = await store.range(keyRange(key), { limit: 1, keysOnly: true });
     created.set(key, entries[0]?.createRevision);
   });
   return created;
 }
 
-async function carryOut(store: Store, entries: readonly Entry[]): Promise<void> {
+async function deleteListedKeys(store: Store, entries: readonly Entry[]): Promise<void> {
   const parts: Part[] = [];
-  // A store may return the values too, and those of a stream may be large.
+  // Small pages, because a store may ignore `keysOnly`, and the values of a stream may be large.
   const inSmallPages: RangeSource = {
     range: (range, options) => store.range(range, { ...options, limit: 128 }),
   };

@@ -1,7 +1,7 @@
 /**
- * Failures that need a person. The commit that fails the task writes a record, and the one that
- * retries or resolves it deletes that record. Retention leaves it alone. It has no payload and no
- * error message, so it needs no codec.
+ * Failures that need a person, such as a failed undo, and stay findings until someone acts. The
+ * commit that fails the task writes a record, and the one that retries or resolves it deletes that
+ * record. Retention leaves it alone. It has no payload and no error message, so it needs no codec.
  */
 
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -93,7 +93,7 @@ export function missingHookWrite({ spec, state }: StoredTask, at: number): Write
   return put(missingHookKey(id), encodeRecord({ code: "hook-missing", id, name, queue, at, tags }));
 }
 
-/** Ends that finding with its hook. */
+/** Deletes the finding `hook-missing` when its hook ends. */
 export function missingHookDeletes(task: IndexedTask): Write[] {
   return isWhole(task) && task.hookOf ? [del(missingHookKey(task.id))] : [];
 }

@@ -1,4 +1,7 @@
-/** The failed tasks that stand for calls which were refused after their commit. */
+/**
+ * A call in a user's transaction is carried out after the commit. If etask refuses it then, the
+ * caller is gone, so the refusal is stored as a failed task.
+ */
 import { refusedDepositKey } from "../keys/keyspace.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 

@@ -1,4 +1,7 @@
-/** Which ends of a replaced task let the next one start; see `broker/moves/earlier-holders.ts`. */
+/**
+ * A task that `unique.replace` has cancelled has a marker under `replaced/`. If that outlasts the
+ * task, the task may have done its work; see `broker/moves/earlier-holders.ts`.
+ */
 import { del, type Write } from "../../store/part.ts";
 import { claimKey, replacedKey } from "../keys/claim-keys.ts";
 import { mayHaveWorked } from "../records/current.ts";

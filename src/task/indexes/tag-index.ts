@@ -14,8 +14,8 @@ import { ownTags } from "../tags.ts";
 import { cleanupWrite } from "./cleanup.ts";
 
 /**
- * In place of all tags of a hook whose commit cannot hold their entries. Every erasure reads this
- * index too.
+ * The one tag under which a hook is indexed if its commit cannot hold the entries of its real tags.
+ * Every erasure reads this index too.
  */
 export const UNINDEXED = "etask:unindexed";
 

@@ -42,10 +42,7 @@ export function callRange(callee: string, idle: boolean): KeyRange {
   return { start, end: idle ? end : `${start}x` };
 }
 
-/**
- * `expected/{agent}/{order}/{id}`: a task that is on its way to the agent, which has not accepted
- * it.
- */
+/** `expected/{agent}/{order}/{id}`: a ready or running task that the agent has yet to accept. */
 export function expectedKey({ callee, order, id }: WaitingCall): string {
   return `${PREFIX.expected}${callee}/${order}/${id}`;
 }

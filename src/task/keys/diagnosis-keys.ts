@@ -7,10 +7,7 @@ export function probeKey(nonce: string): string {
   return `${PREFIX.probe}${nonce}`;
 }
 
-/**
- * `selftest/{nonce}`: exists, on a lease, while a selftest runs; all its other keys are under
- * `selftest/{nonce}/`.
- */
+/** `selftest/{nonce}`: on a lease, while a selftest runs. Its other keys are below this one. */
 export function selftestKey(nonce: string): string {
   return `${PREFIX.selftest}${nonce}`;
 }

@@ -387,8 +387,8 @@ export function refusedDepositKey(sequence: string): string {
 export const REFUSED_RANGE: KeyRange = prefixRange(PREFIX.refused);
 
 /**
- * `{prefix}~`: written by the leading Beat at regular intervals, so that watchers of the prefix can
- * tell a quiet store from a dead watch. No id or name begins with `~`.
+ * `{prefix}~`: the leading Beat writes it regularly, so that watchers of the prefix can tell a
+ * quiet store from a dead watch. No id or name begins with `~`.
  */
 export function heartbeatKey(prefix: string): string {
   return `${prefix}~`;

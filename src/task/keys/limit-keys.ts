@@ -11,10 +11,7 @@ import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
 
-/**
- * Number of ranges over which subqueues are spread, because on etcd a read costs as much as all
- * keys of its range.
- */
+/** Subqueues are spread over this many ranges: on etcd, a read costs as much as its whole range. */
 export const SUBQUEUE_BUCKETS = 64;
 
 /** The settings of all limits. */
@@ -120,7 +117,7 @@ export function subqueueOf(limits: readonly KeyedLimit[]): string {
   return `${names}/${bucketText(hash(keys) % SUBQUEUE_BUCKETS)}/${keys}`;
 }
 
-/** A workflow that has paid a budget must not wait behind tasks that have not. */
+/** A workflow that has paid its budget gets `#`, so it does not wait behind tasks that have not. */
 function subqueuePart({ key = "", kind, cost }: KeyedLimit): string {
   return `${key.replaceAll("/", "~")}${kind === "ready" && cost === 0 ? "#" : ""}`;
 }

@@ -1,7 +1,4 @@
-/**
- * The keys of a task's log. They are apart from its other keys, so that reading a task skips its
- * log.
- */
+/** The keys of a task's log. They are not under `task/`, so that reading a task skips its log. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 

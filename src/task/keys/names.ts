@@ -73,9 +73,7 @@ export function requireTaskName(name: unknown, what = "task name"): string {
   return requireName(what, name, TASK_NAME_LENGTH_MAX);
 }
 
-/**
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `priority` is a whole number from 0 to 9.
- */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a whole number from 0 to 9. */
 export function requirePriority(priority: unknown): number {
   return requireInteger("priority", priority, 0, PRIORITY_MAX);
 }

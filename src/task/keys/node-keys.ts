@@ -1,4 +1,4 @@
-/** Keys about nodes, which outlast the lives of their agents. */
+/** Keys about nodes, which outlast the restarts of their agents. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 

@@ -1,7 +1,4 @@
-/**
- * Keys of the ready index: where tasks wait until a worker takes them. Those of tasks with limits
- * are in `limit-keys.ts`.
- */
+/** Keys of the ready index, where tasks wait for a worker. With limits, see `limit-keys.ts`. */
 import { decodeTime, encodeTime } from "ulid";
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
@@ -12,7 +9,7 @@ import { PRIORITY_MAX } from "./names.ts";
 /** Shards of a queue's ready index; a task's shard follows from its id. */
 export const QUEUE_SHARDS = 8;
 
-/** The shards of all levels, see `apart.ts`. */
+/** The shards of all compatibility levels; see `apart.ts`. */
 const ALL_SHARDS: readonly number[] = LEVELS.flatMap((level) =>
   Array.from({ length: QUEUE_SHARDS }, (_, shard) => level.shard + shard),
 );
@@ -83,7 +80,7 @@ export function shardsOf(
   return ALL_SHARDS.map((shard) => ({ shard, prefix: shardPrefix(queue, shard) }));
 }
 
-/** The first shard of this level. All its shards have the same followers. */
+/** The first shard of the same compatibility level. The same workers follow all its shards. */
 export function firstShardLike(shard: number): number {
   return shard - (shard % 10);
 }
@@ -93,7 +90,7 @@ export function isRareShard(shard: number): boolean {
   return firstShardLike(shard) > 0;
 }
 
-/** All waiting tasks of a queue above the first level, without those in subqueues. */
+/** All waiting tasks of a queue above the first compatibility level, without those in subqueues. */
 export function rareRange(queue: string): KeyRange {
   const [first, last] = [Math.min(...RARE_SHARDS), Math.max(...RARE_SHARDS)];
   return { start: shardPrefix(queue, first), end: shardRange(queue, last).end };

@@ -9,7 +9,7 @@ export const REQUESTS_RANGE: KeyRange = prefixRange(REQUEST_PREFIX);
 /** Held by the process that carries out requests. */
 export const REQUEST_LEADER_KEY: string = `${PREFIX.beat}requests`;
 
-/** Where the work on old requests was last; see `broker/requests/progress.ts`. */
+/** How far the work on old requests has got; see `broker/requests/progress.ts`. */
 export const REQUEST_PROGRESS_KEY: string = `${PREFIX.beat}requests-progress`;
 
 /** One key for each waiting request that would create the task with this id. */

@@ -12,7 +12,7 @@ export function startKey(id: string): string {
   return `${inputsRange(id, "~start").start}input`;
 }
 
-/** `unread/{id}`: for diagnosis, a task that has ended over signals from `signalOrStart`. */
+/** `unread/{id}`: for diagnosis, a task that has ended with unread signals from `signalOrStart`. */
 export function unreadKey(id: string): string {
   return `${UNREAD_RANGE.start}${id}`;
 }

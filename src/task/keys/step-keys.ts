@@ -81,15 +81,14 @@ export function itemsRange(id: string): KeyRange {
 
 /**
  * `mail/{id}#/~race/{key}`: the record of a race. compat(data): older versions would take it for a
- * step if it were among these, and they remove it with the task's signals, like {@link inputsKey}.
+ * step if it were under `step/`, and they remove it with the task's signals, like
+ * {@link inputsKey}.
  */
 export function raceKey(id: string, key: string): string {
   return `${racesRange(id).start}${key}`;
 }
 
-/**
- * `mail/{id}#/~no-undo/mark`; see `steps/no-undo-marker.ts`. It is removed like {@link raceKey}.
- */
+/** `mail/{id}#/~no-undo/mark`: see `steps/no-undo-marker.ts`. Removed like {@link raceKey}. */
 export function noUndoKey(id: string): string {
   return `${inputsRange(id, "~no-undo").start}mark`;
 }

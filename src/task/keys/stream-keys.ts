@@ -4,7 +4,7 @@ import { type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { PREFIX } from "./families.ts";
 
-/** The stream whose parts are the links to shown children. No other stream can have this name. */
+/** The stream that lists the child tasks with `streams: true`. No user's stream has this name. */
 export const LINKS = "~shown";
 
 /** The streams of all tasks that have had an id, or of all tasks. */
@@ -30,7 +30,7 @@ export function taskOfStreamKey(key: string): string {
   return key.slice(PREFIX.stream.length, key.indexOf("#"));
 }
 
-/** `…/!`: the head. The key of a part's record is this, followed by the part's id. */
+/** `…/!`: the head of a task's streams. A part's record has this key, followed by its id. */
 export function streamHeadKey(prefix: string): string {
   return `${prefix}!`;
 }

@@ -1,6 +1,6 @@
 /**
- * Workers that people have named have the name in their ids, as in `media-1.4f5c0d2be1a87c36`. So
- * whatever keeps an id tells the name, too: logs, attempts, `why`, and the traces of lost workers.
+ * A named worker has its name in its id, as in `media-1.4f5c0d2be1a87c36`. So every record with the
+ * id also shows the name: logs, attempts, `why`, and the records of lost workers.
  */
 
 const NAMED = /^(.+)\.[0-9a-f]{16}$/;

@@ -80,15 +80,12 @@ export function isUnderWay({ record }: Acceptance): boolean {
   return record.end === undefined;
 }
 
-/**
- * Whether the call has restarted its node, the node is overdue, and no person has forgotten the
- * node.
- */
+/** Whether the call has restarted its node, which is overdue and has not been forgotten. */
 export function isDown({ record: { end } }: Acceptance): boolean {
   return end?.is === "lost" && end.code === "AGENT_NOT_BACK" && !end.forgotten;
 }
 
-/** Whether this edition of a task has made the call, and its method may have begun. */
+/** Whether this run of the task (`editionOf`) has made the call, and its method may have begun. */
 export function hasBegunIn({ edition: own, end }: AcceptanceRecord, edition: string): boolean {
   return own === edition && !(end?.is === "stopped" && end.notBegun);
 }

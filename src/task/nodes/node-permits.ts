@@ -1,4 +1,7 @@
-/** Reads the permits that outlast their tasks; see `broker/limits/held-permits.ts`. */
+/**
+ * A task's permit stays taken after its end while its call at an agent is still open, or has left
+ * the node down. This reads those permits; see `broker/limits/held-permits.ts`.
+ */
 import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { keyText } from "../keys/key-text.ts";

@@ -1,6 +1,4 @@
-/**
- * The records about nodes that agents and workers write and read; the keys are in `node-keys.ts`.
- */
+/** The records about nodes that agents and workers share; the keys are in `node-keys.ts`. */
 import { hostname } from "node:os";
 import { isEtaskError } from "../../base/errors.ts";
 import { follow } from "../../coordination/follower.ts";
@@ -19,7 +17,7 @@ import type { NodeRecord, UnreachableRecord } from "../records/member-records.ts
 import { encodeRecord } from "../records/records.ts";
 import type { NodeFacts } from "./node-selector.ts";
 
-/** No id or name begins with this. */
+/** A placeholder in keys that must never exist. No id or name begins with it. */
 export const NOBODY = "~";
 const RESTARTS_KEPT = 10;
 
@@ -30,9 +28,9 @@ export interface Enrolment {
 }
 
 /**
- * Records that a node exists. The same commit names every kind of key that an acceptance needs, so
- * it returns `undefined` unless the agent's role allows it to record calls. `isStart` is false if
- * the agent only registers again, after it has lost its lease.
+ * Records that a node exists. The commit also tests the agent's permissions, by touching each kind
+ * of key that it needs to record calls. Returns `undefined` if the store denies that. `isStart` is
+ * false if the agent only registers again, after it has lost its lease.
  */
 export async function enrolNode(
   store: Store,
@@ -103,9 +101,7 @@ export async function runsWhileDrained(
   return entry !== undefined && readOr(entry, decodeSpec)?.whileDrained === 1;
 }
 
-/**
- * Calls `onChange` with whether a node is drained, now and at each change, until `signal` aborts.
- */
+/** Calls `onChange` with whether a node is drained, now and on each change, until aborted. */
 export function followDrain(
   store: Store,
   name: string,

@@ -1,4 +1,7 @@
-/** What a store that has gone back in time lacks of a call that its agent still has. */
+/**
+ * After a restore from a backup, an agent may run a call whose record (`acceptances.ts`) the store
+ * has lost. The agent compares the call with its task, and writes the record again if it is needed.
+ */
 import { keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { acceptanceKey } from "../keys/call-keys.ts";
@@ -24,7 +27,7 @@ interface DueCall {
 
 /**
  * - `settled`: the store has the outcome of the call's attempt.
- * - `missing`: it lacks this edition of the task, which a workflow or schedule may create again.
+ * - `missing`: the store lacks this run of the task, which a workflow or schedule may create again.
  */
 export type Standing = DueCall | { readonly is: "settled" | "missing" };
 

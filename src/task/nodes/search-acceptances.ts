@@ -1,6 +1,6 @@
 /**
- * Finds the records of a task at all nodes. They are stored by node, so this lists all of them. The
- * attempts of one process share such a list, and it reads only one at a time.
+ * Finds the calls that any agent has accepted for a task. The records are keyed by node, so this
+ * lists all of them. Concurrent searches of one process share a listing.
  */
 
 import { shared } from "../../base/async/shared.ts";

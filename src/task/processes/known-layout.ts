@@ -1,4 +1,4 @@
-/** The layout of each store, as the monitors of this process have last read it. */
+/** Caches each store's layout version (`records/meta.ts`), as this process has last read it. */
 import { originOf } from "../../store/passing-store.ts";
 import type { Store } from "../../store/store.ts";
 import { SEED_LAYOUT } from "../records/meta.ts";
@@ -12,7 +12,7 @@ export function noteLayout(store: Store, meta: MetaRecord): void {
 }
 
 /**
- * The store's random text, if the tasks that etask creates there get seeds (`steps/seeds.ts`).
+ * The store's random salt, if the tasks that etask creates there get seeds (`steps/seeds.ts`).
  * Workers and Beats watch the layout. A task that is created before they notice an upgrade has no
  * seed, like those from before it.
  */

@@ -1,6 +1,6 @@
 /**
- * Notices that the store's layout is raised while this process runs, also beyond what it reads,
- * or that the store has moved.
+ * Notices when the store's layout version (`records/meta.ts`) is raised while this process runs,
+ * perhaps beyond what this release can read, or when the store has moved.
  *
  * It watches the layout only while a worker, Beat or agent listens. A producer checks as part of an
  * enqueue, so an idle one sends nothing to the store.

@@ -1,6 +1,6 @@
 /**
- * The record that the store has lost writes (`store/epochs.ts`). There is one: a loss that follows
- * an open one widens it, so that nothing which still needs a review is forgotten.
+ * Records that the store has lost writes in a restore or failover (`store/epochs.ts`). There is one
+ * record. A further loss widens its period, unless it was dismissed, so that no review is missed.
  */
 import { fieldsIn } from "../../base/values/json.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
@@ -75,48 +75,48 @@ export async function recordLoss(
   loss: LossRecord,
   recordedAfter: number = Number.POSITIVE_INFINITY,
 ): Promise<LossRecord> {
-  const record = await changeLoss(store, (known) => {
-    if (!known || known.at <= recordedAfter) return lossAfter(known, loss);
-    const knowsMore = known.from === undefined && loss.from !== undefined;
-    return knowsMore ? { ...known, from: loss.from } : known;
+  const record = await changeLoss(store, (stored) => {
+    if (!stored || stored.at <= recordedAfter) return lossAfter(stored, loss);
+    const knowsMore = stored.from === undefined && loss.from !== undefined;
+    return knowsMore ? { ...stored, from: loss.from } : stored;
   });
   return record ?? loss;
 }
 
 /** The record for a loss, given the one that is stored. */
-export function lossAfter(known: LossRecord | undefined, loss: LossRecord): LossRecord {
-  if (!known) return loss;
-  // The known record has survived or is about this loss. Either way, its start holds.
-  const from = loss.from ?? known.from ?? 0;
-  if (!isOpenLoss(known, loss.at)) return { ...loss, from };
+export function lossAfter(stored: LossRecord | undefined, loss: LossRecord): LossRecord {
+  if (!stored) return loss;
+  // The stored record has survived this loss or describes it. Either way, its `from` is valid.
+  const from = loss.from ?? stored.from ?? 0;
+  if (!isOpenLoss(stored, loss.at)) return { ...loss, from };
   return {
-    from: Math.min(from, known.from ?? 0),
-    at: Math.max(loss.at, known.at),
-    resumedAfter: Math.min(loss.resumedAfter, known.resumedAfter),
+    from: Math.min(from, stored.from ?? 0),
+    at: Math.max(loss.at, stored.at),
+    resumedAfter: Math.min(loss.resumedAfter, stored.resumedAfter),
   };
 }
 
 /** Ends the finding. The record stays, for rescuers and for processes that notice the loss late. */
 export async function dismissLoss(store: Store): Promise<boolean> {
   let changed = false;
-  await changeLoss(store, (known, revision) => {
-    if (!known || known.dismissed !== undefined) return known;
+  await changeLoss(store, (stored, revision) => {
+    if (!stored || stored.dismissed !== undefined) return stored;
     changed = true;
-    return { ...known, dismissed: revision };
+    return { ...stored, dismissed: revision };
   });
   return changed;
 }
 
 function changeLoss(
   store: Store,
-  change: (known: LossRecord | undefined, revision: Revision) => LossRecord | undefined,
+  change: (stored: LossRecord | undefined, revision: Revision) => LossRecord | undefined,
 ): Promise<LossRecord | undefined> {
   const attempt = async () => {
     const entry = await store.get(RESTORED_KEY);
-    const known = entry && readOr(entry, decodeLoss);
+    const stored = entry && readOr(entry, decodeLoss);
     const revision = entry?.modRevision ?? 0;
-    const next = change(known, revision);
-    if (!next || next === known) return known;
+    const next = change(stored, revision);
+    if (!next || next === stored) return stored;
     const guards = [keyUnchanged(RESTORED_KEY, revision)];
     const writes = [put(RESTORED_KEY, encodeRecord(next))];
     const [result] = await store.commit([{ guards, writes, witness: RESTORED_KEY }]);

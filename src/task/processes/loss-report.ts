@@ -18,13 +18,13 @@ import type { Store } from "../../store/store.ts";
 import { SCAN_KEY } from "../keys/keyspace.ts";
 import { type LossRecord, lastHeartbeatAt, recordLoss } from "./loss-record.ts";
 
-/** How long the end of the reports waits for one that is under way. */
+/** How long closing waits for a report that is under way. */
 const CLOSE_MS_MAX = 2_000;
 
 /** Apps and agents may share a connection. The first to hear of a loss reports it. */
 const REPORTED = processWide("reported losses", () => new WeakSet<Loss>());
 
-/** For each of those who share a connection: whether it runs handlers now. */
+/** For each app or agent on a connection: a test of whether it runs handlers now. */
 const USERS = processWide("users of epochs", () => new WeakMap<Epochs, Set<() => boolean>>());
 
 /** Reports each loss of writes until the result is called. Await that before closing the store. */

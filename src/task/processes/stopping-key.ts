@@ -1,10 +1,13 @@
+/**
+ * Status keys of a worker. They are stored among its in-flight lists (`hand/`), so the process that
+ * rescues the tasks of a dead worker reads and deletes them too.
+ */
 import { PREFIX } from "../keys/families.ts";
 import type { InFlightRecord } from "../records/records.ts";
 
 /**
- * `hand/{worker}/stopping`: the worker is stopping, and still runs tasks. It sorts after all
- * in-flight lists of the worker and reads like one without tasks, so code that removes those
- * removes it last.
+ * `hand/{worker}/stopping`: the worker is stopping, and still runs tasks. It sorts after the
+ * worker's in-flight lists, so it is deleted last.
  */
 export function stoppingKey(worker: string): string {
   return `${PREFIX.hand}${worker}/stopping`;
@@ -12,8 +15,8 @@ export function stoppingKey(worker: string): string {
 
 /**
  * `hand/{worker}/refused`: rewritten when a take was refused for lack of a permit, or because a
- * task above had ended. Such takes are guarded by its revision: the reason for a refusal may be
- * gone a moment later, when a copy of the take whose answer was lost might still arrive.
+ * task above had ended. Such takes are guarded by this key's revision. Otherwise a delayed copy of
+ * a refused take could apply once the reason for the refusal is gone.
  */
 export function refusedKey(worker: string): string {
   return `${PREFIX.hand}${worker}/refused`;

@@ -36,11 +36,11 @@ export async function askAhead(
 ): Promise<readonly number[]> {
   const keys = workers.map(({ id }) => signalKey(id, QUESTION));
   const question = encodeRecord({ kind: "clock" });
-  const asked = workers.map(({ id, revision }, index) => ({
+  const questions = workers.map(({ id, revision }, index) => ({
     guards: [keyCreatedAt(workerKey(id), revision)],
     writes: [put(keys[index] as string, question)],
   }));
-  if (asked.length > 0) await store.commit(asked);
+  if (questions.length > 0) await store.commit(questions);
   const ahead = new Map<string, number>();
   const end = clock.monotonic() + ANSWER_MS_MAX;
   while (ahead.size < keys.length && clock.monotonic() < end) {
@@ -51,7 +51,7 @@ export async function askAhead(
       if (at !== undefined) ahead.set(key, clock.now() - at);
     }
   }
-  if (asked.length > 0) await store.commit([{ guards: [], writes: keys.map(del) }]);
+  if (questions.length > 0) await store.commit([{ guards: [], writes: keys.map(del) }]);
   return [...ahead.values()];
 }
 

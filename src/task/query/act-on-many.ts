@@ -59,10 +59,7 @@ export interface ManyProgress {
 export interface ManyReport {
   /** Number of tasks changed, or that a dry run would change. */
   readonly done: number;
-  /**
-   * Number of matching tasks that could not be changed: a running one cannot be removed, for
-   * example.
-   */
+  /** Number of matching tasks that could not be changed, such as running ones in a removal. */
   readonly skipped: number;
   /** The first 1,000 of the changed tasks. */
   readonly ids: readonly string[];
@@ -101,8 +98,8 @@ export function splitManyOptions<T extends ManyOptions>(
     throw new InvalidOptionsError(`onProgress must be a function; got ${shown(onProgress)}.`);
   }
   const many = { dryRun, limit, cursor, onProgress, signal };
-  const known = Object.entries(many).filter(([, value]) => value !== undefined);
-  return { many: Object.fromEntries(known), own };
+  const defined = Object.entries(many).filter(([, value]) => value !== undefined);
+  return { many: Object.fromEntries(defined), own };
 }
 
 /** Changes the tasks that match; a dry run only counts them. */
@@ -114,7 +111,7 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     1,
     Number.MAX_SAFE_INTEGER,
   );
-  // By the store's revisions, not by the clocks of producers.
+  // Tasks that are enqueued later are recognized by revision, because clocks may be wrong.
   const begin = await currentRevision(given.store);
   const work: ManyWork = {
     ...given,
@@ -165,7 +162,7 @@ async function actOn(work: ManyWork, listed: TaskView, view: ItemView): Promise<
     try {
       return work.can(task) && (await work.act(task.id, { ifRevision: task.revision }, view));
     } catch (error) {
-      if (!isEtaskError(error) || !LEFT_ALONE.includes(error.code)) throw error;
+      if (!isEtaskError(error) || !SKIPPED_CODES.includes(error.code)) throw error;
       if (error.code !== "CHANGED_SINCE") return false;
       task = await matchOf(work, { id: listed.id });
     }
@@ -173,7 +170,7 @@ async function actOn(work: ManyWork, listed: TaskView, view: ItemView): Promise<
   return false;
 }
 
-const LEFT_ALONE: readonly string[] = [
+const SKIPPED_CODES: readonly string[] = [
   "CHANGED_SINCE",
   "TASK_NOT_FOUND",
   "TASK_RUNNING",

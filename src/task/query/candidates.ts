@@ -1,4 +1,7 @@
-/** Reads tasks that a list has chosen by their keys, and only as many as its page needs. */
+/**
+ * A list first reads only keys, to find candidates. This then reads their records and applies the
+ * filter, in growing batches, so that it downloads little more than the page needs.
+ */
 import { readBounded } from "../../store/bounded-reads.ts";
 import { type KeyRange, sizeOf, withoutValue } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
@@ -10,8 +13,8 @@ import { viewOf } from "../read/view.ts";
 import { decodeState } from "../records/decode.ts";
 import { type Listed, type Listing, unlessLarge } from "./listing.ts";
 
-/** Tasks that are read together: at first, at most while they are large, and at most. */
-const TOGETHER = { first: 8, large: 32, most: 256 };
+/** The size of a batch: at first, at most while tasks are large, and at most. */
+const BATCH = { first: 8, large: 32, most: 256 };
 /** About the most that is read ahead, once the size of tasks is known. */
 const AHEAD_BYTES = 4_194_304;
 const READS_AT_ONCE = 64;
@@ -48,7 +51,7 @@ export function candidatesOf({ groups }: Pick<TasksRead, "groups">): ListCandida
 export class CandidateReader {
   readonly #listing: Listing;
   readonly #checked = new Map<string, CheckedTask>();
-  #together = TOGETHER.first;
+  #batchSize = BATCH.first;
   #areLarge = false;
 
   constructor(listing: Listing) {
@@ -71,14 +74,14 @@ export class CandidateReader {
     candidates: readonly Given[],
   ): AsyncGenerator<Given & CheckedTask, void> {
     for (let from = 0; from < candidates.length; ) {
-      const some = candidates.slice(from, from + this.#together);
-      const unread = some.filter(({ id }) => !this.#checked.has(id));
+      const batch = candidates.slice(from, from + this.#batchSize);
+      const unread = batch.filter(({ id }) => !this.#checked.has(id));
       const wanted = this.readsStatesFirst ? await this.#inWantedState(unread) : unread;
       const read = (range: KeyRange, store: Store) => this.#read(store, range);
       await readBounded(this.#listing.store, rangesOf(wanted), read, READS_AT_ONCE);
-      const checked = some.map((each) => ({ ...each, cost: 0, ...this.#checked.get(each.id) }));
+      const checked = batch.map((each) => ({ ...each, cost: 0, ...this.#checked.get(each.id) }));
       yield* checked;
-      from += some.length;
+      from += batch.length;
       this.#adaptTo(checked);
     }
   }
@@ -86,19 +89,19 @@ export class CandidateReader {
   #adaptTo(last: readonly CheckedTask[]): void {
     const bytes = BYTES_PER_KEY * last.reduce((sum, { cost }) => sum + cost, 0);
     const fitting = Math.ceil((last.length * AHEAD_BYTES) / bytes);
-    const most = this.#areLarge ? TOGETHER.large : TOGETHER.most;
-    this.#together = Math.min(Math.max(this.#together, 2 * last.length), fitting, most);
+    const most = this.#areLarge ? BATCH.large : BATCH.most;
+    this.#batchSize = Math.min(Math.max(this.#batchSize, 2 * last.length), fitting, most);
   }
 
-  async #inWantedState(some: readonly ListCandidate[]) {
+  async #inWantedState(batch: readonly ListCandidate[]) {
     const { store, states = [] } = this.#listing;
-    const verdicts = await readTaskStates(store, some, (entry, id) => {
+    const verdicts = await readTaskStates(store, batch, (entry, id) => {
       if (!entry) return states.includes("pending") || states.includes("scheduled");
       this.#checked.set(id, { cost: sizeOf([entry]) / BYTES_PER_KEY });
       const record = readOr(entry, decodeState);
       return record !== undefined && states.includes(record.state);
     });
-    return some.filter((_, index) => verdicts[index]);
+    return batch.filter((_, index) => verdicts[index]);
   }
 
   async #read(store: Store, range: KeyRange): Promise<void> {
@@ -119,7 +122,7 @@ export class CandidateReader {
   }
 }
 
-/** One range for each row of neighbours. */
+/** One range for each run of adjacent tasks. */
 function rangesOf(candidates: readonly ListCandidate[]): KeyRange[] {
   const sorted = candidates
     .map(({ id, follows }) => ({ id, follows, range: taskRange(id) }))

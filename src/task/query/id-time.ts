@@ -20,8 +20,8 @@ const APART_MS_MAX = 86_400_000;
 
 /** The time in a task's id; `undefined` for most ids that people chose. */
 export function timeInId(id: string, createdAt: number): IdTime | undefined {
-  const told = apparentTimeIn(id);
-  return told && Math.abs(told.ms - createdAt) < APART_MS_MAX ? told : undefined;
+  const time = apparentTimeIn(id);
+  return time && Math.abs(time.ms - createdAt) < APART_MS_MAX ? time : undefined;
 }
 
 /** The time that an id seems to contain. Only its task's creation time can confirm it. */
@@ -29,7 +29,7 @@ export function apparentTimeIn(id: string): IdTime | undefined {
   return ulidIn(id) ?? tickIn(id);
 }
 
-/** The time at which an id sorts among those of a run, even if it has another format. */
+/** The time at which an id sorts among the ids with the prefix of `run`, whatever its format. */
 export function timeAmong(run: IdTime, id: string, untilMs: number): number {
   const own = apparentTimeIn(id);
   if (own?.floor(0) === run.floor(0)) return own.ms;

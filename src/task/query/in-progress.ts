@@ -30,7 +30,7 @@ import {
 const HELD = PREFIX.held;
 const DUE = dueRange(INSTANT_MS_MAX);
 const PAGE = 500;
-/** What a read counts for, so that a call reads up to 2,000 tasks. */
+/** The cost of reading a task, in keys. With `KEYS_READ_MAX`, a call reads up to 2,000 tasks. */
 const READ_COST = 10;
 
 type Slices = AsyncGenerator<IndexSlice, void>;
@@ -49,7 +49,7 @@ export async function* longestRunningFirst(listing: Listing): Slices {
     const listed = inTimeOrder(positions, cursor, 1);
     if (complete) return yield { listed, cursor: undefined, revision, keys: 0 };
   }
-  yield* readWanted(listing, held(store, after), ({ state }) => state?.state === "running");
+  yield* readWanted(listing, inFlight(store, after), ({ state }) => state?.state === "running");
 }
 
 /** Whether a task is a top-level workflow that has begun and not ended. */
@@ -102,7 +102,7 @@ async function* readWanted(
 
 /** A workflow in progress runs, is ready to continue, or sleeps with a due entry. */
 async function* possibleWorkflows(store: Store, after = HELD): Candidates {
-  if (after.startsWith(HELD)) yield* held(store, after);
+  if (after.startsWith(HELD)) yield* inFlight(store, after);
   if (!inRange(DUE, after)) yield* readyWithSteps(store, restOf(readyRange(), after));
   yield* entriesIn(store, restOf(DUE, after), (entry) =>
     // The entry of a task that has not begun contains its spec.
@@ -110,7 +110,7 @@ async function* possibleWorkflows(store: Store, after = HELD): Candidates {
   );
 }
 
-async function* held(store: Store, after = HELD): Candidates {
+async function* inFlight(store: Store, after = HELD): Candidates {
   const ids = (await listHeld(store)).filter((id) => HELD + id > after).sort();
   for (let at = 0; at < ids.length; at += PAGE) {
     const listed = ids.slice(at, at + PAGE).map((id) => ({ id, cursor: HELD + id }));

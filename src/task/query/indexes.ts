@@ -1,7 +1,4 @@
-/**
- * The tasks in one state, each state by an index of its own, so that a page costs the same however
- * many tasks there are.
- */
+/** Lists tasks by the index of their state, so a page costs the same however many there are. */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";

@@ -68,7 +68,7 @@ const RARE_MAX = 2_000;
 /** A position in the order by revision, whose `ms` is the revision. */
 type RevisionPosition = TimePosition;
 
-/** A step in one of the two orders: a task, or the end of a span. */
+/** An item in one of the two orders: a task, or the end of a span. */
 interface Visit extends TimePosition, CheckedTask {
   /** Set in the order by revision. */
   readonly created?: RevisionPosition;
@@ -192,7 +192,7 @@ async function surveyHistory(listing: Search): Promise<Survey> {
   return { seen, runs: [], revision, partial: true };
 }
 
-/** Whether a task is behind the cursor. */
+/** Whether a task comes after the cursor. */
 function isUnlisted({ after, afterCreated }: Search, task: StoredTask): boolean {
   const { id, createdAt } = task.spec;
   const time = timeInId(id, createdAt);
@@ -200,28 +200,29 @@ function isUnlisted({ after, afterCreated }: Search, task: StoredTask): boolean 
   return byTime({ ms: task.createRevision, id }, afterCreated) < 0;
 }
 
-/** The steps of both orders, each with the cursor that continues after it. */
+/** The items of both orders, each with the cursor that continues after it. */
 async function* merged(listing: Search, found: Survey) {
   const reader = new CandidateReader(listing);
   const timed = backThroughTime(listing, found, reader);
   const others = backThroughRevisions(listing, found, reader);
-  let one = (await timed.next()).value;
-  let other = (await others.next()).value;
+  let nextTimed = (await timed.next()).value;
+  let nextOther = (await others.next()).value;
   let { after, afterCreated = { ms: found.revision + 1, id: "" } } = listing;
   if (listing.cursor !== undefined && !listing.afterCreated) {
-    while (other?.created && byTime(other, after) >= 0) {
-      afterCreated = other.created;
-      other = (await others.next()).value;
+    while (nextOther?.created && byTime(nextOther, after) >= 0) {
+      afterCreated = nextOther.created;
+      nextOther = (await others.next()).value;
     }
   }
   for (;;) {
-    const visit = one && (!other || byTime(one, other) >= 0) ? one : other;
+    const visit =
+      nextTimed && (!nextOther || byTime(nextTimed, nextOther) >= 0) ? nextTimed : nextOther;
     if (!visit) return;
     if (byTime(visit, after) < 0) after = visit;
     afterCreated = visit.created ?? afterCreated;
     yield { ...visit, cursor: `${after.ms}/${after.id},${afterCreated.ms}/${afterCreated.id}` };
-    if (visit === one) one = (await timed.next()).value;
-    else other = (await others.next()).value;
+    if (visit === nextTimed) nextTimed = (await timed.next()).value;
+    else nextOther = (await others.next()).value;
   }
 }
 
@@ -235,7 +236,7 @@ async function* backThroughRevisions(
     return { ...task, ms: spec?.createRevision ?? 0 };
   });
   for await (const task of reader.check(newestFirst(timed, listing.afterCreated))) {
-    // A task that was ruled out unread holds up no other.
+    // A task that was ruled out by its state has no time. It sorts first, so that it delays none.
     const { id, createdAt = Number.POSITIVE_INFINITY } = task;
     if (task.createdAt === undefined && !apparentTimeIn(id)) listing.onSkipped?.(1);
     const visit = { id, ms: createdAt, created: task, cost: task.cost };

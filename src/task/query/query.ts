@@ -1,7 +1,7 @@
 /**
- * The one query of tasks. An index names tasks in some order, a filter picks from them, and a page
- * ends when it is full, is large or has cost enough. So a page may be short or even empty, although
- * its cursor says that there is more.
+ * Runs every query of tasks. An index names tasks in some order, a filter picks from them, and a
+ * page ends when it is full, is large or has cost enough. So a page may be short or even empty,
+ * although its cursor says that there is more.
  */
 
 import { requireInteger } from "../../base/values/options.ts";

@@ -61,7 +61,7 @@ async function filtered(query: Query): Promise<Found & QueryPage> {
       skipped += count;
     },
   });
-  // Each step of a list by time also reads tasks of other times.
+  // A page of a list by time also reads tasks outside its period, which are not counted.
   const [since, until] = [page.cursor, query.cursor].map((cursor) =>
     query.order === "latest" && !query.tag ? positionIn(cursor)?.ms : undefined,
   );
@@ -100,7 +100,7 @@ async function withText(search: Search): Promise<Found & QueryPage> {
 
 function hasText({ text = "", redact = (task) => task }: Search) {
   const wanted = text.toLowerCase();
-  // In JSON, quotes and line breaks are written otherwise.
+  // JSON escapes quotes and line breaks.
   const inJson = JSON.stringify(wanted).slice(1, -1);
   return (task: TaskView): boolean => {
     const { id, tags = [], input, error } = redact(task);

@@ -64,8 +64,8 @@ async function requirePast(store: Store, revision: Revision): Promise<Revision> 
 }
 
 /**
- * The last revision before the first heartbeat after a time, found by halving. Whether the history
- * reaches back to a revision is known only when it is read.
+ * The last revision before the first heartbeat after a time, found by binary search. Whether the
+ * history reaches back to a revision is known only when it is read.
  */
 async function revisionAt(store: Store, ms: number): Promise<Revision> {
   const { entries, revision } = await readHeartbeat(store);

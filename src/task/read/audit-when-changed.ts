@@ -3,10 +3,10 @@ import { QuietRanges } from "../../coordination/quiet-ranges.ts";
 import type { KeyRange, Store } from "../../store/store.ts";
 import { currentRevision } from "./current-revision.ts";
 
-/** Returns for how long another audit is needless unless the ranges change. */
+/** Resolves to how many ms the next audit can be skipped, as long as the ranges do not change. */
 type Audit = () => Promise<number>;
 
-/** A periodic audit of some ranges, which is skipped while it would find nothing new. */
+/** Skips a periodic check of some key ranges while watches show that they have not changed. */
 export class AuditWhenChanged {
   readonly #store: Store;
   readonly #clock: Clock;
@@ -28,13 +28,13 @@ export class AuditWhenChanged {
   async run(signal: AbortSignal, audit: Audit): Promise<void> {
     if (signal.aborted || (this.#ranges.areQuiet && this.#clock.monotonic() < this.#dueAt)) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    let restMs = 0;
+    let skipMs = 0;
     try {
       const revision = await currentRevision(this.#store);
-      restMs = await audit();
-      if (restMs > 0) this.#ranges.readAt(revision, signal);
+      skipMs = await audit();
+      if (skipMs > 0) this.#ranges.readAt(revision, signal);
     } finally {
-      this.#dueAt = Math.min(this.#dueAt, this.#clock.monotonic() + restMs);
+      this.#dueAt = Math.min(this.#dueAt, this.#clock.monotonic() + skipMs);
     }
   }
 }

@@ -1,11 +1,11 @@
 /**
  * Tells any number of waiters when a key that they have read changes, so that none of them polls.
  *
- * A waiter names keys that existed at a revision. The key of a task's state stands for its spec
- * too, because a task may have no state. So one read without values shows whether anything has
- * happened since: the keys are gone or newer. That read covers what a watch has not seen.
+ * A waiter names keys that existed at a revision. Watches report their changes. If a watch may have
+ * missed one, the key is read again: it has changed if it is gone or newer. The key of a task's
+ * state stands for its spec too, because a task may have no state.
  *
- * Where watches need checks, one key is checked in each period, however many there are.
+ * If the store's watches can lose events, one key is read in each period, however many there are.
  */
 
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -41,13 +41,13 @@ export class AwaitedKeys implements AsyncDisposable {
   readonly #byWaiter = new Map<string, ReadonlyMap<string, Wait>>();
   /** All waits, in the order of their next check. */
   readonly #rotation = new Set<Wait>();
-  /** The waits whose watch has not seen all revisions. */
+  /** The waits whose watch may have missed a change, so that their keys must be read. */
   readonly #unsure = new Set<Wait>();
   readonly #watchesByFamily = new Map<string, TopicWatches<Wait>>();
   readonly #wakeup = new Wakeup();
   readonly #ending = new AbortController();
   readonly #checking: Promise<void>;
-  #doubtedAt = Number.NEGATIVE_INFINITY;
+  #recheckedAt = Number.NEGATIVE_INFINITY;
 
   /** `changed` may be called more often than keys change. */
   constructor(
@@ -72,8 +72,8 @@ export class AwaitedKeys implements AsyncDisposable {
     const waits = new Map<string, Wait>();
     for (const key of new Set(keys)) {
       const wait = before?.get(key) ?? this.#begin({ waiter, key, after });
-      // The watch has overtaken the read.
-      if (after < wait.after) this.#doubt(wait);
+      // The watch has already reported a change that the waiter's read did not show.
+      if (after < wait.after) this.#recheck(wait);
       wait.after = after;
       waits.set(key, wait);
     }
@@ -97,7 +97,7 @@ export class AwaitedKeys implements AsyncDisposable {
     watches.add(wait.key, wait);
     const watch = watches.of(wait.key);
     watch?.start(wait.after);
-    if (watch && watch.position > wait.after) this.#doubt(wait);
+    if (watch && watch.position > wait.after) this.#recheck(wait);
     this.#rotation.add(wait);
     return wait;
   }
@@ -108,7 +108,7 @@ export class AwaitedKeys implements AsyncDisposable {
     this.#unsure.delete(wait);
   }
 
-  #doubt(wait: Wait): void {
+  #recheck(wait: Wait): void {
     this.#unsure.add(wait);
     this.#wakeup.wake();
   }
@@ -121,7 +121,7 @@ export class AwaitedKeys implements AsyncDisposable {
   }
 
   #createWatches(family: string): TopicWatches<Wait> {
-    const check = { everyMs: () => this.#checkMs, spotCheck: () => this.#doubtNext() };
+    const check = { everyMs: () => this.#checkMs, spotCheck: () => this.#recheckNext() };
     return new TopicWatches<Wait>(this.#store, this.#runtime, {
       name: "awaited keys",
       range: prefixRange(family),
@@ -142,23 +142,20 @@ export class AwaitedKeys implements AsyncDisposable {
         }
       },
       skipped: (_revision, { topics }): undefined => {
-        for (const waits of topics.values()) for (const wait of waits) this.#doubt(wait);
+        for (const waits of topics.values()) for (const wait of waits) this.#recheck(wait);
       },
     });
   }
 
-  /**
-   * Doubts the next wait in the round-robin. Each watch asks for that, and one in each period
-   * counts.
-   */
-  #doubtNext(): void {
+  /** Checks the next wait, round-robin. Every watch calls this; only one call a period counts. */
+  #recheckNext(): void {
     const now = this.#runtime.clock.monotonic();
     const [next] = this.#rotation;
-    if (!next || now - this.#doubtedAt < this.#checkMs / 2) return;
-    this.#doubtedAt = now;
+    if (!next || now - this.#recheckedAt < this.#checkMs / 2) return;
+    this.#recheckedAt = now;
     this.#rotation.delete(next);
     this.#rotation.add(next);
-    this.#doubt(next);
+    this.#recheck(next);
   }
 
   async #checkUntil(signal: AbortSignal): Promise<void> {
@@ -175,7 +172,7 @@ export class AwaitedKeys implements AsyncDisposable {
       const isSame = entries.length > 0 && entries.every((each) => each.modRevision <= wait.after);
       if (!isSame && this.#rotation.has(wait)) this.#changed(wait.waiter);
     } catch (error) {
-      if (this.#rotation.has(wait)) this.#doubt(wait);
+      if (this.#rotation.has(wait)) this.#recheck(wait);
       throw error;
     }
   }

@@ -11,7 +11,7 @@ const FOLLOWED_MAX = 50;
 
 const followed = new WeakMap<Store, readonly StoredTask[]>();
 
-/** Reads these tasks for the check that begins on this view. */
+/** Reads these tasks, and remembers them for the diagnosis that uses this view of the store. */
 export async function readFollowed(view: Store, ids: readonly string[]): Promise<void> {
   const tasks = await readOutlines(view, [...new Set(ids)].slice(0, FOLLOWED_MAX));
   followed.set(
@@ -20,7 +20,7 @@ export async function readFollowed(view: Store, ids: readonly string[]): Promise
   );
 }
 
-/** Those that have not ended. Other views follow none. */
+/** The remembered tasks that have not ended; none for any other view of the store. */
 export function followedTasks(view: Store): readonly StoredTask[] {
   return followed.get(view) ?? [];
 }

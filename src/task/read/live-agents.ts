@@ -1,8 +1,4 @@
-/**
- * The agents in the store: live ones, those that are away, the tasks that wait for them, and the
- * outcomes of calls that stopped an agent. `src/kinds/rpc/` describes agents and how they are
- * called.
- */
+/** Reads agents, their waitlists, and the calls that have stopped them; see `src/kinds/rpc/`. */
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";

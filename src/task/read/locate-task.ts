@@ -1,8 +1,8 @@
 /**
- * The one way from an id that a user gives to the task that it means. A committed request may still
- * have to create or restart that task, or may have joined one with another id.
+ * Finds the task that a user's id means. An enqueue in a transaction is stored as a *request*, and
+ * carried out later. So the task may not exist yet, or the request may have joined another one.
  *
- * Until a store has had a request, this adds nothing to the read, whose answer says if that is so.
+ * On a store that has never had a request, this costs no further read.
  */
 import { limitWait } from "../../base/async/wait-limit.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -58,14 +58,14 @@ export async function locateTask<T, S extends Store>(
     if (!requests?.isUsed) return { id: given, value, isRequested: false };
   }
   const mayWait = await requests.isWaiting();
-  const stays = async (id: string) => mayWait && !(await requestsDone(deps, id, wait));
-  const isOwn = await stays(given);
+  const stillWaits = async (id: string) => mayWait && !(await requestsDone(deps, id, wait));
+  const isGivenRequested = await stillWaits(given);
   const { id = given, requestedAt } = (await joinOf(store, given)) ?? {};
-  const isRequested = isOwn || (id !== given && (await stays(id)));
+  const isRequested = isGivenRequested || (id !== given && (await stillWaits(id)));
   return { id, value: await read(store, id), isRequested, requestedAt };
 }
 
-/** The same at a moment. Nothing in the past is worth waiting for. */
+/** Like {@link locateTask}, optionally in the past. A read of the past waits for no request. */
 export function locateTaskAt<T>(
   { store, clock }: LocateDeps,
   given: string,

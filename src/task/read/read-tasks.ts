@@ -4,9 +4,7 @@ import { afterKey, type KeyRange, sizeOf } from "../../store/range.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { parseTaskKey } from "../keys/keyspace.ts";
 
-/**
- * Most keys that a listing reads, about: a search for a rare task must not read the whole store.
- */
+/** About the most keys that a listing reads: a search must not read the whole store. */
 export const KEYS_READ_MAX = 20_000;
 
 /** Reading this many bytes counts as a key, so that a search among large tasks ends in time. */
@@ -64,9 +62,7 @@ export function costOf({ groups, keys }: TasksRead): number {
   return Math.max(keys, Math.floor(bytes / BYTES_PER_KEY));
 }
 
-/**
- * Groups entries by task. They must be in the order of their keys, in which a task's are adjacent.
- */
+/** Groups entries by task. They must be sorted by key, so that those of a task are adjacent. */
 export function groupsOf(entries: readonly Entry[]): TaskEntries[] {
   const groups: { id: string; entries: Entry[] }[] = [];
   for (const entry of entries) {

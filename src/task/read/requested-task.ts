@@ -1,4 +1,4 @@
-/** What has become of the requests for an id. Readers use `locate-task.ts`. */
+/** Reads what has become of the enqueues in transactions for an id; see `locate-task.ts`. */
 import { fieldsIn } from "../../base/values/json.ts";
 import type { WaitingRequest } from "../../store/inbox.ts";
 import { keyRange } from "../../store/range.ts";
@@ -7,7 +7,7 @@ import { taskKey } from "../keys/keyspace.ts";
 import { isId } from "../keys/names.ts";
 import { joinedKey, requestedRange } from "../keys/request-keys.ts";
 
-/** A request begins with its id and its operation. */
+/** Enough to find a request's operation, which comes right after its id. */
 const HEAD_BYTES = 400;
 
 /** A committed request that would create or restart the task. Its `key` goes when it is done. */

@@ -49,7 +49,7 @@ export async function listRunning(
   const held = lists.entries
     .flatMap(heldIn)
     .filter((each) => queue === undefined || each.queue === queue);
-  const found = await mapConcurrent(held.slice(0, looks), (each) => pollAt(store, each));
+  const found = await mapConcurrent(held.slice(0, looks), (each) => readIfRunning(store, each));
   return {
     tasks: found.filter((task) => task !== undefined),
     complete: held.length <= looks,
@@ -71,7 +71,7 @@ function heldIn(entry: Entry): Held[] {
   );
 }
 
-async function pollAt(
+async function readIfRunning(
   store: Store,
   { listKey, worker, queue, id }: Held,
 ): Promise<RunningTask | undefined> {

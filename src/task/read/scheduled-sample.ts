@@ -1,3 +1,7 @@
+/**
+ * Samples the scheduled tasks for the diagnosis, with a bounded number of reads. Many tasks may be
+ * due at the same time and fill a page, so the sample also reads at later times.
+ */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { interleave } from "../../base/collections/fair-share.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
@@ -11,7 +15,7 @@ import { decodeDue } from "../records/decode.ts";
 import type { DueRecord } from "../records/records.ts";
 import { readOr } from "./task-reader.ts";
 
-/** Further pages begin this many minutes ahead, so that one crowd does not hide all later tasks. */
+/** Further pages begin this many minutes ahead. */
 export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
 /** Most further reads of a wider sample, and the entries of each. */
 const PROBES_MAX = 48;
@@ -42,8 +46,8 @@ export async function sampleScheduled(
 }
 
 /**
- * Adds tasks from between and behind the crowds to a sample. It reads the beginning of a period,
- * and then halves the rest of it, so empty periods cost one read however long they are.
+ * Adds tasks from the periods that a sample has skipped. It reads the beginning of a period, and
+ * then halves the rest of it, so empty periods cost one read however long they are.
  */
 export async function widenSample(
   store: Store,

@@ -53,7 +53,7 @@ export function shownStateOf(task: SummedRecords): ShownState {
   return state === "scheduled" && asleep ? "in progress" : state;
 }
 
-/** The note outlasts the take that wrote it, and counts only for that one. */
+/** `awake` outlasts its attempt, so it counts only if its `takenAt` is the current one. */
 function awakeIn(
   progress: ProgressRecord | undefined,
   { state, takenAt }: StateRecord,

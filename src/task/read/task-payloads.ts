@@ -10,7 +10,7 @@ import {
 } from "../../base/values/payload.ts";
 import type { SpecRecord } from "../records/records.ts";
 
-/** What stays at 1 MiB when `payloadBytesMax` is raised further, as errors name it. */
+/** The payloads that stay limited to 1 MiB even if `payloadBytesMax` is higher. */
 export type Bounded = "signals" | "callbacks" | "chunks" | "agents";
 
 /** The bound of a task's result and next input, which is higher for a child with `largeResult`. */

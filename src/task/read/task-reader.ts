@@ -49,9 +49,7 @@ export function isBeingRemoved({ progress, stateRevision }: StoredTask): boolean
   return progress?.removing === stateRevision;
 }
 
-/**
- * Reads one task; `undefined` when it does not exist or its records are damaged, which is reported.
- */
+/** Reads one task; `undefined` if it does not exist, or is damaged, which is reported. */
 export async function readTask(store: Store, id: string): Promise<StoredTask | undefined> {
   const { entries, revision } = await store.range(taskRange(id), { limit: TASK_KEYS_MAX });
   return joinTask(entries, revision);

@@ -27,8 +27,8 @@ const reading = new WeakMap<Store, { now: number; times: Promise<TimesByType> }>
 
 /** Reads a bounded number of records. Concurrent calls share the reads. */
 export function readTimesByType(store: Store, now: number): Promise<TimesByType> {
-  const known = reading.get(store);
-  if (known?.now === now) return known.times;
+  const pending = reading.get(store);
+  if (pending?.now === now) return pending.times;
   const times = readPeriods(store, now).finally(() => reading.delete(store));
   reading.set(store, { now, times });
   return times;
@@ -77,7 +77,7 @@ export function timesCounted({ counts }: TimeCounts, from = 0): number {
   return counts.slice(from).reduce((sum, count) => sum + count, 0);
 }
 
-/** The bucket of the longest time that is left without the `skipped` longest; -1 if none is. */
+/** The highest bucket that has a time after the `skipped` longest are left out; else -1. */
 export function topBucket(times: TimeCounts, skipped: number): number {
   return times.counts.findLastIndex((_, bucket) => timesCounted(times, bucket) > skipped);
 }

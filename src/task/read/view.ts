@@ -295,9 +295,9 @@ function attemptViews(
   );
   const outcome = lastOutcome(state);
   const { attempt, worker, agent, takenAt } = state;
-  const known = views.at(-1)?.attempt === attempt;
+  const isRecorded = views.at(-1)?.attempt === attempt;
   // An attempt that was given back before its end is left out.
-  if (!outcome || known || attempt === 0) return views;
+  if (!outcome || isRecorded || attempt === 0) return views;
   if (worker === undefined || takenAt === undefined) return views;
   const running = outcome === "running";
   const endedAt = running ? undefined : new Date(state.at);

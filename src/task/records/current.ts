@@ -78,7 +78,7 @@ export function waitsForFix(state: StateRecord | undefined): boolean {
   return state?.state === "scheduled" && pauseCauseOf(state) === "code";
 }
 
-/** Whether a new run waits until the tasks of earlier ones have ended. */
+/** Whether a task is deferred: its new run waits until the tasks of earlier runs have ended. */
 export function isDeferred(state: StateRecord | undefined): boolean {
   return state !== undefined && waitOf(state) === "tasks";
 }
@@ -225,7 +225,7 @@ export function outcomesOf(counts: Counts): number {
   return countedAttempts(counts) + (counts.snoozed ?? 0);
 }
 
-/** Whether no earlier attempt of a running task's generation has come to anything. */
+/** Whether no earlier attempt of this generation has had an outcome or recorded a step. */
 export function isFirstTry(counts: Counts): boolean {
   return outcomesOf(counts) === 1 && !hasSteps(counts);
 }

@@ -1,7 +1,4 @@
-/**
- * Decodes the records of `task/records/records.ts`, and checks them: other programs may write to
- * the store.
- */
+/** Decodes the records of `records.ts`, and checks them: other programs may write to the store. */
 
 import { decodeJson } from "../../base/values/json.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
@@ -101,7 +98,7 @@ export function decodeSpec(bytes: Uint8Array): SpecRecord {
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a ready entry. */
 export function decodeReady(bytes: Uint8Array): ReadyRecord {
   const record = decodeObject(bytes);
-  const spec = "createdAt" in record ? sequenced(asReadySpec(record)) : undefined;
+  const spec = "createdAt" in record ? requireSequence(asReadySpec(record)) : undefined;
   if (spec === undefined) asReady(record);
   const ready: Record<string, unknown> = {};
   for (const member in record) if (READY_MEMBERS.has(member)) ready[member] = record[member];
@@ -144,10 +141,10 @@ export function decodeMeta(bytes: Uint8Array): MetaRecord {
 }
 
 function asSpec(record: unknown): SpecRecord {
-  return sequenced(asSpecMembers(record));
+  return requireSequence(asSpecMembers(record));
 }
 
-function sequenced(spec: SpecRecord): SpecRecord {
+function requireSequence(spec: SpecRecord): SpecRecord {
   if (isSequence(spec.sequence ?? spec.id.slice(-SEQUENCE_LENGTH))) return spec;
   throw malformed("sequence");
 }

@@ -132,7 +132,7 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
 
 /** What a running workflow waits for while its handler stays in memory. */
 export interface AwakeRecord {
-  /** That of the state in which it waits. */
+  /** The `takenAt` of the attempt that waits. */
   readonly takenAt: number;
   readonly waitsFor: string;
   readonly signals?: readonly string[];
@@ -181,9 +181,7 @@ export const decodeLog: Decoder<LogRecord> = decoder(GUARDS, LOG);
 
 const CALL = { labels: "textsByName?" } as const;
 
-/**
- * `call/…`: a task that waits for an agent, with the agent's labels unless it is called by name.
- */
+/** `call/…`: a task that waits for an agent, with the labels if it does not name the agent. */
 export interface CallRecord extends RecordOf<typeof CALL> {}
 
 /** Reads the entry of a task that waits for an agent. */
@@ -215,9 +213,7 @@ export const decodeExpire: Decoder<ExpireRecord> = decoder(GUARDS, EXPIRE);
 
 const CLAIM = {
   id: "id",
-  /**
-   * Throttle: the end of the period. Debounce: when the Beat checks whether the task still waits.
-   */
+  /** Throttle: the end of the period. Debounce: when the Beat checks if the task still waits. */
   until: "number?",
   /**
    * Replace: when the Beat checks it. compat(data): an older Beat would delete an entry with

@@ -42,10 +42,7 @@ import { isFinal } from "./state.ts";
 import type { StateRecord } from "./state-record.ts";
 import { formatOf, type TaskFormat } from "./task-format.ts";
 
-/**
- * An entry of an index. The value is created only when it is written, because often only the key is
- * needed.
- */
+/** An entry of an index. Its value is created on demand, because often only the key is needed. */
 export interface IndexEntry {
   readonly key: string;
   /** It is written once, and does not change between states that have it. */
@@ -56,10 +53,7 @@ export interface IndexEntry {
 /** A task as far as its entries need it, even if its spec cannot be read or is not needed. */
 export type IndexedTask = SpecRecord | SpecSummary;
 
-/**
- * Specs up to this size are copied into the ready and due indexes, so that a take or promotion
- * needs no read.
- */
+/** Specs up to this size are copied into `ready/` and `due/`, which saves their readers a read. */
 export const SPEC_COPY_BYTES_MAX = 4_096;
 
 /**
@@ -96,7 +90,7 @@ export function entriesOf(
     case "failed":
       if (!parent || isUndoing(state)) entries.push(failedEntry(task, state));
   }
-  // A task that is removed right after a retry may have none.
+  // A task that is removed right after a retry may have no `expireAt`.
   if (state.expireAt === undefined || parent) return entries;
   const value = () => format.encode(expireRecord(task, state, attempts));
   return [...entries, { key: format.expireKey(state.expireAt, id), value }];
@@ -139,9 +133,7 @@ function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
   return [{ key: formatOf(task, state).callKey(calls, positionOf(task, state), task.id), value }];
 }
 
-/**
- * The take of a task writes its permits; they are deleted together with the state that needs them.
- */
+/** The take of a task writes its permits. They are deleted with the state that needs them. */
 function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
   const { permits = [], kept = [], worker = "" } = state;
   const keys = state.state === "running" ? [...permits, ...kept] : kept;

@@ -79,9 +79,7 @@ export function numberFor(settings: LimitSettings, key = ""): LimitNumber {
 /** The checked fields of {@link LimitPause}. */
 export const LIMIT_PAUSE = { at: "number", until: "number?" } as const;
 
-/**
- * A pause, in which no task starts. Without `until` it lasts until the limit is resumed by hand.
- */
+/** A pause, in which no task starts. Without `until`, it lasts until the limit is resumed. */
 export interface LimitPause extends RecordOf<typeof LIMIT_PAUSE> {
   readonly reason?: string;
   readonly by?: string;

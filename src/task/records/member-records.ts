@@ -1,13 +1,10 @@
-/**
- * Records that workers, agents and the Beat keep about themselves, and those about agents that
- * left.
- */
+/** The records that workers, agents and the Beat keep about themselves and about nodes. */
 import type { TaskFailure } from "../failure.ts";
 import type { Declarations } from "./declarations.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
 /** What workers and Beats publish for `etask store upgrade`. */
-interface Knowledge {
+interface KnownLayout {
   /** The newest layout of the store that it reads; absent: 1. */
   readonly layout?: number;
 }
@@ -129,7 +126,7 @@ export const WORKER = {
 } as const;
 
 /** `worker/{worker}` */
-export interface WorkerRecord extends Knowledge, RecordOf<typeof WORKER, MemberKinds> {}
+export interface WorkerRecord extends KnownLayout, RecordOf<typeof WORKER, MemberKinds> {}
 
 /** The fields of {@link FullRecord}. */
 export const FULL = {
@@ -157,10 +154,7 @@ export const HEADROOM = {
   at: "number",
 } as const;
 
-/**
- * The capacity of a process's host, measured when it last became enough for idle tasks or too
- * little.
- */
+/** The load of a process's host, measured when it last gained or lost headroom for idle tasks. */
 export interface HeadroomRecord extends RecordOf<typeof HEADROOM> {
   /** Whether there is headroom for idle tasks. */
   readonly idle: boolean;
@@ -185,7 +179,7 @@ export interface LostRecord extends RecordOf<typeof LOST> {
 }
 
 /** `beat/leader`, as far as other processes depend on it. */
-export interface LeaderRecord extends Knowledge {}
+export interface LeaderRecord extends KnownLayout {}
 
 /** The fields of {@link AwayRecord}. */
 export const AWAY = {
@@ -226,7 +220,7 @@ export interface DrainRecord extends RecordOf<typeof DRAIN> {}
 
 /** The fields of {@link UnreachableRecord}. */
 export const UNREACHABLE = {
-  /** The life of the agent that was called. */
+  /** Identifies the start of the agent that was called. */
   incarnation: "text",
   /** Why the call failed. */
   error: "text",
@@ -266,7 +260,7 @@ export type MethodEnd = { readonly log?: LogTail } & (
 
 /** The fields of {@link AcceptanceRecord}. */
 export const ACCEPTANCE = {
-  /** The life of the agent that has accepted the call, and its address. */
+  /** The `incarnation` and the address of the agent that has accepted the call. */
   incarnation: "text",
   address: "text",
   /** A digest of method and input. */
@@ -324,10 +318,7 @@ export const AGENT = {
   startedAt: "number",
   /** How long after its death the key is deleted. */
   ttlMs: "number",
-  /**
-   * Number of further calls that it accepted when it last refused one or had a free slot again;
-   * absent: not reported.
-   */
+  /** Its free slots when it last refused a call or had a slot again; absent: not reported. */
   free: "number?",
   /** While its node is drained: the same for tasks with `whileDrained`. */
   freeWhileDrained: "number?",

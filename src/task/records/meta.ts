@@ -23,10 +23,7 @@ export const LAYOUT_MAX = 3;
 /** The first layout in which the tasks that etask creates have seeds; see `steps/seeds.ts`. */
 export const SEED_LAYOUT = 3;
 
-/**
- * A layout that the previous release reads, so that a rollback can open a new store;
- * compat(live, 0.8).
- */
+/** compat(live, 0.8): the previous release reads it, so a rollback can open a new store. */
 const LAYOUT_OF_PREVIOUS = 3;
 
 /** A feature that an app uses, and the oldest layout in which its records are safe. */
@@ -42,10 +39,7 @@ export class SchemaVersionError extends StoreError {
   readonly applied = "no";
 }
 
-/**
- * `etask store copy` has closed the store. compat(api): the code is the one that older releases
- * give.
- */
+/** `etask store copy` has closed the store. compat(api): older releases give the same code. */
 export class StoreMovedError extends SchemaVersionError {
   /** The URL of the new store, without credentials. */
   readonly to: string;

@@ -1,4 +1,4 @@
-/** How the counters of a task change. Each function returns only those that do. */
+/** How the counters of a task (`COUNTED`) change. Each function returns only the changed ones. */
 import type { Counts } from "./records.ts";
 
 /** The handler has snoozed the task. */

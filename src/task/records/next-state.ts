@@ -54,18 +54,18 @@ export function toScheduled(
   at: number,
   changes: Changes<ScheduledState> & { readonly dueAt: number },
 ): ScheduledState {
-  return made("scheduled", from, NOT_TO_SCHEDULED, at, changes);
+  return buildState("scheduled", from, NOT_TO_SCHEDULED, at, changes);
 }
 
 /** The task waits for a worker. A paused one keeps the reason for its pause. */
 export function toPending(from: Origin, at: number, changes?: Changes<PendingState>): PendingState {
   const dropped = from.pausedAt === undefined ? NOT_TO_PENDING : NOT_TO_PAUSED;
-  return made("pending", from, dropped, at, changes);
+  return buildState("pending", from, dropped, at, changes);
 }
 
 /** A worker takes the task, or its attempt notes something. What the attempt holds stays. */
 export function toRunning(from: Origin, at: number, changes?: Changes<RunningState>): RunningState {
-  return made("running", from, NOT_TO_RUNNING, at, changes);
+  return buildState("running", from, NOT_TO_RUNNING, at, changes);
 }
 
 /** The state of an ended task whose removal is planned. */
@@ -79,12 +79,18 @@ export function toEnded(
   keepMs: number,
   changes?: Changes<EndedState>,
 ): FinalRecord {
-  const ended = made<EndedState & { expireAt: number }>(state, from, NOT_TO_ENDED, at, changes);
+  const ended = buildState<EndedState & { expireAt: number }>(
+    state,
+    from,
+    NOT_TO_ENDED,
+    at,
+    changes,
+  );
   ended.expireAt = at + keepMs;
   return ended;
 }
 
-function made<State extends StateRecord>(
+function buildState<State extends StateRecord>(
   state: TaskState,
   from: Origin,
   dropped: ReadonlySet<string>,

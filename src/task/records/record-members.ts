@@ -75,9 +75,7 @@ export type RecordOf<Table, Known = Kinds> = Valued<
 > &
   Partial<Valued<Table, OptionalIn<Table>, Known>>;
 
-/**
- * Reads a record. @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not valid.
- */
+/** Reads a record. @throws RecordMalformedError (`RECORD_MALFORMED`) if it is not valid. */
 export type Decoder<Decoded> = (bytes: Uint8Array) => Decoded;
 
 /** Creates a decoder for records with the fields of a table; other fields are not checked. */

@@ -33,11 +33,7 @@ export type {
   ProgressRecord,
 } from "./entry-records.ts";
 
-/**
- * Values are JSON with a version field `v`. Readers ignore fields that they do not know, so a new
- * field needs no new version. The fields in a table are checked when a record is read, see
- * `record-members.ts`; those that are only shown to people are in the interface alone.
- */
+/** The field `v` of a record. Readers ignore unknown fields, so adding one does not raise it. */
 export const RECORD_VERSION = 1;
 
 /** Kinds of fields in these records. */
@@ -151,9 +147,7 @@ export const SPEC = {
   byUndo: "number?",
   /** Set if the request for this task was refused: the options that were dropped, such as `at`. */
   dropped: "texts?",
-  /**
-   * For a task from a request: since when the id can have meant this task. 0 for a generated id.
-   */
+  /** For a task from a request: since when the id can have meant this task; 0 if generated. */
   requestedAt: "number?",
   /** For a task from a request by name: the `sequence` of that call, or its generated id. */
   call: "text?",
@@ -178,9 +172,7 @@ export const SPEC = {
   inherited: "limits?",
   /** Permits from before this revision were taken for another input, and are not inherited. */
   inputSince: "number?",
-  /**
-   * How often the task got another input after it had begun. Its transactional steps then run anew.
-   */
+  /** How often the task got another input after it had begun. Transactional steps then rerun. */
   newInputs: "whole?",
   /** Set if etask has created it in a store of layout 3; see `steps/seeds.ts`. */
   seed: "text?",
@@ -211,9 +203,7 @@ export const ENDING = {
   priority: "number?",
 } as const;
 
-/**
- * An end that is postponed until the steps are undone, and when and in which generation it came.
- */
+/** An end that is postponed until the steps are undone, with its time and generation. */
 export interface EndingRecord extends RecordOf<typeof ENDING> {
   readonly error?: TaskFailure | undefined;
   readonly reason?: FailReason | undefined;
@@ -230,9 +220,7 @@ export interface FirstEndRecord {
   readonly parentGeneration: number;
 }
 
-/**
- * `task/{id}#spec`: the task as it was enqueued. Changed only while the task waits or has ended.
- */
+/** `task/{id}#spec`: the task as it was enqueued. Changed only while it waits or has ended. */
 export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKinds> {
   /** Absent when the task was given no input. */
   readonly input?: unknown;
@@ -276,9 +264,7 @@ export const PARENT = {
    * compat(data).
    */
   root: "id?",
-  /**
-   * 1: the step's success wakes the parent, as a failure does, so that it can start another task.
-   */
+  /** 1: the step's success wakes the parent, as a failure does, so it can start another task. */
   wakes: "number?",
   /** 1: its failure stops a map, whose other tasks must not start with its permits. */
   stops: "number?",
@@ -304,10 +290,7 @@ export const PARENT = {
  * the workflow can run the step again.
  */
 export interface ParentRecord extends RecordOf<typeof PARENT> {
-  /**
-   * Permits that the parent and the tasks above it hold until they end, each with the id of its
-   * holder.
-   */
+  /** The permits that its ancestors hold until they end, each with the id of its holder. */
   readonly held?: Readonly<Record<string, string>>;
 }
 
@@ -367,9 +350,7 @@ export const COUNTED = {
   accepted: "number?",
   /** How often the task was given back because no agent accepted its call. */
   refused: "number?",
-  /**
-   * Of `attempt`: those that were lost before any agent had accepted the call, and so did no work.
-   */
+  /** Of `attempt`: those that were lost before an agent accepted the call, and so did no work. */
   unbegun: "number?",
   /** 1, plus the number of retries by hand after it had ended; absent: 1. */
   generation: "number?",
@@ -419,15 +400,10 @@ export const READY = {
   round: "whole?",
 } as const;
 
-/**
- * `ready/…`: enough to take a task without reading its records, and its whole spec if that is
- * small.
- */
+/** `ready/…`: enough to take a task without reading its records, and its spec if that is small. */
 export interface ReadyRecord extends Partial<Counts>, RecordOf<typeof READY, TaskKinds> {
   readonly preempt?: true;
-  /**
-   * Present if and only if `task/{id}#state` exists; both were then written at the same revision.
-   */
+  /** Present if and only if `task/{id}#state` exists; both were then written in one commit. */
   readonly attempt?: number;
   readonly spec?: SpecRecord;
 }
@@ -450,9 +426,7 @@ export interface ResolvedRecord {
 
 /** The fields of {@link DeferredRecord}. */
 export const DEFERRED = {
-  /**
-   * The `dueAt` of its state, unless a release before 0.5.0 has rescheduled the run; compat(data).
-   */
+  /** The `dueAt` of its state. compat(data): not if a release before 0.5.0 has rescheduled it. */
   checkAt: "number?",
   /** The run's own due time. */
   dueAt: "number?",
@@ -473,10 +447,7 @@ export const ASLEEP = {
   signals: "texts?",
   /** Steps that begin while it sleeps. */
   next: "nextSteps?",
-  /**
-   * When the workflow resumes by itself. If absent, the Beat checks at `dueAt` for a missed
-   * wake-up.
-   */
+  /** When it resumes by itself. If absent, the Beat checks at `dueAt` for a missed wake-up. */
   until: "number?",
   /** When the first of its waits becomes a finding, and the `warnAfter` of that wait. */
   warnAt: "number?",

@@ -55,9 +55,7 @@ const KIND = {
   /** Those among `ended` whose error had `noAlert`. */
   routine: "endings?",
   ran: "times",
-  /**
-   * How long they were ready before they started; only for first attempts, or pauses would count.
-   */
+  /** How long first attempts were ready before they started. Later ones would include pauses. */
   waited: "times",
   /** From their enqueue to their end; only for tasks with steps or snoozes. */
   lasted: "times?",
@@ -149,7 +147,7 @@ class Kind implements KindStatistics {
     this.routine[ending] = (this.routine[ending] ?? 0) + count;
   }
 
-  get whole(): TimeCounter {
+  get lastedCounter(): TimeCounter {
     this.lasted ??= new TimeCounter();
     return this.lasted;
   }
@@ -177,7 +175,7 @@ export class Statistics {
     if (failure?.noAlert) kind.countRoutine(ending, 1);
     kind.ran.note(ranMs);
     if (waitedMs !== undefined) kind.waited.note(waitedMs);
-    if (lastedMs !== undefined) kind.whole.note(lastedMs);
+    if (lastedMs !== undefined) kind.lastedCounter.note(lastedMs);
   }
 
   /** Adds the counts of other statistics. */
@@ -192,7 +190,7 @@ export class Statistics {
       }
       kind.ran.add(ran);
       kind.waited.add(waited);
-      if (lasted) kind.whole.add(lasted);
+      if (lasted) kind.lastedCounter.add(lasted);
     }
   }
 

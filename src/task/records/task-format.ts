@@ -39,7 +39,7 @@ export class TaskFormat {
 
   /**
    * The key under which it waits for an agent. A Beat deletes the entry of a task that it cannot
-   * read, but leaves one with a marker. Those that know these entries can all read version 2.
+   * read, but leaves one with a marker. Every Beat that knows these entries can read version 2.
    */
   callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
     return callKey(choice, at, id, this.#level.version > 2 ? this.#level.marker : "");

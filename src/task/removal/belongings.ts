@@ -31,9 +31,9 @@ const MARKERS = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
-  /** Whether all tasks below it have ended, and no marker has yet to end their hooks. */
+  /** Whether all tasks below it have ended, and no cancel without undos is ending their hooks. */
   readonly ended: boolean;
-  /** Whether they are below a task with `unique.replace`, whose successor may ask for them. */
+  /** Whether they are below a task with `unique.replace`, whose successor may read them. */
   readonly hasClaim: boolean;
   readonly keys: readonly string[];
   /** Hold until a step that {@link mayBeRetried} is retried, or the task gets such a marker. */
@@ -63,7 +63,7 @@ export async function readBelongings(
   const keys = [
     ...tasks.flatMap(keysOf),
     ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
-    // Its other markers go with the task, because they may stand for the intent to remove it.
+    // `removing/` and `over/` are deleted only with the task: they record the intent to remove it.
     bellKey(id),
     ...[...owners].slice(1).flatMap(markersOf),
   ];
@@ -80,7 +80,7 @@ export async function readBelongings(
   return { ended, hasClaim, keys, guards };
 }
 
-/** If a step has hooks, the tasks above it from `top` on. */
+/** If a child task has `onFailed` hooks: the ids of its ancestors, from `top` down. */
 export function aboveHooks(top: string, { task: { spec, state } }: TaskBelow): string[] {
   return state?.hooks && spec.parent ? [top, ...tasksBetween(top, spec.parent.id)] : [];
 }
@@ -101,8 +101,8 @@ export function unretried({ task }: TaskBelow): Guard {
 
 /**
  * Extends the part that removes a task to all that belongs to it; `undefined` if one part cannot
- * hold that. Several parts would not stand or fall together: none may be guarded by a key that
- * another deletes. Of two writes to a key, the later one counts.
+ * hold that. Several parts would not be atomic, because none may be guarded by a key that another
+ * deletes. Of two writes to a key, the later one counts.
  */
 export function withBelongings(own: Part, { keys, guards }: Belongings): Part | undefined {
   const byKey = new Map([...own.writes, ...keys.map(del)].map((write) => [write.key, write]));

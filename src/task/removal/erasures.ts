@@ -1,5 +1,6 @@
 /**
- * The marker that an erasure leaves in the store's history, whose copies the feed must not show.
+ * Erased tasks stay in the store's history for some minutes, where the task feed could replay them.
+ * So an erasure leaves a marker in that history, and the feed skips the tasks with its tag.
  */
 import { createHash } from "node:crypto";
 import { put } from "../../store/part.ts";
@@ -47,7 +48,7 @@ export function wasErased(
   );
 }
 
-/** A tag may name a person. */
+/** Only a digest is stored, because a tag may name a person. */
 function markerOf(tag: string): Uint8Array {
   return encodeRecord({ digest: createHash("sha256").update(tag).digest("hex") });
 }

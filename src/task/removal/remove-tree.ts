@@ -54,7 +54,7 @@ export const DELETIONS_MAX = 200;
 /** With more failed undos than this, their guards may not fit into one part. */
 const UNDO_GUARDS_MAX = 20;
 
-/** Entries per read. One of the mail may have 150 kB. */
+/** Entries per read. An entry under `mail/` may have 150 kB. */
 const PAGE: Record<RemovedBy<"tree">, number> = { step: DELETIONS_MAX, mail: 50 };
 
 /** An ended task as it was read, and what its removal writes. */
@@ -120,35 +120,36 @@ export async function* removingTree(
   store: Store,
   tree: TreeRemoval,
 ): AsyncGenerator<void, RemovedTree> {
-  const few = await readBelongings(store, tree.id, DELETIONS_MAX);
-  if (few && !few.ended) return { isEmpty: false };
-  const whole = few && wholePart(tree, few);
+  const belongings = await readBelongings(store, tree.id, DELETIONS_MAX);
+  if (belongings && !belongings.ended) return { isEmpty: false };
+  const whole = belongings && wholePart(tree, belongings);
   if (whole) {
     const [result] = await store.commit([whole]);
     return { isEmpty: result?.applied === true, result };
   }
-  const isEmpty = yield* emptying(store, tree, few);
+  const isEmpty = yield* deleteBelongings(store, tree, belongings);
   const [result] = isEmpty && tree.last ? await store.commit([tree.last]) : [];
   return { isEmpty, result };
 }
 
 /** The whole removal in one part, if it fits. `last` deletes what `intent` would put. */
-function wholePart({ guards, intent = [], last }: TreeRemoval, few: Belongings): Part | undefined {
+function wholePart({ guards, intent = [], last }: TreeRemoval, all: Belongings): Part | undefined {
   if (!last) return undefined;
   const writes = [...intent, ...last.writes];
-  return withBelongings({ ...last, guards: [...guards, ...last.guards], writes }, few);
+  return withBelongings({ ...last, guards: [...guards, ...last.guards], writes }, all);
 }
 
-async function* emptying(
+async function* deleteBelongings(
   store: Store,
   task: TreeRemoval,
-  few: Belongings | undefined,
+  belongings: Belongings | undefined,
 ): AsyncGenerator<void, boolean> {
   const { id, guards, intent = [] } = task;
   const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
   // Each part has all guards, so they must not name a key that one of the parts deletes.
-  if (few?.guards.every(({ key }) => !few.keys.includes(key))) {
-    return commitAll(store, [...guards, ...few.guards], [...first, ...few.keys.map(del)]);
+  if (belongings?.guards.every(({ key }) => !belongings.keys.includes(key))) {
+    const writes = [...first, ...belongings.keys.map(del)];
+    return commitAll(store, [...guards, ...belongings.guards], writes);
   }
   if (!(await beginRemoval(store, task, first))) return false;
   const begun = [keyPresent(removingKey(id))];

@@ -35,9 +35,8 @@ export function stoppedBy(
 }
 
 /**
- * The keys whose presence keeps a step from being taken: an ancestor has ended, or is running with
- * a cancel. In a deep tree not all cancels fit into the part, so some of them count only from their
- * end.
+ * The keys whose presence keeps a step from being taken: an ancestor has ended, or is being
+ * cancelled. In a deep tree not all cancels fit into the part, so some count only once they end.
  */
 export function stopKeysOf(record: ReadyRecord): readonly string[] {
   const above = stoppedBy(record, record);

@@ -1,9 +1,9 @@
 /**
- * The tokens and names of callbacks (rule 15).
+ * The tokens and names of callbacks (rule 15 in `worker/steps/engine/README.md`).
  *
  * A callback is two steps: a function whose result is a random seed, and a wait for a signal. The
- * token says where these are, and has a hash of the seed and the wait's key. Forgetting changes
- * that key, so a token never reaches another wait.
+ * token says where these are, and has a hash of the seed and the wait's key. A wait that runs again
+ * gets a new key, so an old token never completes it.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { isId } from "../keys/names.ts";

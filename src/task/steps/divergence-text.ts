@@ -1,6 +1,7 @@
 /**
- * What the error of a divergence (rule 16) and the reason of its pause both say. The only texts of
- * users in it are the names of steps, which alerts may show.
+ * A replay *diverges* if a workflow's code no longer fits its recorded steps (rule 16). These texts
+ * explain that in its error and in `why`. Alerts may show them, so their only user data is step
+ * names.
  */
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";

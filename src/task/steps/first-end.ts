@@ -1,8 +1,8 @@
 /**
  * The state of a child task is the record of its step. But a child whose undo has failed can be
  * retried by itself, and then ends a second time. Its parent's history must not change (rule 1), so
- * that retry keeps the first end in the child's spec. It counts until the parent runs the step
- * again, which changes `parent.generation`.
+ * that retry keeps the first end in the child's spec. The parent sees that first end until it runs
+ * the step again, which changes `parent.generation`.
  */
 import type { StoredTask } from "../read/task-reader.ts";
 import { currentState, UNDO } from "../records/current.ts";

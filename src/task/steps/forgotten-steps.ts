@@ -1,7 +1,7 @@
 /**
- * Forgetting steps (rule 12). Nothing has to be deleted for it: the spec of a task determines the
- * keys of its steps, so one write of the spec makes any number of them new. A record under another
- * key belongs to a forgotten step, and a later attempt removes it.
+ * A manual retry or `again()` *forgets* steps, so that they run again (rule 12). That deletes
+ * nothing: the keys of the steps are derived from the spec, so one write of the spec gives any
+ * number of them new keys. A later attempt removes the records under the old keys.
  */
 
 import { roundOf } from "../records/current.ts";
@@ -9,7 +9,7 @@ import type { SpecRecord } from "../records/records.ts";
 
 type Forgetting = Pick<SpecRecord, "round" | "forgot" | "chunk">;
 
-/** The key of a step now, given the one that follows from its name; that never starts with `_`. */
+/** A step's current key. `own` is the key that follows from its name, and never starts with `_`. */
 export function currentKey(spec: Forgetting, own: string): string {
   const { forgot } = spec;
   const round = roundOf(spec);

@@ -1,5 +1,5 @@
 /**
- * The order of a history (rules 1 and 3).
+ * The order of the events in a workflow's history (rules 1 and 3), which every replay repeats.
  *
  * The end of a function or a task is stored when it happens, so its revision orders it, and its key
  * breaks ties. Timers, signals, maps and races are recorded only when they are delivered to the

@@ -25,10 +25,7 @@ export interface StepTask {
   readonly failed?: StoredTask | undefined;
 }
 
-/**
- * The failures that a generation keeps; `undefined` if a release before 0.4.0 has started it;
- * compat(data).
- */
+/** The failed steps that a retry keeps. compat(data): `undefined` for a retry before 0.4.0. */
 export function keptIn({ retried }: SpecRecord, generation: number): readonly string[] | undefined {
   return retried?.generation === generation ? retried.keeps : undefined;
 }
@@ -39,7 +36,7 @@ export function hasSucceeded({ record }: StoredStep, task: StepTask | undefined)
   return record.kind === "task" ? task?.state?.state === "succeeded" : record.done === 1;
 }
 
-/** The generation of the workflow in which a step failed; `undefined` if it has not failed. */
+/** The workflow's generation (1 + manual retries) in which a step failed; else `undefined`. */
 export function failedIn({ record }: StoredStep, task: StepTask | undefined): number | undefined {
   if (record.error) return generationOf(record);
   return task?.failed && (task.failed.spec.parent?.generation ?? 0);
@@ -52,7 +49,7 @@ export class ManualRetry {
   readonly #generation: number;
   readonly #fatal: NonNullable<PassedSteps["fatal"]>;
   readonly #kept: ReadonlySet<string>;
-  /** Without a list of kept failures: those in direct response to which a step has succeeded. */
+  /** Only without `kept`: the failures that the handler has handled by a step which succeeded. */
   readonly #handled = new Set<string>();
   readonly #losers = new Set<string>();
   /** The steps of the reopened races. */

@@ -2,9 +2,9 @@
  * The marker of a workflow that was cancelled without undos: no undo or hook starts below it. It is
  * deleted when all of them have ended (`broker/moves/terminate.ts`).
  *
- * A marker counts only as long as the key `over/{id}` with which it was written. The start of a new
- * run deletes that key in every release, so a marker that is left behind stops no later undo.
- * Whoever reads such a marker deletes it.
+ * A marker is valid only as long as the key `over/{id}` that was written with it exists. The start
+ * of a new run deletes that key in every release, so a marker that is left behind stops no later
+ * undo. Whoever reads such a marker deletes it.
  */
 import { del, type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -14,13 +14,13 @@ import { decodeCancel } from "../records/decode.ts";
 import { type CancelRecord, encodeRecord } from "../records/records.ts";
 import { overWrite } from "./over.ts";
 
-/** A marker that counts. */
+/** A valid marker. */
 export interface NoUndoMarker {
   /** The marked task. */
   readonly id: string;
   /** How long the handlers below it have to stop. */
   readonly graceMs: number;
-  /** Hold while it counts. */
+  /** Hold while it is valid. */
   readonly guards: readonly Guard[];
 }
 
@@ -29,7 +29,7 @@ export function noUndoWrites(id: string, { at, graceMs }: CancelRecord): Write[]
   return [put(noUndoKey(id), encodeRecord({ at, graceMs })), overWrite(id, at, true)];
 }
 
-/** The marker of a task, if it has one that counts. */
+/** The marker of a task, if it has a valid one. */
 export async function readNoUndoMarker(
   store: Store,
   id: string,
@@ -39,7 +39,7 @@ export async function readNoUndoMarker(
   const revision = marker.modRevision;
   const over = await store.get(overKey(id));
   if (!over || over.createRevision > revision) {
-    // A removal that had read the task before its marker would leave that for good.
+    // A removal that read the task before the marker was written would never delete the marker.
     await store.commit([
       { guards: [keyUnchanged(marker.key, revision)], writes: [del(marker.key)] },
     ]);

@@ -1,7 +1,7 @@
 /**
- * Asks that a run has received and will never answer, because it has forgotten their waits (rule
- * 14). The worker that starts the task over refuses them at once, and so does a sender that asks
- * again. Any attempt does so before it removes such a wait, so none is missed.
+ * An *ask* is a signal whose sender waits for an answer (rule 14). A workflow that starts over will
+ * never answer those that it has received, so they are refused: by the worker that starts it over,
+ * by a sender that asks again, and at the latest by the attempt that deletes the wait's record.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -29,7 +29,7 @@ export function openAsksIn(records: ReadonlyMap<string, StoredStep>): string[] {
   );
 }
 
-/** Tells their senders, unless they have an answer. Safe to repeat. */
+/** Answers these asks with an error, unless they have an answer. Safe to repeat. */
 export async function refuseAsks(
   { store, runtime }: { readonly store: Store; readonly runtime: Pick<Runtime, "clock"> },
   { id }: Pick<Attempt, "id">,

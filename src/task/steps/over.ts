@@ -1,6 +1,6 @@
 /**
- * Records that a task has ended while some of its steps may still be active: a key that keeps all
- * tasks below it from being taken.
+ * The key `over/{id}` records that a workflow has ended while some of its child tasks may still be
+ * active. It keeps them from being taken, until the Beat has cancelled them.
  */
 import { decodeJson } from "../../base/values/json.ts";
 import { del, put, type Write } from "../../store/part.ts";

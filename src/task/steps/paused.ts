@@ -1,6 +1,7 @@
 /**
- * A workflow that waits for a fix of its code (rule 13), or a task that waits for its key. It is
- * stored like a snooze with an error, so every version can replay, cancel and time it out.
+ * A workflow that waits for a fix of its code (rule 13), or a task that waits for its encryption
+ * key. It is stored like a snooze with an error, so every version can replay, cancel and time it
+ * out.
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import type { TaskFailure } from "../failure.ts";

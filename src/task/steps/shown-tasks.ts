@@ -1,9 +1,10 @@
 /**
- * The tasks whose streams a workflow shows (rule 7 of `docs/guides/streams.md`).
+ * With `ctx.run(…, { streams: true })`, a workflow *shows* the streams of a child to its own
+ * readers (rule 7 of `docs/guides/streams.md`). This is a reader's cache of that tree of tasks.
  *
- * For each shown child, the workflow stores a link: a part of its stream {@link LINKS}. The child
- * knows nothing of that, and stays the only writer of its streams. The reset of a link resets all
- * that is below it. If the child counts again, it gets a new link, and so its parts get new ids.
+ * For each shown child, the workflow stores a *link*: a part of its stream {@link LINKS}. The child
+ * knows nothing of that, and stays the only writer of its streams. Resetting a link tells readers
+ * to drop all chunks below it. If the child is shown again, it gets a new link and new part ids.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -77,12 +78,12 @@ export class ShownTask {
 
   markStale(): void {
     this.#isStale = true;
-    this.#tellParents();
+    this.#markLinksStale();
   }
 
   /**
-   * Takes its head or a part's record from a watch that has missed none. Returns the id of a part
-   * that has changed. It becomes stale if the entry may stand for more than itself.
+   * Applies a change of the head or of a part's record, from a watch without gaps. Returns the id
+   * of a changed part. Marks the task as stale if other keys may have changed too.
    */
   apply(entry: Entry): string | undefined {
     const { streams, prefix = "" } = this;
@@ -135,8 +136,8 @@ export class ShownTask {
   }
 
   /**
-   * If it has succeeded without a worker that resets links, as by a resolve or an older version:
-   * takes the links to the children that have not succeeded for reset at its end; compat(data). All
+   * A worker resets the links to unsuccessful children when the workflow succeeds. A resolve or an
+   * older version does not, so this treats them as reset at the workflow's end; compat(data). All
    * tasks must be current as of `known`. Returns whether it has reset a link.
    */
   settle(known: Revision): boolean {
@@ -151,7 +152,7 @@ export class ShownTask {
     return this.resets.size > before;
   }
 
-  /** Whether it is gone, or has succeeded and lacks a child that counts: its removal has begun. */
+  /** Whether it is gone, or its removal has begun: it has succeeded and lacks a shown child. */
   isRemoved(known: Revision): boolean {
     if (!this.#hadSucceeded(known)) return !this.task;
     const counts = (link: string) => !this.resets.has(link) && !this.hasLost(link);
@@ -195,11 +196,11 @@ export class ShownTask {
     return this.task?.state?.state === "succeeded" && this.task.stateRevision <= at;
   }
 
-  #tellParents(): void {
+  #markLinksStale(): void {
     if (!this.#above) return;
     const { parent, id } = this.#above;
     parent.#staleLinks.add(id);
-    parent.#tellParents();
+    parent.#markLinksStale();
   }
 
   /**
@@ -229,11 +230,11 @@ export class ShownTask {
     this.streams = this.task && streams;
     this.isComplete =
       before?.state?.state === "succeeded" && this.task?.stateRevision === before.stateRevision;
-    const known = this.children;
+    const previous = this.children;
     this.children = new Map();
     for (const [id, { child, below }] of this.streams?.parts ?? []) {
       if (child === undefined) continue;
-      const kept = below ? undefined : known.get(id);
+      const kept = below ? undefined : previous.get(id);
       const shown = kept ?? new ShownTask(`${this.id}/${child}`, { parent: this, id });
       if (below) {
         // It may be partly removed, so only the list counts.

@@ -45,8 +45,8 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
 }
 
 /**
- * For the name of the step of `runAgent` that stores its stream, or whose undo saves its partial
- * answer: that of the call's first step. compat(data): only their names identify these steps.
+ * Maps the name of a `runAgent` step, `…:shown` (its stream) or `…:partial` (its partial answer),
+ * to that of the call's first step, `…:start`. compat(data): only their names identify these steps.
  */
 export function turnStartOf(name: string, step: "shown" | "partial" = "shown"): string | undefined {
   return name.endsWith(`:${step}`) ? `${name.slice(0, -step.length)}start` : undefined;

@@ -139,10 +139,7 @@ const STEP = {
   failedInput: "text?",
 } as const;
 
-/**
- * `step/{id}#{name}`: the record of a step. If the step is a task, the task's own state is
- * authoritative.
- */
+/** `step/{id}#{name}`: the record of a step. For a child task, the child's state decides. */
 export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
   /** The name of the task that it runs, or of its signal, if that is not its own. */
   readonly of?: string;
@@ -162,9 +159,7 @@ export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
   readonly tally?: MapTally;
 }
 
-/**
- * The position of an event in a history: `count` events after the one with that revision and key.
- */
+/** A position in a history: `count` events after the one with that revision and key. */
 export type Position = readonly [revision: Revision, key: string, count: number];
 
 /** How far the first `known` tasks of a map had got. */
@@ -340,16 +335,14 @@ export async function readPassed(store: Store, id: string): Promise<PassedSteps>
   return passedIn(entry && readOr(entry, decodeStep));
 }
 
-/**
- * Takes out {@link PASSED_STEPS}, which is stored among the steps so that it is removed with them.
- */
+/** Extracts {@link PASSED_STEPS}, which is stored among the steps to be removed with them. */
 function takePassed(steps: Map<string, StoredStep>): PassedSteps {
   const stored = steps.get(PASSED_STEPS);
   steps.delete(PASSED_STEPS);
   return passedIn(stored?.record);
 }
 
-/** The findings in the record of {@link PASSED_STEPS}. */
+/** The contents of the record {@link PASSED_STEPS}. */
 export function passedIn(record: StepRecord | undefined): PassedSteps {
   return { steps: {}, ...(record?.result as Partial<PassedSteps> | undefined) };
 }

@@ -1,6 +1,7 @@
 /**
- * What a task stores of its streams: a head, a record for each part, and for each stream a log of
- * entries. An entry is a batch of one part's chunks, or the reset of a part.
+ * What a task stores of its streams. A *part* is the chunks that one piece of work, such as a try
+ * of a step, has written. If the work is repeated, its part is *reset*, so readers drop it. There
+ * is one head, a record for each part, and for each stream a log of batches and resets.
  *
  * Only the attempt that holds the task appends, at ever greater offsets. A part's record is stored
  * no later than its first batch. A batch is deleted only after the reset of its part, and any other

@@ -47,7 +47,7 @@ export function isUndoInDoubt(undo: StepRecord, state: StateRecord | undefined):
   return hasSkippedUndos(state) && (undo.done ? isRetried : hasUndoBegun(undo));
 }
 
-/** Whether an open undo had something to do, given the record of its step. */
+/** Whether an undo that has not ended has something to undo, given the record of its step. */
 export function isUndoOwed(undo: StepRecord, step: StepRecord | undefined): boolean {
   return !undo.done && (undo.unsure === 1 || !step?.error);
 }

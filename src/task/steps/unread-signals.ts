@@ -23,7 +23,7 @@ export interface UnreadSignal {
   readonly starts: boolean;
 }
 
-/** The unread signals of a task, without a namesake's or discarded ones. */
+/** A task's unread signals, without discarded ones and those for an earlier task with its id. */
 export async function readUnread(store: Store, id: string): Promise<UnreadSignal[]> {
   const source = new PageReader(store);
   const unread: (UnreadSignal & { readonly asks: boolean })[] = [];
