@@ -73,10 +73,8 @@ function decrypt(keys: ReadonlyMap<number, KeyObject>, encoded: Uint8Array, task
   if (encoded[0] !== FORMAT || tagAt < TEXT_AT) {
     throw new Error("it was written by another codec, or damaged or tampered with in the store.");
   }
-  const id = (Buffer.isBuffer(encoded) ? encoded : Buffer.from(encoded)).readUIntBE(
-    1,
-    KEY_ID_BYTES,
-  );
+  const bytes = Buffer.isBuffer(encoded) ? encoded : Buffer.from(encoded);
+  const id = bytes.readUIntBE(1, KEY_ID_BYTES);
   const key = keys.get(id);
   if (!key) {
     const hex = id.toString(16).padStart(2 * KEY_ID_BYTES, "0");

@@ -75,9 +75,8 @@ export function selectsError(value: string, given: FilteredFailure): boolean {
   if (value.startsWith(CODE)) return selectsError(value.slice(CODE.length), given);
   const mayBeFinal = isReasonNamed && reason === "no-retry";
   if (value === failureCode(failure)) return mayBeFinal || !hidesCode(given);
-  return [errorKind(failure), plainKindOf(failure), filteredKindOf(failure, reason)].includes(
-    value,
-  );
+  const kinds = [errorKind(failure), plainKindOf(failure), filteredKindOf(failure, reason)];
+  return kinds.includes(value);
 }
 
 function hidesCode({ failure, reason }: FilteredFailure): boolean {

@@ -82,11 +82,8 @@ export interface HeldAttempt {
 }
 
 /** Guards every write of an attempt: holds until the task is taken away, given back or ended. */
-export function attemptHolds({
-  id,
-  heldAt,
-  fence,
-}: Pick<Attempt, "id" | "fence" | "heldAt">): Guard {
+export function attemptHolds(attempt: Pick<Attempt, "id" | "fence" | "heldAt">): Guard {
+  const { id, heldAt, fence } = attempt;
   return keyUnchanged(taskKey(id, "state"), heldAt ?? fence);
 }
 

@@ -15,11 +15,8 @@ import { type IfRevision, requireUnchanged } from "./if-revision.ts";
 import { LoopHold } from "./loop-hold.ts";
 
 /** Holds while the task's state is as it was read. */
-export function stateAsRead({
-  id,
-  stateRevision,
-}: Pick<StoredTask, "id" | "stateRevision">): Guard {
-  return keyUnchanged(taskKey(id, "state"), stateRevision);
+export function stateAsRead(task: Pick<StoredTask, "id" | "stateRevision">): Guard {
+  return keyUnchanged(taskKey(task.id, "state"), task.stateRevision);
 }
 
 /**

@@ -17,11 +17,8 @@ export interface Replacement<From, To> {
 }
 
 /** What to encode of a field; `undefined` if it has no plain user data. */
-export function plainIn({
-  holder,
-  name,
-  kind,
-}: UserField): Replacement<unknown, Envelope> | undefined {
+export function plainIn(field: UserField): Replacement<unknown, Envelope> | undefined {
+  const { holder, name, kind } = field;
   const value = holder[name];
   const set = (fields: object) => void Object.assign(holder, fields);
   if (kind === "lines") {
@@ -45,11 +42,8 @@ export function plainIn({
 }
 
 /** What to decode of a field; `undefined` if it is plain. */
-export function encodedIn({
-  holder,
-  name,
-  kind,
-}: UserField): Replacement<Envelope, unknown> | undefined {
+export function encodedIn(field: UserField): Replacement<Envelope, unknown> | undefined {
+  const { holder, name, kind } = field;
   const value = holder[name];
   if (kind === "lines") {
     const put = (texts: unknown) => {

@@ -63,13 +63,8 @@ export function fieldsOfCall(call: object): UserField[] {
 }
 
 /** The name and tags of a spec or an envelope. A hook has the name of its task. */
-export function contextOf({
-  name = "",
-  tags = [],
-}: {
-  name?: unknown;
-  tags?: unknown;
-}): CodecContext {
+export function contextOf(record: { name?: unknown; tags?: unknown }): CodecContext {
+  const { name = "", tags = [] } = record;
   return { name: hookedType(String(name)) ?? name, tags } as CodecContext;
 }
 

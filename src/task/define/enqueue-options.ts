@@ -482,9 +482,7 @@ export function resolveDelayOptions(
 ): ResolvedDelayOptions {
   const definition = known ?? {};
   requireKnownKeys("delay", given, DELAY_OPTIONS);
-  if (given.id !== undefined && given.idPrefix !== undefined) {
-    throw new InvalidOptionsError("Set either id or idPrefix, not both.");
-  }
+  requireOneOfTwo(given, "id", "idPrefix");
   if (given.allowPlain !== undefined) requireBoolean("allowPlain", given.allowPlain);
   requireOneOfTwo(given, "in", "at");
   requireOneOfTwo(given, "expiresIn", "expiresAt");
@@ -580,18 +578,10 @@ export function resolveRetention(given: Duration | RetentionOptions): RetentionR
     return { succeededMs: ms, failedMs: ms };
   }
   requireKnownKeys("retention", given, ["succeeded", "failed"]);
+  const succeeded = given.succeeded ?? DEFAULT_RETENTION.succeededMs;
+  const failed = given.failed ?? DEFAULT_RETENTION.failedMs;
   return {
-    succeededMs: durationMs(
-      "retention.succeeded",
-      given.succeeded ?? DEFAULT_RETENTION.succeededMs,
-      0,
-      TEN_YEARS_MS,
-    ),
-    failedMs: durationMs(
-      "retention.failed",
-      given.failed ?? DEFAULT_RETENTION.failedMs,
-      0,
-      TEN_YEARS_MS,
-    ),
+    succeededMs: durationMs("retention.succeeded", succeeded, 0, TEN_YEARS_MS),
+    failedMs: durationMs("retention.failed", failed, 0, TEN_YEARS_MS),
   };
 }

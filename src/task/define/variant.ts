@@ -5,14 +5,10 @@
  * the listed task with other options. Of these, the time limit and the retry policy are stored with
  * each of its tasks, because workers would take them from their own definition.
  */
-import { bindLike } from "./bindings.ts";
+import { bindLike, type Named } from "./bindings.ts";
 import type { DelayOptions, TaskOptions } from "./enqueue-options.ts";
 import { TaskUnboundError } from "./enqueuer.ts";
 import { type RetryOptions, resolveRetry, type StoredRetryOptions } from "./retry-policy.ts";
-
-interface Named {
-  readonly name: string;
-}
 
 interface Derived {
   readonly base: Named;

@@ -66,8 +66,7 @@ export async function tagMismatch(
   task: SpecRecord,
 ): Promise<TagMismatchError | undefined> {
   if (mayJoin(call, task)) {
-    const hasDefinedTags = call.definedTags ?? task.definedTags;
-    if (hasDefinedTags || contains(call, task) || contains(task, call)) return undefined;
+    if (tagsAgree(call, task)) return undefined;
     const published = await readPublished(store, task.name);
     if (!(published ? published.tags : call[PRESUMES_TAGS])) return undefined;
   }
@@ -80,10 +79,12 @@ export async function tagMismatch(
  * @throws TagMismatchError (`TAG_MISMATCH`) if the call may not replace the task.
  */
 export function requireReplaceable(call: Tagged, task: SpecRecord): void {
-  const hasDefinedTags = call.definedTags ?? task.definedTags;
-  const isSame =
-    mayJoin(call, task) && (hasDefinedTags || contains(call, task) || contains(task, call));
-  if (!isSame) throw mismatchOf(call, task);
+  if (!mayJoin(call, task) || !tagsAgree(call, task)) throw mismatchOf(call, task);
+}
+
+function tagsAgree(call: Tagged, task: Tagged): boolean {
+  const hasDefinedTags = Boolean(call.definedTags ?? task.definedTags);
+  return hasDefinedTags || contains(call, task) || contains(task, call);
 }
 
 function mismatchOf(call: Tagged, task: SpecRecord): TagMismatchError {

@@ -18,10 +18,8 @@ type Records = readonly [spec: SpecRecord, state: StateRecord];
 
 /** The writes that replace the entries of a task whose deadlines or format change. */
 export function deadlinesMoved(from: Records, to: Records): Write[] {
-  const [old, next] = [
-    deadlineWrites(from[0], formatOf(...from)),
-    deadlineWrites(to[0], formatOf(...to)),
-  ];
+  const old = deadlineWrites(from[0], formatOf(...from));
+  const next = deadlineWrites(to[0], formatOf(...to));
   const stale = old.filter(({ key }) => !next.some((write) => write.key === key));
   return [...next, ...stale.map(({ key }) => del(key))];
 }

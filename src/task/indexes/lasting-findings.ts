@@ -104,24 +104,19 @@ export async function findingsIn(
   entries: readonly Entry[],
   wanted: (record: FindingRecord) => unknown = () => true,
 ): Promise<StoredFinding[]> {
-  const found = await readBounded(
-    store,
-    entries,
-    async (entry, store): Promise<StoredFinding[]> => {
-      const record = readOr(entry, decodeFinding);
-      if (!record || !wanted(record)) return [];
-      const task = await readOutline(store, record.id);
-      if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
-      if (record.code === "hook-missing") {
-        return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
-      }
-      // compat(data): a retry by an older version leaves the record behind.
-      return task.state?.state === "failed" && task.state.at === record.at
-        ? [{ ...record, task }]
-        : [];
-    },
-  );
-  return found.flat();
+  const read = async (entry: Entry, store: Store): Promise<StoredFinding[]> => {
+    const record = readOr(entry, decodeFinding);
+    if (!record || !wanted(record)) return [];
+    const task = await readOutline(store, record.id);
+    if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
+    if (record.code === "hook-missing") {
+      return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
+    }
+    // compat(data): a retry by an older version leaves the record behind.
+    const isStillFailed = task.state?.state === "failed" && task.state.at === record.at;
+    return isStillFailed ? [{ ...record, task }] : [];
+  };
+  return (await readBounded(store, entries, read)).flat();
 }
 
 /** Deletes the findings of a task, or with `"steps"` those of its steps. Returns their number. */

@@ -102,12 +102,8 @@ export function parsePermitKey(
   const number = isOurs && split + 1 < key.length ? Number(key.slice(split + 1)) : -1;
   if (!Number.isInteger(number) || number < 0) return undefined;
   const semaphore = key.slice(PERMITS.length, split);
-  return {
-    semaphore,
-    name: key.slice(PERMITS.length, slash),
-    key: key.slice(slash + 1, split),
-    number,
-  };
+  const name = key.slice(PERMITS.length, slash);
+  return { semaphore, name, key: key.slice(slash + 1, split), number };
 }
 
 /** The subqueue in which a task with these limits waits: `{names}/{bucket}/{keys}`. */

@@ -16,15 +16,8 @@ export function nameInId(worker: string): string | undefined {
 }
 
 /** Where a worker is, for sentences such as "Attempt 1 runs on media-1". */
-export function locationText({
-  id,
-  host,
-  pid,
-}: {
-  readonly id: string;
-  readonly host: string;
-  readonly pid: number;
-}): string {
+export function locationText(worker: Readonly<{ id: string; host: string; pid: number }>): string {
+  const { id, host, pid } = worker;
   const name = nameInId(id);
   return name === undefined ? `${host} (process ${pid})` : `${name} (${host}, process ${pid})`;
 }

@@ -107,14 +107,9 @@ export function isOfEdition(record: AcceptanceRecord, edition: string): boolean 
  */
 export function decides(
   record: AcceptanceRecord,
-  {
-    edition,
-    outcomes,
-    call = record.call,
-  }: Pick<AcceptanceRecord, "edition" | "outcomes"> & {
-    readonly call?: string;
-  },
+  attempt: Pick<AcceptanceRecord, "edition" | "outcomes"> & { readonly call?: string },
 ): boolean {
+  const { edition, outcomes, call = record.call } = attempt;
   if (record.retriedAs === edition) return record.call === call && record.end?.is === "result";
   if (record.edition !== edition || record.call !== call) return false;
   return record.outcomes === outcomes || record.end?.is === "result";

@@ -105,12 +105,8 @@ export function splitManyOptions<T extends ManyOptions>(
 /** Changes the tasks that match; a dry run only counts them. */
 export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<ManyReport> {
   const { dryRun = false, onProgress, signal } = options;
-  const limit = requireInteger(
-    "limit",
-    options.limit ?? Number.MAX_SAFE_INTEGER,
-    1,
-    Number.MAX_SAFE_INTEGER,
-  );
+  const unlimited = Number.MAX_SAFE_INTEGER;
+  const limit = requireInteger("limit", options.limit ?? unlimited, 1, unlimited);
   // Tasks that are enqueued later are recognized by revision, because clocks may be wrong.
   const begin = await currentRevision(given.store);
   const work: ManyWork = {

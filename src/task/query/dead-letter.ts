@@ -1,6 +1,5 @@
 import type { Entry, Store } from "../../store/store.ts";
-import type { TaskFailure } from "../failure.ts";
-import { shownFailure } from "../failure.ts";
+import { shownFailure, type TaskFailure } from "../failure.ts";
 import { parseFailedKey } from "../keys/keyspace.ts";
 import { readOr, readTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
@@ -38,9 +37,7 @@ export async function redactedLetter(
 ): Promise<DeadLetter | undefined> {
   const task = await readTask(store, letter.id);
   if (!task) return undefined;
-  const { name, error = { name: "Error", message: "" } } = redact({
-    ...viewOf(task),
-    error: letter.error,
-  });
+  const redacted = redact({ ...viewOf(task), error: letter.error });
+  const { name, error = { name: "Error", message: "" } } = redacted;
   return { ...letter, name, error };
 }

@@ -124,10 +124,8 @@ async function* readyWithSteps(store: Store, { start, end }: KeyRange): Candidat
     const [first] = (await store.range({ start: from, end }, { limit: 1, keysOnly: true })).entries;
     if (!first) return;
     const queue = first.key.split("/")[1] ?? "";
-    const range = overlap(
-      { start: from, end },
-      { ...readyRange(queue), start: rareRange(queue).start },
-    );
+    const afterPlainShards = { ...readyRange(queue), start: rareRange(queue).start };
+    const range = overlap({ start: from, end }, afterPlainShards);
     yield* entriesIn(store, range, (entry) => {
       const ready = readOr(entry, decodeReady);
       return hasSteps(ready) && !ready.parent ? ready.id : undefined;

@@ -123,13 +123,9 @@ async function* nextTakenFirst(listing: Listing): Slices {
 /** With too many queues to merge, the order is that of `letters`, and a cursor is a key. */
 async function* newestFailureFirst(listing: Listing): Slices {
   const { store, clock, queue, limit, cursor } = listing;
+  const idOf = ({ key }: Entry) => parseFailedKey(key)?.id;
   const byQueue = (after?: string) =>
-    inKeyOrder(
-      { ...listing, cursor: after },
-      failedRange(),
-      ({ key }) => parseFailedKey(key)?.id,
-      KEYS,
-    );
+    inKeyOrder({ ...listing, cursor: after }, failedRange(), idOf, KEYS);
   if (cursor !== undefined && inRange(failedRange(), cursor)) return yield* byQueue(cursor);
   const revision = await currentRevision(store);
   const queues = queue === undefined ? await queuesIn(store, failedRange()) : [queue];
@@ -144,11 +140,8 @@ async function* newestFailureFirst(listing: Listing): Slices {
       return newestEntries(store, rangeOf, last.ms + 1, limit + 1);
     });
     const letters = found.flat().flatMap(({ key }) => parseFailedKey(key) ?? []);
-    const all = inTimeOrder(
-      letters.map(({ id, at }) => ({ id, ms: at })),
-      after,
-      -1,
-    );
+    const positions = letters.map(({ id, at }) => ({ id, ms: at }));
+    const all = inTimeOrder(positions, after, -1);
     const listed = all.slice(0, limit);
     after = all.length > limit ? listed.at(-1)?.cursor : undefined;
     yield { listed, cursor: after, revision, keys: letters.length };

@@ -26,7 +26,7 @@ export async function readMinutes(
 ): Promise<MinutesRead> {
   const statistics = new Statistics();
   const minutes = new Set<string>();
-  for await (const [key, record] of recordsBetween(store, fromMs, toMs)) {
+  for await (const [key, record] of statisticsIn(store, minuteStatRange(fromMs, toMs))) {
     statistics.add(record);
     minutes.add(minuteOfStatKey(key));
   }
@@ -58,17 +58,13 @@ async function readEach<Group>(
   groupOf: (key: string, record: StatisticsRecord) => Group,
 ): Promise<ReadonlyMap<Group, readonly KindStatistics[]>> {
   const found = new Map<Group, Statistics>();
-  for await (const [key, record] of recordsBetween(store, fromMs, toMs)) {
+  for await (const [key, record] of statisticsIn(store, minuteStatRange(fromMs, toMs))) {
     const group = groupOf(key, record);
     const statistics = found.get(group) ?? new Statistics();
     found.set(group, statistics);
     statistics.add(record);
   }
   return new Map([...found].map(([group, { kinds }]) => [group, kinds]));
-}
-
-function recordsBetween(store: Store, fromMs: number, toMs: number) {
-  return statisticsIn(store, minuteStatRange(fromMs, toMs));
 }
 
 /** The readable records in a range of minutes or hours. */

@@ -1,7 +1,6 @@
 import { ENCRYPTED, isEnvelope, shownPayload } from "../../base/values/envelope.ts";
 import type { Revision } from "../../store/store.ts";
-import type { TaskFailure } from "../failure.ts";
-import { shownFailure } from "../failure.ts";
+import { shownFailure, type TaskFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
 import type { AgentChoice } from "../keys/names.ts";
 import {
@@ -28,7 +27,7 @@ import { isFinal, type TaskState } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 import { withLateExit } from "../stopped-program.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
-import { nodeFieldsOf } from "./task-agent.ts";
+import { agentRunning, nodeFieldsOf } from "./task-agent.ts";
 
 /** Settings that a task and a schedule's tasks have in common. */
 export interface SettingsView {
@@ -231,7 +230,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     ...(payloads.some(isEnvelope) && { encrypted: true as const }),
     progress: progressView(progress, current),
     worker: current.worker,
-    agent: agentOf(progress, current),
+    agent: agentRunning({ spec, state, progress }) ?? current.agent,
     ...nodeFieldsOf({ spec, state, progress }),
     result: shownPayload(current.result),
     ...resolvedOf(current),
@@ -335,15 +334,6 @@ function progressView(
   if (!progress || progress.silent) return undefined;
   const percent = progress.bySteps ? Math.round(progress.percent) : progress.percent;
   return { percent, detail, at: new Date(progress.at) };
-}
-
-/** While a task runs, only its progress record names the agent. */
-function agentOf(
-  progress: ProgressRecord | undefined,
-  { state, attempt, agent }: StateRecord,
-): string | undefined {
-  const runs = state === "running" && progress?.attempt === attempt;
-  return (runs ? progress.agent : undefined) ?? agent;
 }
 
 /** A time that may be absent, as a date. */

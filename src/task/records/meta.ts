@@ -132,14 +132,9 @@ async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed
   const value = encodeLayout(schema, { createdAt: clock.now(), ...(isUnused && { unused: 1 }) });
   // compat(data): a key of its own, because earlier releases rewrite `meta` without new fields.
   const markers = store.upkeep?.sharing ? [put(HISTORY_KEY, encodeRecord({ guest: true }))] : [];
-  const [result] = await store.commit([
-    {
-      guards: [keyAbsent(META_KEY)],
-      writes: [put(META_KEY, value), ...markers],
-      otherwise: [META_KEY],
-      witness: META_KEY,
-    },
-  ]);
+  const writes = [put(META_KEY, value), ...markers];
+  const part = { guards: [keyAbsent(META_KEY)], writes, otherwise: [META_KEY], witness: META_KEY };
+  const [result] = await store.commit([part]);
   const { reads, revision } = result as PartResult;
   return reads[0] ?? { value, modRevision: revision };
 }

@@ -44,17 +44,15 @@ export interface PauseRecord {
 }
 
 const isAny = (value: unknown) => value !== null && typeof value === "object";
-const settingsIn: Decoder<QueueRecord> = decoder(
-  {
-    ...COMMON,
-    pause: isAny,
-    retry: isAny,
-    timeout: isAny,
-    retention: isAny,
-    keep: isAny,
-  } satisfies Guards<QueueKinds>,
-  QUEUE,
-);
+const GUARDS: Guards<QueueKinds> = {
+  ...COMMON,
+  pause: isAny,
+  retry: isAny,
+  timeout: isAny,
+  retention: isAny,
+  keep: isAny,
+};
+const settingsIn: Decoder<QueueRecord> = decoder(GUARDS, QUEUE);
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a queue's settings. */
 export function decodeQueue(bytes: Uint8Array): QueueRecord {

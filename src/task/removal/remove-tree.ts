@@ -28,8 +28,7 @@ import { taskAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
 import { bellKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
-import type { StoredTask } from "../read/task-reader.ts";
-import { isBeingRemoved } from "../read/task-reader.ts";
+import { isBeingRemoved, type StoredTask } from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { WITH_STEPS } from "../records/task-format.ts";
@@ -99,12 +98,7 @@ export function removalOf(task: StoredTask, also: readonly Write[] = []): TreeRe
   const { id } = task;
   const hiding = hidingWrites(task);
   const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
-  return {
-    id,
-    guards: taskAsRead(task),
-    intent: [...intent, ...also],
-    last: removePart(task),
-  };
+  return { id, guards: taskAsRead(task), intent: [...intent, ...also], last: removePart(task) };
 }
 
 /** Removes a tree, unless one of its tasks is active or a guard fails. */

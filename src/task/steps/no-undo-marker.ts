@@ -40,9 +40,8 @@ export async function readNoUndoMarker(
   const over = await store.get(overKey(id));
   if (!over || over.createRevision > revision) {
     // A removal that read the task before the marker was written would never delete the marker.
-    await store.commit([
-      { guards: [keyUnchanged(marker.key, revision)], writes: [del(marker.key)] },
-    ]);
+    const guards = [keyUnchanged(marker.key, revision)];
+    await store.commit([{ guards, writes: [del(marker.key)] }]);
     return undefined;
   }
   const sameOver = { key: over.key, is: "created", createRevision: over.createRevision } as const;

@@ -11,14 +11,11 @@ import { keyUnchanged, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../attempts/attempt.ts";
 import { sentKey } from "../keys/step-keys.ts";
-import type { StoredTask } from "../read/task-reader.ts";
-import { readOr } from "../read/task-reader.ts";
-import type { SentRecord } from "../records/mail.ts";
-import { decodeSent } from "../records/mail.ts";
+import { readOr, type StoredTask } from "../read/task-reader.ts";
+import { decodeSent, type SentRecord } from "../records/mail.ts";
 import { WITH_STEPS } from "../records/task-format.ts";
 import { attachedKey, takeForgotten } from "./forgotten-steps.ts";
-import type { StoredStep } from "./step-record.ts";
-import { readAllSteps } from "./step-record.ts";
+import { readAllSteps, type StoredStep } from "./step-record.ts";
 
 const STARTED_OVER = { name: "Error", message: "The workflow started over without answering." };
 

@@ -253,8 +253,8 @@ export class ShownTask {
       child !== undefined && reset !== undefined && !this.resets.has(id);
     if (![...streams.parts].some(isNew)) return streams;
     const range = streamEntriesRange(prefix, LINKS);
-    for (const { key, modRevision } of (await withRetry((store) => listAll(store, range)))
-      .entries) {
+    const { entries } = await withRetry((store) => listAll(store, range));
+    for (const { key, modRevision } of entries) {
       const { offset, part } = parseStreamEntryKey(key);
       if (streams.parts.get(part)?.reset === offset) this.resets.set(part, modRevision);
     }

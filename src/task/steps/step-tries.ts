@@ -26,10 +26,8 @@ export function withFailedTry(
   before: readonly FailedTry[],
   failed: Omit<FailedTry, "attempt">,
 ): FailedTry[] {
-  const all = [
-    ...before,
-    { ...failed, attempt: nextNumber(before), error: failureSummary(failed.error) },
-  ];
+  const next = { ...failed, attempt: nextNumber(before), error: failureSummary(failed.error) };
+  const all = [...before, next];
   return all.length > KEPT ? all.toSpliced(1, 1) : all;
 }
 

@@ -8,8 +8,7 @@ import { startKey } from "../keys/signal-keys.ts";
 import { signalInKey, signalsRange } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeSpec } from "../records/decode.ts";
-import type { StartRecord } from "../records/mail.ts";
-import { decodeMail } from "../records/mail.ts";
+import { decodeMail, type StartRecord } from "../records/mail.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { isCallbackSignal } from "./callback-token.ts";
 
