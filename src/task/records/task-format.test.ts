@@ -28,7 +28,7 @@ test("format: a task has another one from its first step on, or as a step, or wi
   expect(WITH_STEPS).not.toBe(PLAIN);
 });
 
-test("format: once it has ended a task with limits is swept like all others, one with steps not", () => {
+test("format: an ended task with limits is swept like all others, one with steps not", () => {
   expect(formatOf({ limits }, {}, true)).toBe(PLAIN);
   expect(formatOf({ limits }, { steps: 1 }, true)).toBe(WITH_STEPS);
 });
