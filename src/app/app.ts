@@ -547,9 +547,9 @@ async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan
     clock,
     schedules: [],
     telemetry: undefined,
-    webhook: undefined,
+    alertTarget: undefined,
     logger: false,
-  } as const;
+  } satisfies Partial<AppPlan>;
   const guest = guests.get(definition) ?? openApp({ ...plan, ...moved });
   guests.set(definition, guest);
   return guest;
