@@ -54,7 +54,7 @@ test("late loads: each is listed, and reports a missing module as PACKAGE_REPLAC
   const late = modules().filter(([, code]) => IMPORT.test(code) || OWN_FILE.test(code));
   expect(late.map(([path]) => path).sort()).toEqual(Object.keys(LATE_LOADS).sort());
 
-  const handled = /new OnDemand\([^;]*;|import\(\)\.catch\(\s*(throwReplaced|refuse)\b/g;
+  const handled = /new OnDemand\([^;]*;|import\(\)\.catch\(\s*(throwReplaced|throwUnloadable)\b/g;
   const bare = late.filter(([, code]) => IMPORT.test(code.replace(handled, "")));
   // These load libraries and users' modules, or run in a process that has just started.
   expect(bare.map(([path]) => path).sort()).toEqual([

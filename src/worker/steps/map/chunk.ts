@@ -89,11 +89,8 @@ export async function runChunk(
     if (!isTimeLimit(outcome)) return outcome;
     // The handler ignores its signal, and its result will be lost.
     if (begun === 1 && progress.isDue(current)) {
-      const verdict = steps.options.verdict(
-        signal.reason,
-        progress.triesOf(current) + 1,
-        undefined,
-      );
+      const tries = progress.triesOf(current) + 1;
+      const verdict = steps.options.verdict(signal.reason, tries, undefined);
       progress.note(current, endFor(verdict, signal.reason));
     }
     return begun === 0 ? outcome : progress.pause(cutOff(steps));
