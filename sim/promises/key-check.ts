@@ -92,7 +92,11 @@ function checkDebounce({ journal, claim, orders, tasks, joins }: Keyed, verdicts
     ]);
   }
   for (const [{ call }, task] of joins) {
-    const [run] = startOf(task)?.runs ?? [];
+    // A task that was given back waits again, and a call can join it for its next start.
+    const waits = task.phases.filter((each) => !each.holder && !isEnd(each));
+    const joined = waits.findLast((each) => overlaps(each, call));
+    const start = task.phases.find((each) => each.holder && each.from >= (joined?.until ?? 0));
+    const [run] = start?.runs ?? [];
     if (!run) continue;
     const firstAt = task.order?.call.from ?? 0;
     const dueAt = Math.max(call.from, Math.min(call.from + claim.ms, firstAt + claim.maxWaitMs));

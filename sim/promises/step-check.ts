@@ -90,9 +90,15 @@ function checkUndoneOnce(journal: Journal, task: Task, steps: readonly Step[], v
     const isRepeat = before?.end?.is === "result" && before.key === undo.key;
     verdicts.expect("steps: undo", task.id, !isRepeat, () => [
       `its step ${undo.step.name} was undone again at ${timeText(undo.from)}`,
-      before && interruptionOf(journal, before),
+      (before && interruptionOf(journal, before)) || (isOfLostAttempt(undo) && "interruption"),
     ]);
   }
+}
+
+/** A worker that was paused goes on with its attempt until it learns that it has lost the task. */
+function isOfLostAttempt({ step, from }: StepWork): boolean {
+  const { phase } = step.run;
+  return isLost(phase) && phase.until <= from;
 }
 
 /** An undo that has returned may be unrecorded, unless its attempt has gone on with another. */
