@@ -1,23 +1,30 @@
 /**
- * Where and how work failed. Alerts show these facts, so only etask's own code states them, with
- * {@link withFacts}. A field of the same name on a user's error may hold anything, and is not read.
- * The exception is `status`, which is only ever a small number.
+ * Attaches a few details to an error that say where and how the work failed: the node, the step, a
+ * program's exit code, and so on. They are called *facts* here, and are stored with the failure.
+ *
+ * Alerts show these facts to outside services, so they must not contain user data. Only etask's own
+ * code sets them, with {@link withFacts}, under a symbol. A property of the same name on a user's
+ * error may hold anything, and is not read. The exception is `status`, which is accepted only as a
+ * small number.
  */
 import { shortened } from "../base/text/printable.ts";
 
-/** The fields of `TaskFailure` that an error has from its cause, unless it states its own. */
+/** The facts of a stored failure. An error inherits those of its cause, unless it has its own. */
 export interface FailureFacts {
   readonly node?: string;
   readonly step?: string;
+  /** The signal that ended a program, such as `SIGKILL`. */
   readonly exitCode?: number;
   readonly signal?: string;
+  /** The id of the task that could not undo its steps. */
   readonly undoOf?: string;
+  /** A status code, such as that of an HTTP response. */
   readonly status?: number;
 }
 
 type Unchecked = { readonly [Fact in keyof FailureFacts]?: unknown };
 
-/** Registered, because the error may come from another copy of the package. */
+/** A registered symbol, because the error may come from another copy of the package. */
 const FACTS = Symbol.for("etask.failureFacts");
 const NAME_LENGTH_MAX = 200;
 const SIGNAL = /^SIG[A-Z\d]{1,10}$/;
@@ -38,7 +45,7 @@ export function statedFacts(error: Error): FailureFacts {
   }
 }
 
-/** The well-formed facts of a failure, and nothing else of it. */
+/** Picks the facts from an object, and drops any that are malformed. */
 export function factsIn(given: Unchecked = {}): FailureFacts {
   const { node, step, exitCode, signal, undoOf, status } = given;
   return {

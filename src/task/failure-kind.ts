@@ -1,7 +1,16 @@
 /**
- * Names the kind of a failure, such as `EACCES` or `status:503`. Findings group failures by kind,
- * and the filter `error` selects by it. Alerts show the kind, so it uses only codes and class names
- * that are *plain*: they match the patterns of libraries, and so hold no user data.
+ * Groups failures by their *kind*: a short label that findings and alerts show, and that users can
+ * pass to the filter `error` to select those tasks. The kind is the first of these that exists:
+ *
+ * - the code of the error or of a cause, such as `EACCES`;
+ * - its status, such as `status:503`;
+ * - its class, such as `only:TypeError`.
+ *
+ * Alerts must not leak user data, so a code or class is used only if it is *plain*: it matches the
+ * patterns that libraries use for such names.
+ *
+ * A *final* error, such as `FinalError`, fails its task without a retry, with the reason
+ * `no-retry`. An error with `noAlert` is *routine*: it is expected, and no finding reports it.
  */
 import {
   errorKind,
@@ -22,70 +31,86 @@ const PLAIN_CODES = [
 ];
 const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
 const PLAIN_LENGTH_MAX = 64;
-/** Selects a class, without those of its errors that have a code, which are kinds of their own. */
-const ONLY = "only:";
-/** Selects a status, because the errors of an API's client often differ in nothing else. */
-const STATUS = "status:";
-/** Selects a code, without the errors that have `noAlert`. */
-const CODE = "code:";
+/** The prefix that selects a class, except those of its errors that have a code of their own. */
+const CLASS_PREFIX = "only:";
+/** The prefix that selects a status. The errors of an API client often differ in nothing else. */
+const STATUS_PREFIX = "status:";
+/** The prefix that selects a code, except the errors that have `noAlert`. */
+const CODE_PREFIX = "code:";
 
-/** The value of the filter `error` that selects just this kind of failure. An alert may show it. */
+/** The kind of a failure, as a value for the filter `error`. It is safe to show in an alert. */
 export function plainKindOf(failure: TaskFailure): string {
+  // If the failure only says that a step has failed, look at the error that the step threw.
   const thrown = insideSteps(failure);
-  // compat(data): a dead letter of 0.7.0 lacks the error of its step, unless that has a code.
+  // compat(data): 0.7.0 stored a failed task's summary without the error of its step, unless that
+  // error had a code.
   if (thrown.code === "STEP_FAILED") return "StepFailedError";
   const code = failureCode(failure);
   const isPlain = code !== undefined && isPlainCode(code);
-  if (failure.status && (!isPlain || code === "HTTP_STATUS")) return `${STATUS}${failure.status}`;
+  if (failure.status && (!isPlain || code === "HTTP_STATUS"))
+    return `${STATUS_PREFIX}${failure.status}`;
   if (isPlain) return code;
   const names = code === undefined ? [thrown.name, failure.name] : [failure.name];
-  return `${ONLY}${names.find(isPlainClass) ?? "Error"}`;
+  return `${CLASS_PREFIX}${names.find(isPlainClass) ?? "Error"}`;
 }
 
-/** Like {@link plainKindOf}, for a filter that also names the reason of a failed task. */
+/**
+ * Like {@link plainKindOf}, for a filter that also names the reason why the task failed. Unless
+ * that reason is `no-retry`, {@link selectsError} would ignore the code of a cause inside a final
+ * error, so the kind is computed without the cause.
+ */
 export function filteredKindOf(failure: TaskFailure, reason: FailReason | undefined): string {
   if (reason === "no-retry" || !isCodeBelowFinal(failure)) return plainKindOf(failure);
   const { cause: _hidden, ...outer } = failure;
   return plainKindOf(outer);
 }
 
-/** Turns a value of {@link plainKindOf} into one that selects no error with `noAlert`. */
+/**
+ * Turns a kind into a filter value that skips errors with `noAlert`, as every prefixed one does.
+ */
 export function withoutRoutine(kind: string): string {
-  return [ONLY, STATUS, CODE].some((prefix) => kind.startsWith(prefix)) ? kind : `${CODE}${kind}`;
+  return [CLASS_PREFIX, STATUS_PREFIX, CODE_PREFIX].some((prefix) => kind.startsWith(prefix))
+    ? kind
+    : `${CODE_PREFIX}${kind}`;
 }
 
 /** A failure, and what else decides whether the filter `error` selects it. */
 interface FilteredFailure {
   readonly failure: TaskFailure;
   readonly reason: FailReason | undefined;
-  /** The filter names a reason. */
+  /** Whether the filter also selects by the reason why the task failed. */
   readonly isReasonNamed: boolean;
 }
 
 /**
- * Whether a value of the filter `error` selects a failure. A handler wraps an error in a final one
- * so that nobody repeats the task. So the code of that cause counts only if the filter asks for
- * final errors, by the reason `no-retry`. A value with a prefix stands for the group of a finding,
- * which has no errors with `noAlert`.
+ * Whether a value of the filter `error` selects a failure. The value matches the error's own name
+ * or code, the code of a cause, or the failure's kind. There are two exceptions:
+ *
+ * - A value with a prefix comes from a finding, and so skips errors with `noAlert`, as findings do.
+ * - A handler wraps an error in a final one so that nobody repeats the task. So the code of such a
+ *   wrapped cause matches only if the filter explicitly asks for the reason `no-retry`.
  */
 export function selectsError(value: string, given: FilteredFailure): boolean {
   const { failure, reason, isReasonNamed } = given;
   if (value === failure.name || value === failure.code) return true;
   if (failure.noAlert && value === withoutRoutine(value)) return false;
-  if (value.startsWith(CODE)) return selectsError(value.slice(CODE.length), given);
+  if (value.startsWith(CODE_PREFIX)) return selectsError(value.slice(CODE_PREFIX.length), given);
   const mayBeFinal = isReasonNamed && reason === "no-retry";
   if (value === failureCode(failure)) return mayBeFinal || !hidesCode(given);
   const kinds = [errorKind(failure), plainKindOf(failure), filteredKindOf(failure, reason)];
   return kinds.includes(value);
 }
 
+/** Whether the failure's code comes from a cause that is, or may be, wrapped in a final error. */
 function hidesCode({ failure, reason }: FilteredFailure): boolean {
   return isCodeBelowFinal(failure) || (reason === "no-retry" && mayHideFinal(failure));
 }
 
-/** The code, status or name in a value of {@link plainKindOf}. */
+/**
+ * A kind as it is shown to people: `only:TypeError` as "TypeError", `status:503` as "status 503".
+ */
 export function wordOfKind(kind: string): string {
-  return kind.replace(ONLY, "").replace(CODE, "").replace(STATUS, "status ");
+  return kind.replace(CLASS_PREFIX, "").replace(CODE_PREFIX, "").replace(STATUS_PREFIX, "status ");
 }
 
 /** Whether a code has a pattern that libraries use. */

@@ -1,3 +1,16 @@
+/**
+ * Converts between thrown errors and the JSON in which the store keeps them, {@link TaskFailure}.
+ *
+ * - `failureOf` converts whatever a handler threw. It bounds all sizes and masks passwords.
+ * - `failureSummary` shortens a failure for listings, and `rebuildError` turns one into an `Error`.
+ * - `failureCode` and `errorKind` find what went wrong in a chain of causes.
+ * - `hintsOf` reads the fields by which an error controls retries.
+ *
+ * The second half of the file defines the error classes about tasks and attempts.
+ *
+ * A *final* error is one that must not be retried, such as {@link FinalError}. An error's *facts*
+ * (`failure-facts.ts`) are its `node`, `step`, `exitCode`, `signal`, `undoOf` and `status`.
+ */
 import { types } from "node:util";
 import { EtaskError, isEtaskError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
@@ -16,7 +29,7 @@ import { factsIn, statedFacts, withFacts } from "./failure-facts.ts";
  */
 export interface TaskFailure {
   readonly name: string;
-  /** That of an `AggregateError` ends with its first errors. */
+  /** The message of an `AggregateError` ends with a list of its first errors. */
   readonly message: string;
   /** The error's `code`, if it had one; a number becomes text. */
   readonly code?: string;
@@ -33,7 +46,7 @@ export interface TaskFailure {
   readonly undoOf?: string;
   /** The error's `status` or `statusCode`, if that is a whole number from 1 to 999. */
   readonly status?: number;
-  /** The error is routine, and so no finding; see {@link FailureHints.noAlert}. */
+  /** The error is expected, so it causes no finding; see {@link FailureHints.noAlert}. */
   readonly noAlert?: boolean;
   /**
    * For a step or a task with `onFailed`: the error's own JSON fields, up to 4 KiB. Passwords of
@@ -44,8 +57,9 @@ export interface TaskFailure {
   /** The first 8 errors of an `AggregateError`, shortened. */
   readonly errors?: readonly TaskFailure[];
   /**
-   * @internal Only on an error whose code comes from a cause. True: it is final, or a cause that
-   * was left out is. False: no error above that code is, although the reason is `no-retry`.
+   * @internal Only set on an error that takes its code from a cause. True: this error is final, or
+   * one of the causes that were too deep to store is. False: no error that wraps the coded cause is
+   * final, although the task failed with the reason `no-retry`.
    */
   readonly isFinal?: boolean;
   /** @internal With a codec: the whole failure, of which the other fields are a summary. */
@@ -61,9 +75,10 @@ export interface CopiedCause {
   cause: CopiedFields | (CopiedFields & string);
 }
 
-// Code that treats a cause as `unknown` must compile. A required field or an index signature would
-// reject `cause as CardError`, and without the `string` above a `typeof` check would give `never`.
-// This is a private alias, so that the compiler can inline it in the declarations of users.
+// The odd type of `cause` above lets code compile that treats a cause as `unknown`. A required
+// field or an index signature would reject `cause as CardError`, and without `& string` a check
+// with `typeof` would narrow to `never`. This is a private alias, so that the compiler can inline
+// it in the declaration files of users.
 type CopiedFields = {
   name?: string;
   message?: string;
@@ -77,7 +92,10 @@ type CopiedFields = {
 
 const MESSAGE_LENGTH_MAX = 4_096;
 const STACK_LENGTH_MAX = 8_192;
-/** More is searched than stored, because a password is recognized by the `@` after it. */
+/**
+ * How much text is searched for passwords. That is more than is stored, because a password is
+ * recognized by the `@` after it, which may lie beyond the cut.
+ */
 const SEARCHED_LENGTH_MAX = 32_768;
 /** Most causes kept of a chain; the last one kept is the root cause. */
 const CAUSE_DEPTH_MAX = 4;
@@ -92,7 +110,11 @@ export function failureText({ name, message, cause, code = cause?.code }: TaskFa
   return `${name}${message && `: ${message}`}${code ? ` (${code})` : ""}`;
 }
 
-/** Converts whatever a handler threw; never throws itself, even for hostile values. */
+/**
+ * Converts whatever a handler threw; never throws itself, even for hostile values. `depth` counts
+ * the causes above this error. `fieldsOf` extracts an error's custom fields, if they are to be
+ * kept.
+ */
 export function failureOf(
   thrown: unknown,
   depth = 0,
@@ -104,15 +126,18 @@ export function failureOf(
   const cause = memberOf(thrown, "cause");
   const errors = depth < CAUSE_DEPTH_MAX ? errorsOf(thrown) : [];
   const fields = fieldsOf?.(thrown);
+  // At the depth limit, skip the remaining causes and keep only the last one, the root cause.
   const causes = depth + 1 === CAUSE_DEPTH_MAX ? chainOf(cause) : [cause];
   const inner =
     cause !== undefined && depth < CAUSE_DEPTH_MAX
       ? failureOf(causes.at(-1), depth + 1, fieldsOf)
       : undefined;
+  // If the code comes from a cause, record whether a final error wraps it; see `isFinal`.
   const isFinal =
     (code === undefined || code === "STEP_FAILED") &&
     firstCoded(inner) !== undefined &&
     [thrown, ...causes.slice(0, -1)].some(isFinalError);
+  // An unknown outcome always needs a person, so it cannot be silenced.
   const noAlert = hintsOf(thrown).noAlert && code !== "OUTCOME_UNKNOWN" && !isOutcomeUnknown(inner);
   return {
     name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
@@ -121,6 +146,7 @@ export function failureOf(
       ? { code: shortened(String(code), 200) }
       : undefined),
     ...(typeof stack === "string" ? { stack: storedText(stack, STACK_LENGTH_MAX) } : undefined),
+    // Later entries win: the cause's facts, then the error's status, then facts set by etask.
     ...factsIn(inner),
     ...factsIn({ status: memberOf(thrown, "statusCode") }),
     ...factsIn({ status: memberOf(thrown, "status") }),
@@ -144,7 +170,8 @@ function storedText(value: unknown, lengthMax: number): string {
 function withErrors(message: string, errors: readonly TaskFailure[]): string {
   const [first] = errors;
   const start = first?.message.slice(0, LISTED_ERRORS.lengthMax / 2).split("\n")[0];
-  // A library has listed them already, or the error was rebuilt from the store.
+  // Add nothing if the message already quotes the first error: a library has listed the errors, or
+  // this error was rebuilt from the store.
   if (!first || message.includes(start || errorLine(first))) return message;
   const parts = [...new Set(errors.map(errorLine))];
   const named = [
@@ -175,7 +202,10 @@ function chainOf(error: unknown): unknown[] {
 /** Errors that were rebuilt from a failure with `isFinal`. */
 const rebuiltFinal = new WeakSet<object>();
 
-/** `STEP_FAILED` does not count: it is always final, whatever the step has thrown. */
+/**
+ * Whether an error was marked as final. `STEP_FAILED` does not count, because it is always final,
+ * whatever the step has thrown.
+ */
 function isFinalError(error: unknown): boolean {
   if (!isError(error)) return false;
   const code = memberOf(error, "code");
@@ -192,7 +222,7 @@ function errorsOf(thrown: Error): TaskFailure[] {
   );
   const kept = first.map((error): TaskFailure => {
     const { stack, ...failure } = failureOf(error, CAUSE_DEPTH_MAX);
-    // Only its cause tells one "fetch failed" from another.
+    // Keep one cause, because nothing else tells one "fetch failed" from another.
     const inner = isError(error) ? memberOf(error, "cause") : undefined;
     const cause = inner !== undefined && { cause: failureOf(inner, CAUSE_DEPTH_MAX) };
     const frames = stack && { stack: shortened(stack, ERRORS_STACK_LENGTH_MAX) };
@@ -226,24 +256,24 @@ export function rebuildError(failure: TaskFailure, hints: FailureHints = {}): Er
   return withFacts(error, failure);
 }
 
-/** A stored failure as people see it: without its envelope, if it could not be decoded. */
+/** A stored failure as people see it: drops the encrypted copy that remains if decoding failed. */
 export function shownFailure<Given extends TaskFailure | undefined>(failure: Given): Given {
   if (!failure?.encoded) return failure;
   const { encoded: _, ...summary } = failure;
   return summary as Given;
 }
 
-/** These codes say only how an error has ended a task. Its cause says what went wrong. */
-const PASSING_CODES: readonly unknown[] = ["STEP_FAILED", "FINAL_ERROR"];
+/** The codes of errors that merely wrap another one. The cause says what went wrong. */
+const WRAPPER_CODES: readonly unknown[] = ["STEP_FAILED", "FINAL_ERROR"];
 
-/** The error that a step has thrown, if this one only passes it on. */
+/** Unwraps `STEP_FAILED` errors, and returns the error that the innermost step has thrown. */
 export function insideSteps(failure: TaskFailure): TaskFailure {
   return failure.code === "STEP_FAILED" && failure.cause ? insideSteps(failure.cause) : failure;
 }
 
-/** The first of a chain of errors whose code says what went wrong. */
+/** The first error in a chain of causes that has a code, other than a wrapper's. */
 function firstCoded(failure: TaskFailure | undefined): TaskFailure | undefined {
-  if (!failure || (failure.code && !PASSING_CODES.includes(failure.code))) return failure;
+  if (!failure || (failure.code && !WRAPPER_CODES.includes(failure.code))) return failure;
   return firstCoded(failure.cause);
 }
 
@@ -262,7 +292,7 @@ export function isCodeBelowFinal(failure: TaskFailure): boolean {
 }
 
 /**
- * Whether an error that wraps the one with {@link failureCode} may have been final, unrecorded.
+ * Whether the error that wraps the coded cause may have been final, although that is not recorded.
  * compat(data): before 0.9.0, an error with `final: true` left only the reason `no-retry`.
  */
 export function mayHideFinal(failure: TaskFailure): boolean {
@@ -272,8 +302,8 @@ export function mayHideFinal(failure: TaskFailure): boolean {
 }
 
 /**
- * What tells a failure from other kinds: its code or that of a cause, or else its name, also inside
- * a step. {@link failureSummary} keeps it.
+ * The label by which failures are grouped: the code of the error or of a cause, or else the name of
+ * the error, looking inside failed steps. A {@link failureSummary} has the same label.
  */
 export function errorKind(failure: TaskFailure): string {
   return failureCode(failure) ?? insideSteps(failure).name;
@@ -282,9 +312,9 @@ export function errorKind(failure: TaskFailure): string {
 const SUMMARY_LENGTH_MAX = 500;
 
 /**
- * Shortens a failure for histories and listings: no stack, and the beginning of the message. Of its
- * causes, the first code remains, which is all that tells one "fetch failed" from another. Without
- * a code, the name of a step's error does.
+ * Shortens a failure for histories and listings: no stack, and only the beginning of the message.
+ * One cause remains, without its message: the first that has a code, since nothing else tells one
+ * "fetch failed" from another. If none has a code, a failed step keeps the name of its error.
  */
 export function failureSummary(failure: TaskFailure): TaskFailure {
   const { name, code, message, cause, noAlert, encoded } = failure;
@@ -304,14 +334,16 @@ export function failureSummary(failure: TaskFailure): TaskFailure {
   };
 }
 
-function memberOf(of: object, member: string | number): unknown {
+/** Reads a property of a thrown value, whose getter or proxy may itself throw. */
+function memberOf(object: object, member: string | number): unknown {
   try {
-    return (of as Record<string | number, unknown>)[member];
+    return (object as Record<string | number, unknown>)[member];
   } catch {
     return undefined;
   }
 }
 
+/** Any value as text for a message. Never throws. */
 function textOf(value: unknown): string {
   try {
     if (isDirective(value)) return thrownDirectiveText(value);
@@ -467,7 +499,7 @@ export class FinalError extends EtaskError implements FailureHints {
   }
 }
 
-/** A task, with the workflows of which it is a step. */
+/** A task's id and, if it is a step, the ids of its workflow and of the topmost workflow. */
 export interface TaskInTree {
   readonly id: string;
   readonly parent?: { readonly id: string; readonly root?: string };
@@ -550,7 +582,7 @@ const FINAL_CODES: ReadonlySet<string> = new Set([
   "PAYLOAD_TOO_LARGE",
 ]);
 
-/** Whether an error, or one of its causes, leaves open what the work has done. */
+/** Whether an error or one of its causes is `OUTCOME_UNKNOWN`: the work may have had its effect. */
 export function isOutcomeUnknown(error: TaskFailure | undefined): boolean {
   return error !== undefined && (error.code === "OUTCOME_UNKNOWN" || isOutcomeUnknown(error.cause));
 }

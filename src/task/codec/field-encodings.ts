@@ -1,4 +1,15 @@
-/** How each kind of field looks once it is encoded, and how it is restored. */
+/**
+ * Prepares single fields of a stored record for the app's codec, which typically encrypts them. For
+ * each field with user data, `plainIn` returns the value to encode and a function that puts the
+ * encoded value into the record. `encodedIn` does the reverse. Neither calls the codec itself.
+ *
+ * An encoded value is stored as an `Envelope`, a JSON object that wraps the codec's bytes. Where
+ * the envelope goes depends on the kind of field:
+ *
+ * - An ordinary value is replaced by its envelope.
+ * - A failure is replaced by a readable summary, with the envelope in its field `encoded`.
+ * - Log lines keep their times and attempt numbers. Their texts go into one envelope, `texts`.
+ */
 import { commonMessage } from "../../base/text/common-message.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { ENCRYPTED, type Envelope, isEnvelope } from "../../base/values/envelope.ts";
@@ -7,7 +18,7 @@ import type { LogRecord } from "../records/records.ts";
 import { UNDOS_GIVEN_UP } from "../steps/paused.ts";
 import type { UserField } from "./user-fields.ts";
 
-/** Short, so that a digest tells groups apart but says little about a message. */
+/** Short, so that the digest of an error message tells groups apart but reveals little. */
 const DIGEST_LENGTH = 6;
 
 /** A value in a record, and the function that replaces it with its encoded or decoded version. */
@@ -16,7 +27,7 @@ export interface Replacement<From, To> {
   put(to: To): void;
 }
 
-/** What to encode of a field; `undefined` if it has no plain user data. */
+/** Returns the value to encode for a field; `undefined` if it is encoded or must stay readable. */
 export function plainIn(field: UserField): Replacement<unknown, Envelope> | undefined {
   const { holder, name, kind } = field;
   const value = holder[name];
@@ -29,7 +40,7 @@ export function plainIn(field: UserField): Replacement<unknown, Envelope> | unde
   }
   if (kind === "failure") {
     const failure = value as TaskFailure;
-    if (failure.encoded || isAboutKey(failure)) return undefined;
+    if (failure.encoded || isMissingKeyReport(failure)) return undefined;
     return { from: failure, put: (encoded) => set({ [name]: { ...summary(failure), encoded } }) };
   }
   if (isEnvelope(value)) return undefined;
@@ -41,7 +52,7 @@ export function plainIn(field: UserField): Replacement<unknown, Envelope> | unde
   };
 }
 
-/** What to decode of a field; `undefined` if it is plain. */
+/** Returns the envelope to decode for a field; `undefined` if the field is not encoded. */
 export function encodedIn(field: UserField): Replacement<Envelope, unknown> | undefined {
   const { holder, name, kind } = field;
   const value = holder[name];
@@ -63,13 +74,20 @@ export function encodedIn(field: UserField): Replacement<Envelope, unknown> | un
   };
 }
 
-/** The errors that say a key is missing must be readable without it. Thrown errors have a stack. */
-function isAboutKey({ name: _, message, code, ...rest }: TaskFailure): boolean {
+/**
+ * Whether a failure is one of etask's own reports that the encryption key is missing. These stay
+ * unencoded, because they must be readable without that key. An error that a handler has thrown
+ * does not match, since it has further fields such as a stack.
+ */
+function isMissingKeyReport({ name: _, message, code, ...rest }: TaskFailure): boolean {
   const isOurs = code === "DECODE_FAILED" || message === UNDOS_GIVEN_UP.message;
   return isOurs && Object.keys(rest).length === 0;
 }
 
-/** The plain part of a failure. Similar messages get the same digest, so they are still grouped. */
+/**
+ * The summary of a failure that is stored unencoded. Its message is replaced by a digest, computed
+ * without ids, numbers and paths (`commonMessage`), so that similar failures can still be grouped.
+ */
 function summary(failure: TaskFailure): TaskFailure {
   const short = failureSummary(failure);
   const hex = digestOf(commonMessage(short.message)).slice(0, DIGEST_LENGTH);

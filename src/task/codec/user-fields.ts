@@ -1,4 +1,12 @@
-/** Finds the user data in stored records, by the table of key families. */
+/**
+ * Finds the fields of a stored record that hold user data, such as inputs, results and errors, so
+ * that the app's codec can encode or decode them.
+ *
+ * The record's key decides where to look. The first segment of the key, such as `task/`, is its
+ * *family*. The table `FAMILIES` gives each family its *shapes*, and a shape (`SHAPES`) lists the
+ * fields with user data. For example, `task/{id}#spec` has the shape `SPEC`, which includes
+ * `input`. A *spec* is the record of a task as it was enqueued.
+ */
 import { fieldsIn } from "../../base/values/json.ts";
 import { FAMILIES, familyOfKey, PREFIX, type UserData } from "../keys/families.ts";
 import { hookedType } from "../keys/hook-names.ts";
@@ -9,7 +17,7 @@ import type { CodecContext } from "./codec.ts";
 /** A parsed record, or an object within one. */
 type Fields = Record<string, unknown>;
 
-/** A field of a parsed record. */
+/** One field with user data. Its value is `holder[name]`. */
 export interface UserField {
   readonly holder: Fields;
   readonly name: string;
@@ -20,15 +28,19 @@ export interface UserField {
 export interface UserRecord {
   readonly record: Fields;
   readonly fields: readonly UserField[];
-  /** Its task, or the task's id if the record does not have the name and tags. */
+  /** The name and tags of the record's task, for the codec; or only its id, for a look-up. */
   readonly task: CodecContext | string;
 }
 
+/** Matches the quoted name of any top-level field of the shape `TASK`, such as `"result"`. */
 const TASK_FIELD = new RegExp(`"(?:${Object.keys(SHAPES.TASK).join("|")})"`);
-/** A larger record of a task nearly always has user data, so a search would save nothing. */
+/** Larger records of the shape `TASK` nearly always have user data, so they are not searched. */
 const SEARCHED_BYTES_MAX = 1_024;
 
-/** False if a record that this process has serialized has no user data. Does not parse it. */
+/**
+ * A quick test that avoids parsing a record which this process has just serialized. False means
+ * that the record certainly has no user data.
+ */
 export function mayHaveUserData(key: string, value: Uint8Array): boolean {
   const shape = userDataUnder(key)?.fields;
   if (shape !== "TASK") return shape !== undefined;
@@ -36,13 +48,13 @@ export function mayHaveUserData(key: string, value: Uint8Array): boolean {
   return TASK_FIELD.test(value.toString("latin1"));
 }
 
-/** Parses a record if it has user data. */
+/** Parses a record and finds its user data; `undefined` if it has none. */
 export function userRecordIn(key: string, value: Uint8Array): UserRecord | undefined {
   const data = userDataUnder(key);
   if (!data) return undefined;
   const { fields: shape, idAt } = data;
   const record = fieldsIn(value) as Fields;
-  // The index entry of a large task has no copy of its spec.
+  // Index entries of the shape `SPEC` copy the spec only if it is small. A copy has `createdAt`.
   if (shape === "SPEC" && !("createdAt" in record)) return undefined;
   const fields = fieldsOf(record, SHAPES[shape], []);
   if (fields.length === 0) return undefined;
@@ -52,17 +64,20 @@ export function userRecordIn(key: string, value: Uint8Array): UserRecord | undef
   return { record, fields, task: contextOf({ name, tags }) };
 }
 
-/** The user fields of a spec. */
+/** The fields with user data in a task's spec. */
 export function fieldsOfSpec(spec: object): UserField[] {
   return fieldsOf(spec as Fields, SHAPES.SPEC, []);
 }
 
-/** The user fields of a call's record. */
+/** The fields with user data in the record of a call to an agent. */
 export function fieldsOfCall(call: object): UserField[] {
   return fieldsOf(call as Fields, SHAPES.CALL, []);
 }
 
-/** The name and tags of a spec or an envelope. A hook has the name of its task. */
+/**
+ * What the codec is told about the task of a spec or of an encoded value: its name and tags. A task
+ * that runs an `onFailed` hook is given the name of the task that has failed.
+ */
 export function contextOf(record: { name?: unknown; tags?: unknown }): CodecContext {
   const { name = "", tags = [] } = record;
   return { name: hookedType(String(name)) ?? name, tags } as CodecContext;
@@ -73,16 +88,20 @@ export function isSpecCopy(key: string): boolean {
   return key.startsWith(PREFIX.ready) || key.startsWith(PREFIX.due);
 }
 
+/** The first rule of the key's family that applies to this key; `undefined` if none does. */
 function userDataUnder(key: string): UserData | undefined {
   const family = familyOfKey(key);
   const userData = family ? FAMILIES[family].userData : "none";
   if (userData === "none") return undefined;
-  const own = key.slice(key.indexOf("#") + 1);
+  const suffix = key.slice(key.indexOf("#") + 1);
+  // A rule's `part` restricts it to one suffix, or, if it ends with "/", to all suffixes below it.
   return userData.find(
-    ({ part }) => part === undefined || (part.endsWith("/") ? own.startsWith(part) : own === part),
+    ({ part }) =>
+      part === undefined || (part.endsWith("/") ? suffix.startsWith(part) : suffix === part),
   );
 }
 
+/** The task id in a key. It starts after `segment` slashes, and ends at `#` or with the key. */
 function idInKey(key: string, segment: number): string {
   let start = 0;
   for (let passed = 0; passed < segment; passed += 1) start = key.indexOf("/", start) + 1;
@@ -90,6 +109,10 @@ function idInKey(key: string, segment: number): string {
   return key.slice(start, end < 0 ? undefined : end);
 }
 
+/**
+ * Walks a record along its shape, adds the fields with user data to `found`, and returns `found`.
+ * An `input` is added even if it is absent, because encoding it marks the task as encrypted.
+ */
 function fieldsOf(holder: Fields, shape: UserShape, found: UserField[]): UserField[] {
   for (const name in shape) {
     const kind = shape[name] as FieldKind | UserShape;

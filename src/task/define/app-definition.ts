@@ -1,13 +1,20 @@
-/** Lets commands, isolated handlers and tests read and change the options of a user's app. */
+/**
+ * Lets other code read and change the options that a user has passed to `createApp`. CLI commands,
+ * isolated handlers and test helpers load the user's module, and need this to find the app's tasks
+ * or to override options before the app is created.
+ */
 import { processWide } from "../../base/process/process-wide.ts";
 import type { RegisteredTask } from "./task.ts";
 
-/** `AppOptions`. `app/app.ts` adds the other fields, because this layer cannot import them. */
+/** The options of `createApp`. `app/app.ts` adds the other fields, whose types are out of reach. */
 export interface AppDefinition {
   readonly tasks?: readonly RegisteredTask[];
 }
 
-/** The field of an app, and of its promise, that holds its options; the same in every copy. */
+/**
+ * The property in which an app, and the promise from `createApp`, holds its options. The symbol is
+ * registered, so that all copies of etask in a process agree on it.
+ */
 export const DEFINITION: unique symbol = Symbol.for("etask.definition");
 
 /** The options of an app or of its promise; `undefined` for any other value. */
@@ -15,6 +22,9 @@ export function appDefinitionOf(value: unknown): AppDefinition | undefined {
   return Object(value)[DEFINITION];
 }
 
-/** `createApp` passes its options through `change`, which the loader of a module sets. */
+/**
+ * Code that loads a user's module sets `change` first. `createApp` then passes its options through
+ * that function. `processWide` shares the object between all copies of etask in the process.
+ */
 export const APP_OVERRIDE: { change?: ((options: AppDefinition) => AppDefinition) | undefined } =
   processWide("override", () => ({}));

@@ -1,3 +1,4 @@
+/** Validates the options of `batched()`, which runs many tasks in one call of their handler. */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
@@ -11,7 +12,7 @@ export interface BatchOptions {
   readonly wait?: Duration;
 }
 
-/** {@link BatchOptions}, checked. */
+/** {@link BatchOptions} after validation, with the default filled in. */
 export interface BatchLimits {
   readonly size: number;
   readonly waitMs: number;
@@ -25,7 +26,7 @@ interface MayBeBatched {
 }
 
 const SIZE_MAX = 1_000;
-const WAIT_MS = 100;
+const DEFAULT_WAIT_MS = 100;
 const WAIT_MS_MAX = 600_000;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
@@ -33,7 +34,7 @@ export function resolveBatch(given: BatchOptions): BatchLimits {
   requireKnownKeys("batched()", given, ["size", "wait"]);
   return {
     size: requireInteger("size", given.size, 1, SIZE_MAX),
-    waitMs: durationMs("wait", given.wait ?? WAIT_MS, 0, WAIT_MS_MAX),
+    waitMs: durationMs("wait", given.wait ?? DEFAULT_WAIT_MS, 0, WAIT_MS_MAX),
   };
 }
 

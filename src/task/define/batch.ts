@@ -1,12 +1,17 @@
 /**
- * One call of a handler for many tasks.
+ * Implements `batched()`, which defines a task whose handler is called once for many tasks.
  *
- * A batched task has its own id, fence, result and retries, like any other. Only its `run` does not
- * do the work itself: it adds the input to a {@link BatchMeeting}, which the worker's context
- * offers, and waits for its output of the shared call. So everything around a handler (`derive`,
- * `mapError`, middleware, the check of the input) applies to each task of a batch.
+ * Each task of a batch has its own id, attempt, result and retries, and the worker calls its `run`
+ * like any other. But that `run` does not do the work itself:
  *
- * Without such a meeting, as in a test that calls `run` itself, the batch has one task.
+ * 1. It adds its input to the worker's collector for the batch, the {@link BatchMeeting}, which it
+ *    finds in its context.
+ * 2. When the batch is full or its wait is over, the collector calls the user's handler once.
+ * 3. Each `run` returns, or throws, the output at its own index.
+ *
+ * So everything that wraps a handler (`derive`, `mapError`, middleware, input validation) applies
+ * to each task of a batch. If the context has no collector, as in a test that calls `run` directly,
+ * the batch consists of that one task.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived } from "../../base/async/arrived.ts";
@@ -52,7 +57,11 @@ export type BatchDefinition<In, Progress = unknown> = Omit<
   "run" | "isolate" | "replay"
 >;
 
-/** The results among a handler's outputs. An error is recognised by its `stack`. */
+/**
+ * Removes errors and directives such as `snooze()` from a union of outputs, which leaves the
+ * results. A result with `name` and `message` also extends `Error`, so only a type with `stack`
+ * counts as an error.
+ */
 type ResultIn<Output> = Output extends Directive
   ? never
   : Output extends Error
@@ -66,7 +75,7 @@ export type BatchOutput<Outputs extends readonly unknown[]> = Arrived<
   ResultIn<Awaited<Outputs[number]>>
 >;
 
-/** One task in the call of a batch. */
+/** One task that waits in a batch, with the functions that settle its `run`. */
 export interface BatchedCall {
   readonly input: unknown;
   readonly context: TaskContext;
@@ -75,8 +84,8 @@ export interface BatchedCall {
 }
 
 /**
- * Calls the handler once for all `calls`; `stop.signal` aborts when all of them must stop. Resolves
- * when all outputs are known; never rejects.
+ * Calls the batch's handler once for all `calls`, and settles each with its output. `stop.signal`
+ * aborts when all of the tasks must stop. Resolves when all outputs are known; never rejects.
  */
 export type CallTogether = (
   calls: readonly BatchedCall[],
@@ -85,16 +94,17 @@ export type CallTogether = (
 
 /** Collects the tasks of a batch in a worker, until it is full or its wait is over. */
 export interface BatchMeeting {
-  /** Adds a task to the batch, whose handler is called when it is complete. */
+  /** Adds a task to the batch. Once the batch is complete, `callTogether` is called for it. */
   join(call: BatchedCall, callTogether: CallTogether): void;
 }
 
-/** The additional field of a worker's context for batched tasks. */
+/** The field that a worker adds to the context of a batched task. */
 export interface MayMeet {
   readonly meeting: BatchMeeting | undefined;
 }
 
-const STEPS: readonly (keyof TaskSteps)[] = [
+/** The step methods of an ordinary context. A batch's context throws when one is accessed. */
+const STEP_METHODS: readonly (keyof TaskSteps)[] = [
   "now",
   "step",
   "run",
@@ -115,6 +125,7 @@ export function stepInBatch(): StepMisusedError {
   );
 }
 
+/** The context that the batch's handler gets. All its tasks have the same app and store. */
 class BatchCallContext implements BatchContext {
   readonly tasks: readonly TaskContext[];
   readonly #stop: { readonly signal: AbortSignal };
@@ -138,7 +149,7 @@ class BatchCallContext implements BatchContext {
 }
 
 // The compiler refuses steps already; this is for callers in JavaScript.
-for (const name of STEPS) {
+for (const name of STEP_METHODS) {
   const get = () => {
     throw stepInBatch();
   };
@@ -205,13 +216,14 @@ export function batched(
   const task =
     given instanceof BaseTask
       ? given.derive({ run: (_replaced, input: unknown, context) => run(input, context) })
-      : defineTask(withoutHandler(given, run));
+      : defineTask(withRun(given, run));
   Object.assign(task, { batch });
   refuseIsolatedBatch(task);
   return task;
 }
 
-function withoutHandler(
+/** Adds `run` to the user's definition, which must not have a `run` of its own. */
+function withRun(
   definition: BatchDefinition<unknown>,
   run: (input: unknown, context: TaskContext) => unknown,
 ): TaskDefinition<unknown, unknown, unknown> {
@@ -221,7 +233,7 @@ function withoutHandler(
   );
 }
 
-/** The handler of a single task: it joins the call for its batch. */
+/** Builds the `run` of a single task, which joins a batch and waits for its own output. */
 function handlerOfOne(
   handler: BatchHandler<unknown, unknown[]>,
 ): (input: unknown, context: TaskContext) => Promise<unknown> {
@@ -249,7 +261,10 @@ function handlerOfOne(
   };
 }
 
-/** A wrong output is final: another attempt would repeat all the work and fail in the same way. */
+/**
+ * Checks that the handler has returned one output per task. The error is final, because another
+ * attempt would repeat all the work and fail in the same way.
+ */
 function requireOutputs(outputs: unknown, tasks: readonly TaskContext[]): void {
   if (Array.isArray(outputs) && outputs.length === tasks.length) return;
   const got = Array.isArray(outputs) ? `a list of ${outputs.length}` : shown(outputs);

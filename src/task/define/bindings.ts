@@ -1,13 +1,17 @@
 /**
- * Which tasks belong to which apps, and so where `delay()` goes. Among the apps that list a task:
+ * Decides which app receives a call of `task.delay()`. Tasks are defined without an app, and
+ * `createApp({ tasks })` *binds* the tasks that it lists. Usually one app lists a task, and gets
+ * all its calls. In general, the choice among the apps that list the task is:
  *
- * 1. inside a handler, to the app that runs it, and inside a test, to the test's app;
- * 2. elsewhere, to the open app. Of several it is the one opened last, which is reported unless
- *    they share a store;
- * 3. if none is open, to one that has not been opened yet, which opens it.
+ * 1. inside a handler, the app that runs the handler, and inside a test, the test's app;
+ * 2. elsewhere, the open app. Of several it is the one opened last, which is reported in an event
+ *    unless they share a store;
+ * 3. if none is open, an app that has not been opened yet. The call then opens it.
  *
- * Such a call and its handle belong to the store: if their app closes, another open app of that
- * store continues them (`app/enqueuers.ts`).
+ * An `Enqueuer` is an app's interface for enqueueing, and its `place` identifies the app's store. A
+ * {@link Host} is the enqueuer of an open app. If an app closes, another open app of the same store
+ * continues its pending calls and handles (`app/enqueuers.ts`). `processWide` shares a value
+ * between all copies of etask in the process, which hot reloads and bundlers create.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { publish } from "../../base/events/events.ts";
@@ -15,7 +19,7 @@ import { processWide } from "../../base/process/process-wide.ts";
 import type { HandlerApp } from "./context.ts";
 import { type Enqueuer, TaskUnboundError } from "./enqueuer.ts";
 
-/** What identifies a task. */
+/** A task definition. Only its name and its object identity matter here. */
 export interface Named {
   readonly name: string;
 }
@@ -23,31 +27,34 @@ export interface Named {
 /** An open app, as tasks see it. */
 export interface Host extends Enqueuer {
   readonly app: HandlerApp;
-  /** The number of its running handlers that have no async context; see {@link runFor}. */
+  /** How many of its running handlers have no async context that names it; see {@link runFor}. */
   unmarked: number;
   /**
-   * Uses this definition from now on in place of the one with the same name, if there is one, and
-   * returns whether there was. `isOwn`: the task belongs to this app from then on.
+   * For hot reloads: replaces the app's definition of the same name with `task`, and returns
+   * whether the app had one. With `isOwn`, `task` is also bound to this app.
    */
   takeOver(task: Named, isOwn: boolean): boolean;
 }
 
 /** All open apps of this process, the newest last. */
 const HOSTS = processWide("apps", () => new Set<Host>());
-/** Returns the app of the handler or the test to which the running code belongs. */
+/** The async context of a handler or a test. It holds a function that returns their app. */
 const CURRENT_HOST = processWide("here", () => new AsyncLocalStorage<() => Host | undefined>());
 /** Before Node 24, an `AsyncLocalStorage` in use slows down every promise of the process. */
 const IS_CONTEXT_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
-/** The tasks that several open apps list, and whether a test has set a context. */
+/** What makes the async context necessary: tasks that several open apps list, or a test's app. */
 const AMBIGUOUS = processWide("in-doubt", () => ({ tasks: new Set<Named>(), isTested: false }));
 /** For each task, the app that has not been opened yet, and opens on first use. */
 const UNOPENED = new WeakMap<Named, Enqueuer>();
+/** For each task, the open apps that list it, the newest last. */
 const ENQUEUERS = new WeakMap<Named, Enqueuer[]>();
+/** For each task, the app that rule 2 chose last, so that only a change of app is reported. */
 const USED_LAST = new WeakMap<Named, Enqueuer>();
-const MADE_OF = new WeakMap<Named, readonly Named[]>();
+/** For a derived or composed task, the tasks from which it was made. */
+const SOURCE_TASKS = new WeakMap<Named, readonly Named[]>();
 /** The lists in `ENQUEUERS` from which a closed app was removed. */
 const HAD_CLOSED_APP = new WeakSet<readonly Enqueuer[]>();
-const NONE: readonly Enqueuer[] = [];
+const NO_ENQUEUERS: readonly Enqueuer[] = [];
 
 /** Connects a task to an app. Returns a function that disconnects it. */
 export function bindTask(task: Named, enqueuer: Enqueuer): () => void {
@@ -62,7 +69,10 @@ export function bindTask(task: Named, enqueuer: Enqueuer): () => void {
   };
 }
 
-/** Connects a task to an app that is opened when the task is used, as long as no other app is. */
+/**
+ * Binds a task to an app that is not open yet. A call of the task opens that app, unless an open
+ * app lists the task. Returns a function that removes the binding.
+ */
 export function bindComing(task: Named, enqueuer: Enqueuer): () => void {
   UNOPENED.set(task, enqueuer);
   return () => {
@@ -71,8 +81,8 @@ export function bindComing(task: Named, enqueuer: Enqueuer): () => void {
 }
 
 /**
- * Adds an open app to those that take over tasks which are defined again. Returns a function that
- * removes it.
+ * Registers an app that has just opened, and returns a function that unregisters it. In
+ * development, the other open apps of its store switch to its definitions of `tasks`.
  */
 export function addHost(host: Host, tasks: readonly Named[]): () => void {
   // Only development servers load modules again. Elsewhere each app keeps to its own definitions.
@@ -83,6 +93,7 @@ export function addHost(host: Host, tasks: readonly Named[]): () => void {
   HOSTS.add(host);
   return () => {
     HOSTS.delete(host);
+    // The last app has closed, so stop slowing down the promises of the process.
     if (HOSTS.size > 0 || IS_CONTEXT_CHEAP) return;
     CURRENT_HOST.disable();
     AMBIGUOUS.isTested = false;
@@ -95,9 +106,13 @@ export function hostFor(host: Host): Host {
 }
 
 /**
- * Runs an attempt of an app, so that `delay()` in it goes to that app. Where an async context is
- * expensive, handlers get none while each task has one app. If a second app lists a task while they
- * run, they cannot be told from other code, so that code uses their app until they have ended.
+ * Runs an attempt in an async context that names its app, so that `delay()` in the handler goes to
+ * that app.
+ *
+ * Where async contexts are expensive, this is skipped while each task has only one app, and the
+ * attempt is just counted in `host.unmarked`. If a second app then lists a task, these handlers
+ * cannot be distinguished from other code. So all code without a context uses their app until they
+ * have ended.
  */
 export function runFor<Out>(host: Host, attempt: () => Promise<Out>): Promise<Out> {
   const isNeeded = AMBIGUOUS.tasks.size > 0 || AMBIGUOUS.isTested;
@@ -120,15 +135,18 @@ export function hostHere(): Host | undefined {
   return CURRENT_HOST.getStore()?.();
 }
 
-/** Connects a task to the apps of those from which it is made, as long as it has none itself. */
+/** Lets a derived or composed task use the apps of `others`, as long as no app lists it. */
 export function bindLike(task: Named, others: readonly Named[]): void {
-  MADE_OF.set(task, others);
+  SOURCE_TASKS.set(task, others);
 }
 
-/** The apps of a task, or else those of the first task that it was derived or composed from. */
+/**
+ * The open apps that list a task, or else those of its first source task that has any. If there are
+ * none, it prefers an empty list that has lost a closed app, so that the error can say so.
+ */
 function enqueuersOf(task: Named): readonly Enqueuer[] {
-  const own = ENQUEUERS.get(task) ?? NONE;
-  const others = own.length > 0 ? undefined : MADE_OF.get(task);
+  const own = ENQUEUERS.get(task) ?? NO_ENQUEUERS;
+  const others = own.length > 0 ? undefined : SOURCE_TASKS.get(task);
   if (!others) return own;
   const all = [own, ...others.map(enqueuersOf)];
   return all.find((each) => each.length > 0) ?? all.find((each) => HAD_CLOSED_APP.has(each)) ?? own;
@@ -136,13 +154,15 @@ function enqueuersOf(task: Named): readonly Enqueuer[] {
 
 /** The unopened app of the task, or of a task that it was derived or composed from. */
 function unopenedAppOf(task: Named): Enqueuer | undefined {
-  return UNOPENED.get(task) ?? (MADE_OF.get(task) ?? []).map(unopenedAppOf).find((each) => each);
+  return (
+    UNOPENED.get(task) ?? (SOURCE_TASKS.get(task) ?? []).map(unopenedAppOf).find((each) => each)
+  );
 }
 
 /** The original task, which an app can list, behind a derived or composed one. */
-function listedFor(task: Named): Named {
-  const [first] = MADE_OF.get(task) ?? [];
-  return first ? listedFor(first) : task;
+function originalTaskOf(task: Named): Named {
+  const [first] = SOURCE_TASKS.get(task) ?? [];
+  return first ? originalTaskOf(first) : task;
 }
 
 /**
@@ -156,26 +176,26 @@ function isTakenOver(task: Named): boolean {
 }
 
 /**
- * A task's access to the broker of its app.
+ * Chooses the app for a call of this task, by the rules at the top of this file.
  *
- * @throws TaskUnboundError (`TASK_UNBOUND`) when it belongs to no open app.
+ * @throws TaskUnboundError (`TASK_UNBOUND`) when the task belongs to no open app.
  */
 export function enqueuerOf(task: Named): Enqueuer {
   const enqueuers = enqueuersOf(task);
   if (enqueuers.length > 1) {
-    const here = hostHere() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
-    if (here && enqueuers.includes(here)) return here;
+    const currentHost = hostHere() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
+    if (currentHost && enqueuers.includes(currentHost)) return currentHost;
   }
   const enqueuer = enqueuers.at(-1);
   if (enqueuer && enqueuer !== USED_LAST.get(task)) {
     USED_LAST.set(task, enqueuer);
-    const elsewhere = enqueuers.some(({ place }) => place !== enqueuer.place);
-    if (elsewhere) publish("etask:task:several-apps", { name: task.name });
+    const spansStores = enqueuers.some(({ place }) => place !== enqueuer.place);
+    if (spansStores) publish("etask:task:several-apps", { name: task.name });
   }
   if (enqueuer) return enqueuer;
   const unopened = unopenedAppOf(task);
   if (unopened) return unopened;
-  const listed = listedFor(task);
+  const listed = originalTaskOf(task);
   if (!HAD_CLOSED_APP.has(enqueuers) && isTakenOver(listed)) return enqueuerOf(listed);
   const { name } = listed;
   throw new TaskUnboundError(

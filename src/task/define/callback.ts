@@ -1,4 +1,7 @@
-/** Callbacks: waits that the holder of a token completes. */
+/**
+ * The public types of `ctx.callback`. A workflow opens a callback and passes its secret token to
+ * someone outside. It then waits until that party calls `app.callbacks.complete` with the token.
+ */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { EtaskError } from "../../base/errors.ts";
 import type { Duration } from "../../base/time/duration.ts";
@@ -21,7 +24,7 @@ export interface Callback<Value = unknown> {
   result(): Promise<Value | undefined>;
 }
 
-/** Why a token completes nothing. */
+/** Why a callback could not be completed with a token. */
 export type CallbackClosedReason = "completed" | "timed-out" | "lost-race" | "ended" | "unknown";
 
 const REASONS: Readonly<Record<CallbackClosedReason, string>> = {
@@ -34,7 +37,10 @@ const REASONS: Readonly<Record<CallbackClosedReason, string>> = {
     "earlier step or was removed, or the token is wrong.",
 };
 
-/** A token's callback accepts no value. The message reveals nothing else about its task. */
+/**
+ * The callback of this token can no longer be completed, or never existed; `reason` says why. The
+ * message reveals nothing else about its task.
+ */
 export class CallbackClosedError extends EtaskError {
   readonly code = "CALLBACK_CLOSED";
   readonly reason: CallbackClosedReason;

@@ -1,12 +1,16 @@
 /**
- * Claims, by which several calls share one task. There are three kinds, and a task has at most one.
+ * Validates the options `unique`, `throttle` and `debounce`, by which several enqueue calls share
+ * one task. Together they are called *claims*, and a task has at most one. Each has a key that the
+ * user chooses, such as a user id.
  *
  * - `unique`: while a task with this key waits or runs, no second one is created.
  * - `throttle`: one task with this key is created per period, however it ends.
  * - `debounce`: calls that come while the task waits postpone it, and may replace its input.
  *
- * A claim is a separate entry that names the task. The commit that creates the task writes it, and
- * only if no other task holds it: of any number of callers, one creates a task.
+ * For each call, `resolveClaim` picks the call's option or else the definition's, and computes the
+ * key from the input. The broker then stores the claim as a separate entry that names the task, its
+ * *holder*. The commit that creates the task writes this entry, and applies only if no other task
+ * holds the claim. So of any number of concurrent callers, one creates a task.
  * `broker/moves/claim-part.ts` describes how claims end.
  */
 
@@ -89,7 +93,10 @@ export type ResolvedClaim =
   | { readonly kind: "throttle"; readonly key: string; readonly perMs: number }
   | ({ readonly kind: "debounce"; readonly key: string } & ResolvedDebounce);
 
-/** `unique.replace`, as requests store it; compat(data). */
+/**
+ * `unique.replace`: `true` sets `replace`, and `"always"` sets both fields. compat(data): calls
+ * from transactions are stored with these fields.
+ */
 interface ResolvedReplace {
   readonly replace?: true;
   readonly always?: true;
@@ -100,7 +107,7 @@ export interface ResolvedDebounce {
   readonly waitMs: number;
   readonly maxWaitMs: number;
   readonly payload: "first" | "last";
-  /** The task waits only for the running task with its key to end. */
+  /** Set for `unique.again`: the task waits only until the running task with its key has ended. */
   readonly again?: true;
 }
 
@@ -110,10 +117,11 @@ export const THROTTLE_MS_MAX: number = YEAR_MS;
 const PER_MS_MIN = 100;
 const WAIT_MS_MIN = 10;
 const MAX_WAIT_FACTOR = 10;
-const KEY_FUNCTION = "({ userId }) => userId";
+/** An example for error messages. */
+const EXAMPLE = "({ userId }) => userId";
 const UNIQUE_MEMBERS = ["key", "again", "replace"];
 /** Options that are refused with a debounce, which decides the task's id and due time itself. */
-const AGAINST_DEBOUNCE = ["id", "in", "at", "expiresAt"];
+const REFUSED_WITH_DEBOUNCE = ["id", "in", "at", "expiresAt"];
 
 /**
  * The claim of one enqueue: its own if it makes one, else its definition's.
@@ -140,21 +148,21 @@ export function examineClaim(
   given: ClaimOptions,
   input: unknown,
 ): ExaminedClaim | undefined {
-  const ownKind = kindOf(given);
-  const kind = ownKind ?? kindOf(definition);
+  const kindOfCall = kindOf(given);
+  const kind = kindOfCall ?? kindOf(definition);
   if (kind === undefined) return undefined;
-  const from = ownKind === undefined ? definition : given;
-  if (from.unique === false) return undefined;
-  const settings = settingsOf(from, kind);
-  const option = optionOf(from, kind);
-  const claim = keyed(settings, option, input);
+  const source = kindOfCall === undefined ? definition : given;
+  if (source.unique === false) return undefined;
+  const settings = settingsOf(source, kind);
+  const option = keyOptionName(source, kind);
+  const claim = withResolvedKey(settings, option, input);
   if (!claim) return undefined;
   if (claim.kind === "debounce") requireNoIdOrTime(given, claim);
   return { claim, fieldAsKey: fieldAsKeyOf(option, settings.key, input) };
 }
 
 function requireNoIdOrTime(given: ClaimOptions, claim: ResolvedDebounce): void {
-  for (const option of AGAINST_DEBOUNCE) {
+  for (const option of REFUSED_WITH_DEBOUNCE) {
     if ((given as Record<string, unknown>)[option] === undefined) continue;
     throw new InvalidOptionsError(
       `${option} cannot be combined with ${claim.again ? "unique and again" : "debounce"}, which ` +
@@ -169,9 +177,14 @@ export interface FieldAsKey {
   readonly field: string;
 }
 
+/**
+ * Detects a likely mistake: `unique: "userId"` is one fixed key for all calls, but if the input has
+ * a field `userId`, the user probably meant that field's value.
+ */
 function fieldAsKeyOf(option: string, field: unknown, input: unknown): FieldAsKey | undefined {
   if (typeof field !== "string" || field.split(".").reduce(ownField, input) === undefined) return;
-  // The key of `delay({ by: "email", email }, { unique: input.by })` is data.
+  // No mistake if the key is also a value of the input, as in `delay({ by: "email", email }, {
+  // unique: input.by })`.
   if (Object.values(input as object).includes(field)) return undefined;
   return { option, field };
 }
@@ -187,16 +200,17 @@ export function checkClaims(definition: ClaimOptions): void {
   if (kind === undefined || definition.unique === false) return;
   const { key } = settingsOf(definition, kind);
   if (typeof key === "function" || isKeyText(key)) return;
-  // Asking for a string would lead to the name of a field, by which all calls would share one task.
+  // The message recommends a function. If it asked for a string, users would pass the name of a
+  // field, and all calls would share one task.
   throw new InvalidOptionsError(
-    `${optionOf(definition, kind)} must be a function of the input, as in ${KEY_FUNCTION}; got ` +
+    `${keyOptionName(definition, kind)} must be a function of the input, as in ${EXAMPLE}; got ` +
       `${shown(key)}. A string is a fixed key: all calls share it, whatever their input.`,
   );
 }
 
 /**
- * Refuses `true` and the like as the key of one call. An empty or long string, or a number, is left
- * to `storedKey`.
+ * Refuses `true`, objects and the like as the key of one call. Numbers, and empty or overlong
+ * strings, pass here, because `storedKey` refuses them with a better message.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) showing both ways to give a key.
  */
@@ -205,7 +219,7 @@ export function requireKeyOfCall(option: string, given: unknown): void {
   throw new InvalidOptionsError(
     `${option} must be the key itself, such as user.id, and not the name of a field; got ` +
       `${shown(given)}. Or give the task's definition a function of the input, as in ` +
-      `${KEY_FUNCTION}.`,
+      `${EXAMPLE}.`,
   );
 }
 
@@ -214,6 +228,7 @@ export function cancelsHolder(claim: ResolvedClaim | undefined): boolean {
   return claim?.kind === "unique" && claim.replace === true;
 }
 
+/** Which of the three options is set, if any. Throws if several are. */
 function kindOf(options: ClaimOptions): ClaimKind | undefined {
   let kind: ClaimKind | undefined;
   for (const each of CLAIM_KINDS) {
@@ -224,27 +239,39 @@ function kindOf(options: ClaimOptions): ClaimKind | undefined {
   return kind;
 }
 
-/** Whether `option` is a claim, and these options have one that replaces it. */
+/**
+ * For `derive`: whether the base task's `option` must not be inherited, because it is a claim and
+ * the derived task's `options` set a claim of their own.
+ */
 export function replaces(options: ClaimOptions, option: string): boolean {
   return CLAIM_KINDS.some((kind) => kind === option) && kindOf(options) !== undefined;
 }
 
-function keyed(given: Settings, option: string, input: unknown): ResolvedClaim | undefined {
-  const { key: wanted, ...settings } = given;
-  requireKeyOfCall(option, wanted);
-  const key = typeof wanted === "function" ? wanted(input as never) : wanted;
-  if (key === undefined && typeof wanted === "function") return undefined;
-  // With `again` or `replace` the key is also that of a limit.
+/**
+ * Computes the key for this input, and encodes it for the store. Returns `undefined` if a key
+ * function does, which means that this call makes no claim.
+ */
+function withResolvedKey(
+  given: Settings,
+  option: string,
+  input: unknown,
+): ResolvedClaim | undefined {
+  const { key: keyOption, ...settings } = given;
+  requireKeyOfCall(option, keyOption);
+  const key = typeof keyOption === "function" ? keyOption(input as never) : keyOption;
+  if (key === undefined && typeof keyOption === "function") return undefined;
+  // With `again` or `replace` the task also gets a limit with this key, and those keys are shorter.
   const lengthMax = "again" in settings || "replace" in settings ? LIMIT_KEY_LENGTH_MAX : undefined;
   return { ...settings, key: storedKey(option, key, lengthMax) };
 }
 
-function optionOf({ unique }: ClaimOptions, kind: ClaimKind): string {
+/** The name of the option that holds the key, for messages: `unique` or `{kind}.key`. */
+function keyOptionName({ unique }: ClaimOptions, kind: ClaimKind): string {
   return kind === "unique" && typeof unique !== "object" ? kind : `${kind}.key`;
 }
 
 /** `unique` with `again`: a debounce that lasts until the running task has ended. */
-const ONCE_MORE = {
+const AGAIN_AS_DEBOUNCE = {
   kind: "debounce",
   waitMs: 0,
   maxWaitMs: 0,
@@ -253,27 +280,32 @@ const ONCE_MORE = {
 } as const;
 
 type Unkeyed<Claim> = Claim extends unknown ? Omit<Claim, "key"> : never;
+/** A validated claim whose key is still as the user gave it, possibly a function. */
 type Settings = Unkeyed<ResolvedClaim> & { readonly key: KeyOf<never> | undefined };
 
 function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKind): Settings {
   switch (kind) {
     case "unique": {
       if (typeof unique !== "object") return { kind, key: unique as KeyOf<never> };
-      const { key, again = false, replace = false } = checked("unique", unique, UNIQUE_MEMBERS);
+      const {
+        key,
+        again = false,
+        replace = false,
+      } = requireMembers("unique", unique, UNIQUE_MEMBERS);
       requireBoolean("unique.again", again);
-      if (replace === false) return again ? { ...ONCE_MORE, key } : { kind, key };
+      if (replace === false) return again ? { ...AGAIN_AS_DEBOUNCE, key } : { kind, key };
       const replacing = resolveReplace(replace);
       if (again)
         throw new InvalidOptionsError("Set either unique.again or unique.replace, not both.");
       return { kind, key, ...replacing };
     }
     case "throttle": {
-      const { key, per } = checked("throttle", throttle, ["key", "per"]);
+      const { key, per } = requireMembers("throttle", throttle, ["key", "per"]);
       return { kind, key, perMs: durationMs("throttle.per", per, PER_MS_MIN, THROTTLE_MS_MAX) };
     }
     case "debounce": {
       const members = ["key", "wait", "maxWait", "payload"];
-      const { key, wait, maxWait, payload } = checked("debounce", debounce, members);
+      const { key, wait, maxWait, payload } = requireMembers("debounce", debounce, members);
       const waitMs = durationMs("debounce.wait", wait, WAIT_MS_MIN, YEAR_MS);
       const longest = maxWait ?? Math.min(MAX_WAIT_FACTOR * waitMs, YEAR_MS);
       return {
@@ -295,12 +327,16 @@ function resolveReplace(given: unknown): ResolvedReplace {
   );
 }
 
-function checked<T extends object>(what: string, given: T | undefined, members: string[]): T {
+function requireMembers<T extends object>(
+  what: string,
+  given: T | undefined,
+  members: string[],
+): T {
   requireKnownKeys(what, given as T, members);
   return given as T;
 }
 
-/** Releases the key of a `unique` task, in the commit that ends or removes the task. */
+/** The writes that release a task's `unique` key, for the commit that ends or removes the task. */
 export function uniqueDeletes({ name, unique }: UniqueTask): Write[] {
   return unique === undefined ? [] : [del(claimKey("unique", name, unique))];
 }
@@ -311,7 +347,7 @@ export interface UniqueTask {
   readonly unique?: string | undefined;
 }
 
-/** The key of the claim that a task was created with; `undefined` for most tasks. */
+/** The store key of the claim that a task was created with; `undefined` if it has none. */
 export function claimOf(spec: SpecRecord): string | undefined {
   const { name, replace, unique = replace?.key, throttle, debounce } = spec;
   if (unique !== undefined) return claimKey("unique", name, unique);

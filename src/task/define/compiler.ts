@@ -1,4 +1,11 @@
-/** Registers tsx, which compiles users' TypeScript and JSX while it is loaded. */
+/**
+ * Registers tsx, which compiles users' TypeScript and JSX while it is loaded. This happens once per
+ * process, before etask loads the first such module.
+ *
+ * tsx uses one tsconfig for the whole process. `module-tsconfig.ts` chooses it, and may build it in
+ * memory by merging the module's tsconfig with that of the working directory. Such a config is
+ * written to a temporary file for tsx to read.
+ */
 import { accessSync, constants, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +18,8 @@ import { type ModuleTsconfig, namedTsconfig, tsconfigFor } from "./module-tsconf
 const COMPILERS = ["tsx/esm/api", "tsx/cjs/api"];
 
 let registering: Promise<void> | undefined;
-let chosen: ModuleTsconfig | undefined;
+/** The tsconfig with which tsx was registered. */
+let chosenTsconfig: ModuleTsconfig | undefined;
 const WARNED = new Set<string>();
 
 /**
@@ -25,20 +33,22 @@ export function registerCompiler(module: string): Promise<void> {
 }
 
 /**
- * Why a module could not be loaded. A merge can cause any error, so merged tsconfig files are
- * always named; a single one only if an import was not found.
+ * The message for a module that failed to load, with a note on the tsconfig where that may be the
+ * cause. Merging two tsconfig files can cause any error, so merged files are always named. A single
+ * file is named only if an import was not found.
  */
 export function loadFailureText(error: unknown): string {
   const message = messageOf(error);
-  if (chosen?.hint) return `${message} (${chosen.hint})`;
-  if (!chosen?.path || !String(Object(error).code).endsWith("MODULE_NOT_FOUND")) return message;
+  if (chosenTsconfig?.hint) return `${message} (${chosenTsconfig.hint})`;
+  if (!chosenTsconfig?.path || !String(Object(error).code).endsWith("MODULE_NOT_FOUND"))
+    return message;
   return (
-    `${message} (Path aliases come from ${chosen.path}. ` +
+    `${message} (Path aliases come from ${chosenTsconfig.path}. ` +
     "To use another tsconfig, set TSX_TSCONFIG_PATH to its path.)"
   );
 }
 
-/** Warns once in a process, although each of its runners finds the same conflict. */
+/** Publishes each warning once per process, although each runner of isolated handlers finds it. */
 export function warnOfTsconfigConflict({ message }: { message: string }): void {
   if (WARNED.has(message)) return;
   WARNED.add(message);
@@ -47,11 +57,13 @@ export function warnOfTsconfigConflict({ message }: { message: string }): void {
 
 async function registerFor(module: string): Promise<void> {
   // The compiler would fail otherwise, also in threads and processes started from here.
+  // tsx caches in the temporary folder, and fails if that is read-only. The variable also reaches
+  // the threads and processes that are started from here.
   if (!isWritable(tmpdir())) process.env.TSX_DISABLE_CACHE = "1";
   // No literal in `import()`, so that bundlers do not include the compiler.
   const load = (name: string) => import(/* webpackIgnore: true */ name);
   const [esm, cjs] = (await Promise.all(COMPILERS.map(load))) as [typeof Esm, typeof Cjs];
-  const named = process.env.TSX_TSCONFIG_PATH;
+  const configuredPath = process.env.TSX_TSCONFIG_PATH;
   const register = (tsconfig?: string) => {
     // tsx's CommonJS hook reads only this variable. Child processes must not inherit it.
     if (tsconfig) process.env.TSX_TSCONFIG_PATH = tsconfig;
@@ -59,17 +71,22 @@ async function registerFor(module: string): Promise<void> {
       esm.register(tsconfig ? { tsconfig } : {});
       cjs.register();
     } finally {
-      if (named) process.env.TSX_TSCONFIG_PATH = named;
+      if (configuredPath) process.env.TSX_TSCONFIG_PATH = configuredPath;
       else delete process.env.TSX_TSCONFIG_PATH;
     }
   };
   const reader = await load("get-tsconfig");
-  chosen = named ? namedTsconfig(named, reader) : tsconfigFor(realpathSync(module), reader);
-  if (chosen.warning) warnOfTsconfigConflict({ message: chosen.warning });
-  withFileOf(chosen, register);
+  chosenTsconfig = configuredPath
+    ? namedTsconfig(configuredPath, reader)
+    : tsconfigFor(realpathSync(module), reader);
+  if (chosenTsconfig.warning) warnOfTsconfigConflict({ message: chosenTsconfig.warning });
+  withFileOf(chosenTsconfig, register);
 }
 
-/** tsx takes a tsconfig only as a file, which it reads at once. */
+/**
+ * Calls `use` with the path of the tsconfig. A config that was built in memory (`extended`) goes
+ * into a temporary file first. tsx reads the file at once, so it is deleted right afterwards.
+ */
 function withFileOf({ path, extended }: ModuleTsconfig, use: (file?: string) => void): void {
   // A container with a read-only file system still has /dev/shm.
   const parent = extended && [tmpdir(), "/dev/shm"].find(isWritable);

@@ -1,3 +1,13 @@
+/**
+ * The types of `ctx`, the second argument of every handler. {@link TaskContext} at the end of this
+ * file is the public interface.
+ *
+ * The types before it describe further fields that the worker puts on the same object for etask's
+ * own kinds of tasks. Most serve `rpcTask`, whose handler calls a method on an agent. The worker
+ * *offers* the call, and the agent *accepts* it by writing the *call's record* to the store before
+ * the method begins (`nodes/acceptances.ts`). The method may outlive the attempt, and the record
+ * lets a later attempt find it or its result.
+ */
 import type { Revision, Store } from "../../store/store.ts";
 import type { TaskSteps } from "./steps.ts";
 import type { StreamWriter, TaskStream } from "./stream.ts";
@@ -17,11 +27,11 @@ export interface AttemptFacts {
 
 /** An additional field of the context, for HTTP tasks. */
 export interface MayBeKeyed {
-  /** Whether it is a step that sends its idempotency key; see `keyed` of its parent. */
+  /** Whether the task is a step whose HTTP request carries its idempotency key, not its id. */
   readonly isKeyedStep?: boolean;
 }
 
-/** The status of an attempt's call to an agent that records its calls (`acceptances.ts`). */
+/** What an attempt knows about its call to an agent that records its calls. */
 export type CallStatus =
   /** The call was sent. `seen` is the revision of its record before sending, or 0 if none. */
   | { readonly is: "offered"; readonly seen: Revision }
@@ -35,10 +45,15 @@ export type CallStatus =
    */
   | { readonly is: "open" | "stored" | "returned" | "stopped" | "lost" | "down" };
 
-/** The interface between an attempt and the calls that it makes to agents. */
+/**
+ * The worker's bookkeeping of the calls that one attempt makes to agents. The handler of an
+ * `rpcTask` reads from it what to send, and reports each call's progress to it, so that the worker
+ * can commit an outcome that agrees with the calls' records.
+ */
 export interface AgentCalls {
-  /** The agent accepts a call only if the task still has this worker and state revision. */
+  /** The id of the worker. An agent accepts a call only while this worker is alive. */
   readonly worker: string;
+  /** The revision of the task's state record. An agent accepts a call only if that is unchanged. */
   readonly revision: Revision;
   /** The task's sort key among the tasks waiting for its agent. */
   readonly order: string;
@@ -50,49 +65,75 @@ export interface AgentCalls {
   readonly isRepeat: boolean;
   /** The agents at which this attempt has calls. */
   readonly agents: readonly string[];
-  /** The agent that keeps a slot for this task, which chooses by labels. */
+  /** For a task that chooses its agent by labels: the agent that has reserved a slot for it. */
   readonly reserved: string | undefined;
+  /** Set if the task has the option `whileDrained`, and so may run on a drained node. */
   readonly whileDrained: true | undefined;
-  /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
+  /**
+   * Call this before repeating work that may have begun. `why` describes the interruption.
+   *
+   * @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`.
+   */
   requireRepeatable(why: string, options?: ErrorOptions): void;
   /** The task has `atMostOnce`, and only an agent's record could show that it has already begun. */
   readonly mustBeFirst: boolean;
   /** The worker has a codec, so an agent that stores results may need one too. */
   readonly hasCodec: boolean;
-  /** Pauses the task, because its agent cannot decode it. */
+  /** Pauses the task because its agent lacks the encryption key to decode it. Always throws. */
   waitForKey(error: Error): never;
-  /** Decodes the stored end of a call, or pauses the task. */
+  /** Decodes the result or error in a call's record. Pauses the task if the key is missing. */
   decodeEnd<End extends object>(agent: string, end: End): Promise<End>;
   /** The time by which the task must begin, if it has one and has not begun. */
   readonly expiresAt: number | undefined;
-  /** Whether an agent may have a record of the task. */
+  /**
+   * Whether this agent may have a record of a call of the task, from this or an earlier attempt.
+   */
   mayBeAt(agent: string): boolean;
+  /** Remembers the latest status of the attempt's call to this agent. */
   note(agent: string, status: CallStatus): void;
-  /** Cancels the task if it was meant for a forgotten node of this name. Returns whether it did. */
+  /**
+   * Cancels the task if it was meant for a node of this name that an operator has since removed
+   * with `etask agents forget`. Returns whether it did.
+   */
   cancelIfForgotten(agent: string): Promise<boolean>;
-  /** The revision of `forgotten/{name}` as that check last read it, if it had to. */
+  /** The revision of the key `forgotten/{name}`, if the last `cancelIfForgotten` has read it. */
   readonly forgottenSeen: Revision | undefined;
-  /** Counts a call with this digest. Returns how often the attempt has made it before. */
+  /**
+   * Counts a call, given the digest of its method and input. Returns how often the attempt has made
+   * the same call before.
+   */
   count(digest: string): Promise<number>;
-  /** Call this before a call that its agent will not record. */
+  /**
+   * Call this before a call that its agent will not record. If the task has `atMostOnce`, it stores
+   * that the task has begun.
+   */
   beginUnrecorded(): Promise<void>;
-  /** An agent has begun a method for the task, for the `begun`th time. */
+  /** Reports that an agent has accepted a call. `begun` counts the task's begun methods so far. */
   accepted(agent: string, begun: number): void;
-  /** The method that was accepted last has done nothing, so `atMostOnce` may allow a retry. */
+  /** Reports that the last accepted method has done nothing, so `atMostOnce` may allow a retry. */
   notStarted(): void;
-  /** The call that was accepted last was refused after all. False if other work has begun. */
+  /**
+   * Reports that the agent has refused the last accepted call after all, so the task has not begun.
+   * Returns false, and changes nothing, if other work of the task may have begun.
+   */
   withdrawn(): boolean;
-  /** Reads how many lines of earlier calls the task's log has. */
+  /** Reads from the task's log how many lines of earlier calls it has, for `linesOf`. */
   recallLog(): Promise<void>;
-  /** How many lines the log has of one run of a method. */
+  /** How many lines of one run of a method the task's log already has. `call` names that run. */
   linesOf(call: string): number;
-  /** Calls `log`, whose lines are new even in a replay, and stores that number with them. */
+  /**
+   * Copies an agent's log lines into the task's log: calls `log`, which writes them, and stores
+   * `lines` as the new value of `linesOf(call)`. The lines are written even during a replay.
+   */
   relay(call: string, lines: number, log: () => void): void;
-  /** Releases the handler's slot and pauses its timeout. The returned function restores both. */
+  /**
+   * Frees the handler's slot and pauses its timeout, as during a reboot of the node. The returned
+   * function restores both.
+   */
   rest(): () => Promise<void>;
   /** Only pauses the timeout. The returned function starts it anew. */
   pauseTimeout(): () => void;
-  /** The worker's store that outlasts a lost lease. Writes must use the store of the context. */
+  /** A store that stays usable after the worker has lost its lease. Writes must use `ctx.store`. */
   readonly lastingStore: Store;
 }
 

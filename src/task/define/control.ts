@@ -1,4 +1,12 @@
-/** Operations on a task from outside its handler. The broker implements them for handles. */
+/**
+ * The options and results of the operations that change a task from outside its handler: cancel,
+ * reschedule, edit, signal and manual retry. Task handles call these operations through
+ * {@link TaskControl}, which the broker implements.
+ *
+ * A manual retry of a workflow keeps some recorded steps and runs others again; its *plan* says
+ * which. A *divergence* is the point at which a workflow's current code requests other steps than
+ * its history has recorded.
+ */
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
@@ -77,11 +85,11 @@ export interface ManualRetryOptions extends EditOptions {
   readonly ifDivergence?: RetryDivergence;
 }
 
-/** Where the code of a paused workflow has left its history. */
+/** The point at which the code of a paused workflow departs from its recorded history. */
 export interface RetryDivergence {
   /** The step that the code requests. Absent if the handler or a branch returns. */
   readonly requested?: string;
-  /** The step that the history has there. */
+  /** The step that the history has recorded at that point. */
   readonly recorded: string;
   /** The steps whose undos cannot run unless the code still requests these steps later. */
   readonly undosAtRisk: readonly string[];
@@ -102,8 +110,9 @@ export interface RetryPlan {
   /** What a person should check before the retry. */
   readonly warnings: string[];
   /**
-   * What the retry runs again although it may have done its work, unless a warning says so: tasks
-   * with `atMostOnce` that have begun, and refused results. Absent if there are none.
+   * Work that the retry repeats although it may already have had its effect: tasks with
+   * `atMostOnce` that have begun, and steps whose results were refused. Anything that is already in
+   * `warnings` is left out. Absent if there is none.
    */
   readonly cautions?: string[];
   /**
@@ -119,7 +128,7 @@ export interface RetryPlan {
 export interface ManualRetryReceipt {
   readonly id: string;
   readonly revision: Revision;
-  /** 2 after the first retry. */
+  /** The task's generation: 1, plus the number of its manual retries. */
   readonly generation: number;
   /** The warnings of its {@link RetryPlan}. */
   readonly warnings: string[];
@@ -131,7 +140,10 @@ export type RedriveOptions = ManualRetryOptions;
 /** @deprecated Use {@link ManualRetryReceipt}. */
 export type RedriveReceipt = ManualRetryReceipt;
 
-/** The operations behind a handle. Each is one guarded commit, repeated until its guards hold. */
+/**
+ * The operations behind a handle. Each reads the task and commits its change on the condition that
+ * the task is still as it was read. After a conflict, it starts over.
+ */
 export interface TaskControl {
   /** See `TaskHandle.cancel`. */
   cancel(id: string, options?: CancelOptions): Promise<CancelReceipt>;
@@ -151,7 +163,7 @@ export interface TaskControl {
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
 }
 
-/** What sending a signal to a task takes. */
+/** The arguments for sending a signal to a task. */
 export type SignalArguments = [
   id: string,
   signal: Signal | string,

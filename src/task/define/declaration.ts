@@ -1,4 +1,13 @@
-/** A task type without its handler, for programs that enqueue it but must not load its code. */
+/**
+ * Implements `declareTask`. A *declaration* is a task type without its handler, for programs that
+ * enqueue the task but must not load its code.
+ *
+ * At run time a declaration is an ordinary task whose `run` throws, marked with `isDeclaration` so
+ * that no worker takes it. The worker's program calls `implement({ run })`, which builds a full
+ * definition with the same name and options.
+ *
+ * In the types, `Arrived<T>` is `T` after a round trip through JSON, where a `Date` becomes text.
+ */
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo } from "../../base/async/arrived.ts";
@@ -23,11 +32,12 @@ import {
 export type DeclarationOptions<In, Progress> = Omit<TaskDefinition<In, unknown, Progress>, "run">;
 
 /**
- * A task that can be used like any other, but that no worker runs until it is implemented. Its
- * handler gets `Parsed` and returns `Returned`.
+ * A task that can be enqueued like any other, but that no worker runs until it is implemented.
+ * Callers pass `In` and receive `Out`. The handler gets `Parsed`, the output of the input schema,
+ * and returns `Returned`, the input of the output schema.
  */
 export type TaskDeclaration<In, Out, Progress = unknown, Parsed = In, Returned = Out> = {
-  /** Returns the definition for the worker's app, which then also serves the declaration. */
+  /** Returns the definition to list in the worker's app. Calls of the declaration go there too. */
   implement(implementation: {
     readonly run: Handler<Parsed, Returned, Progress>;
     /** See {@link BaseTask.onFailed}. */
@@ -80,7 +90,7 @@ export function declareTask(declaration: object): unknown {
       "A declaration must not have run. Pass it to implement({ run }), or use defineTask.",
     );
   }
-  requireKnownKeys("declareTask", declaration, DECLARATION);
+  requireKnownKeys("declareTask", declaration, DECLARATION_KEYS);
   const { output, ...options } = declaration as { name: string; output?: StandardSchemaV1 };
   requireSchema(output, "output");
   const run = () => {
@@ -89,26 +99,30 @@ export function declareTask(declaration: object): unknown {
         "its implement({ run }) instead.",
     );
   };
-  return declared(defineTask({ ...options, run }) as BaseTask, output);
+  return asDeclaration(defineTask({ ...options, run }) as BaseTask, output);
 }
 
-/** The type of a declaration without a schema for its input, which must arrive as it is typed. */
+/**
+ * The type of a declaration without an input schema. If JSON would change the type of the input, as
+ * it does a `Date`, the result is a `MistakenTask`, whose `delay` does not compile.
+ */
 export type DeclaredBy<In, Out, Progress, Returned> =
   ArrivesSo<In> extends true
     ? TaskDeclaration<In, Out, Progress, In, Returned>
     : MistakenTask<In, Out, Progress> &
         Pick<TaskDeclaration<In, Out, Progress, In, Returned>, "implement">;
 
-const DECLARATION = ["name", "input", "output", "progress", "replay", ...TASK_OPTIONS];
+const DECLARATION_KEYS = ["name", "input", "output", "progress", "replay", ...TASK_OPTIONS];
 
-function declared(task: BaseTask, output: StandardSchemaV1 | undefined): BaseTask {
+/** Marks a task as a declaration, and gives it `implement` and a `derive` that keeps the mark. */
+function asDeclaration(task: BaseTask, output: StandardSchemaV1 | undefined): BaseTask {
   return Object.assign(task, {
     isDeclaration: true,
-    implement: (given: Implementation) => implemented(task, output, given),
-    // With a handler of its own, as from `batched`, the derived task is a definition.
+    implement: (given: Implementation) => definitionFrom(task, output, given),
+    // A derived task with a handler of its own, as from `batched`, is no longer a declaration.
     derive: (extension: { readonly run?: never }) => {
       const derived = BaseTask.prototype.derive.call(task, extension) as BaseTask;
-      return extension.run ? derived : declared(derived, output);
+      return extension.run ? derived : asDeclaration(derived, output);
     },
   });
 }
@@ -117,7 +131,8 @@ interface Implementation extends Pick<BaseTask, "onFailed"> {
   readonly run: Handler<unknown, unknown, unknown>;
 }
 
-function implemented(
+/** Builds the full definition from a declaration's options and the implementation's handler. */
+function definitionFrom(
   declaration: BaseTask,
   output: StandardSchemaV1 | undefined,
   implementation: Implementation,
@@ -126,8 +141,9 @@ function implemented(
   const { run, onFailed } = implementation;
   requireFunction("run", run, "(the task's handler)");
   const { name, input, methods, mapError } = declaration;
-  const checked: Implementation["run"] = async (given, context) => {
+  const checkedRun: Implementation["run"] = async (given, context) => {
     const result = await run(given, context);
+    // These directives are instructions to the worker, not results, so the schema does not apply.
     if (isSnooze(result) || isRetryAt(result) || isAgain(result)) return result;
     return parseWith(output, `result of ${name}`, result);
   };
@@ -141,7 +157,7 @@ function implemented(
     ...(input && { input }),
     ...(onFailed !== undefined && { onFailed }),
   };
-  return Object.assign(defineTask({ ...definition, run: output ? checked : run }) as BaseTask, {
+  return Object.assign(defineTask({ ...definition, run: output ? checkedRun : run }) as BaseTask, {
     declaration,
     ...(methods && { methods: methods.bind(declaration) }),
     ...(mapError && { mapError: mapError.bind(declaration) }),

@@ -1,3 +1,9 @@
+/**
+ * The types of the objects that users pass to `defineTask` and `task.derive`. `In`, `Out` and
+ * `Progress` are the types of the task's input, result and progress detail. Instead of a result, a
+ * handler may return a `Directive`: `snooze(…)`, `retryAt(…)` or `again(…)`. `KeyedOptions` are the
+ * options that can be functions of the input, such as `unique`; they are retyped here with `In`.
+ */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { TaskContext } from "./context.ts";
 import type { KeyedOptions, TaskOptions } from "./enqueue-options.ts";
@@ -30,8 +36,9 @@ export interface TaskDefinition<In, Out, Progress>
 }
 
 /**
- * A {@link TaskDefinition} with hints for the compiler's messages. They accept nothing more, but
- * make it name three common mistakes.
+ * A {@link TaskDefinition} that gives better compiler errors for common mistakes. It accepts
+ * nothing more. The added types cannot be satisfied, and their property names are sentences of
+ * advice, which TypeScript prints in its error message.
  */
 export interface HintedDefinition<In, Out, Progress>
   extends Omit<TaskDefinition<In, Out, Progress>, keyof KeyedOptions | "retry">,
@@ -46,7 +53,10 @@ export interface HintedDefinition<In, Out, Progress>
   };
 }
 
-/** The compiler infers fields in order, so a key function before `run` has no input type. */
+/**
+ * Advice for a key function that is written before `run`. TypeScript infers properties in order, so
+ * it does not know the input type yet, and `In` is still `void`.
+ */
 // biome-ignore lint/suspicious/noConfusingVoidType: that is the default of an unknown input
 type UntypedInput<In> = [In] extends [void]
   ? { "write run before this option, or give this parameter a type": never }

@@ -1,3 +1,13 @@
+/**
+ * The options of a task: their public types, and their validation.
+ *
+ * Options come from two places, the task's definition and the call that enqueues it, and the call
+ * takes precedence. {@link resolveDelayOptions} merges and validates them for each enqueue. Its
+ * result includes the `settings` that are stored in the task's *spec*, the record of the task as it
+ * was enqueued. A call *by name* comes from a process that does not have the definition.
+ *
+ * Most of the work is driven by {@link OPTION_TABLE}, which has one row for each option.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
@@ -171,7 +181,21 @@ export interface ResolvedDelayOptions {
 
 /**
  * All options of a task, and what each way of enqueueing (`delay`, HTTP, a schedule, a step…) does
- * with each. `OptionRow` explains the columns; `test/system/options/matrix.long.test.ts` tries all.
+ * with each. The columns, which `option-cells.ts` describes in full, are:
+ *
+ * - `given`: which calls accept the option as an argument (1), and which refuse it (0).
+ * - `defined`: what happens to the definition's value in `signalOrStart`, a schedule, a call by
+ *   name, an edit and a manual retry. `"yes"` applies it, and `"late"` applies it once a worker
+ *   takes the task. Other values are an action and the id of its reason, as in `"warns:key"`. A
+ *   plain `"refuses"` means that no definition can have the option.
+ * - `steps`: the same for `ctx.run`, a chunked `ctx.map`, and a member of a `chain` or `group`.
+ * - `reaches`: whether a `chain` or `group` passes the option on to its members, and which field of
+ *   the task's view shows it.
+ * - `check` and `stored`: the function that validates the value, and the setting for its result.
+ * - `inherits` and `default`: if the call gives no value, the definition's is stored, or else this
+ *   default.
+ *
+ * `test/system/options/matrix.long.test.ts` tries every cell.
  */
 export const OPTION_TABLE = {
   queue: {
@@ -426,30 +450,36 @@ export type OptionWith<Shape> = {
   [Option in keyof Table]: Table[Option] extends Shape ? Option : never;
 }[keyof Table];
 
-/** The names of the options that a call takes. */
+/** The names of the options that a kind of call accepts, as a type. */
 export type OptionFor<Call extends OptionCall> = OptionWith<{ given: Record<Call, 1> }>;
 
 // The compiler reports an option without a row, and a row without one of its cells.
 const ROWS: Readonly<Record<keyof TaskOptions | keyof DelayOptions, OptionRow>> = OPTION_TABLE;
 const OPTIONS = Object.entries(ROWS) as readonly [keyof DelayOptions, OptionRow][];
-const STORED = OPTIONS.flatMap(([option, { stored, check, inherits = false, default: normal }]) => {
-  if (!stored || !check) return [];
-  const hasDefault = normal !== undefined;
-  const otherwise = hasDefault ? check(normal as never) : undefined;
-  return [{ option, stored, check, inherits, hasDefault, otherwise }];
-});
+/** The options that are stored as settings. `otherwise` is the validated default, if any. */
+const STORED_OPTIONS = OPTIONS.flatMap(
+  ([option, { stored, check, inherits = false, default: defaultValue }]) => {
+    if (!stored || !check) return [];
+    const hasDefault = defaultValue !== undefined;
+    const otherwise = hasDefault ? check(defaultValue as never) : undefined;
+    return [{ option, stored, check, inherits, hasDefault, otherwise }];
+  },
+);
 
 /** The names of the options whose row passes a test. */
 export function optionsWhere(passes: (row: OptionRow) => unknown): readonly (keyof DelayOptions)[] {
   return OPTIONS.flatMap(([option, row]) => (passes(row) ? [option] : []));
 }
 
-/** The names of the options that a call takes. */
+/** The names of the options that a kind of call accepts. */
 export function optionsFor(call: OptionCall): readonly string[] {
   return optionsWhere(({ given }) => given[call]);
 }
 
-/** What a way of enqueueing does with a definition's option; `undefined` if none can have it. */
+/**
+ * What a way of enqueueing does with a definition's value of this option; `undefined` if no
+ * definition can have the option.
+ */
 export function cellOf(
   { defined, steps }: OptionRow,
   way: TopLevelWay | StepWay,
@@ -482,10 +512,10 @@ export function resolveDelayOptions(
 ): ResolvedDelayOptions {
   const definition = known ?? {};
   requireKnownKeys("delay", given, DELAY_OPTIONS);
-  requireOneOfTwo(given, "id", "idPrefix");
+  requireNotBoth(given, "id", "idPrefix");
   if (given.allowPlain !== undefined) requireBoolean("allowPlain", given.allowPlain);
-  requireOneOfTwo(given, "in", "at");
-  requireOneOfTwo(given, "expiresIn", "expiresAt");
+  requireNotBoth(given, "in", "at");
+  requireNotBoth(given, "expiresIn", "expiresAt");
   const idPrefix = given.idPrefix ?? definition.idPrefix;
   const settings = resolveSettings(definition, given);
   const { at, expiresAt } = given;
@@ -497,12 +527,16 @@ export function resolveDelayOptions(
     at: at === undefined ? undefined : instantMs("at", at),
     expiresInMs: optionalMs("expiresIn", expiresIn, SECOND_MS),
     expiresAt: expiresAt === undefined ? undefined : instantMs("expiresAt", expiresAt),
-    settings: known ? settings : { ...settings, byName: statedIn(given) },
+    settings: known ? settings : { ...settings, byName: explicitOptionsOf(given) },
   };
 }
 
-/** The options that a call by name has set, where its spec alone would not show that. */
-function statedIn(given: DelayOptions): string[] {
+/**
+ * The options that a call by name has set explicitly, where the spec alone would not show that. For
+ * example, `queue: "default"` is stored just like no queue at all. The list tells the worker which
+ * options of the definition the caller has overridden.
+ */
+function explicitOptionsOf(given: DelayOptions): string[] {
   const stated: string[] = LATE.filter((option) => given[option] !== undefined);
   if (given.queue === DEFAULT_QUEUE) stated.push("queue");
   if (given.priority === DEFAULT_PRIORITY) stated.push("priority");
@@ -510,11 +544,14 @@ function statedIn(given: DelayOptions): string[] {
   return stated;
 }
 
+/**
+ * Builds the stored settings: for each option the call's value, an inherited one, or the default.
+ */
 function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSettings {
   const settings: Record<string, unknown> = {};
   // Every enqueue runs this, so it creates no iterator and does not check defaults again.
-  for (let index = 0; index < STORED.length; index += 1) {
-    const row = STORED[index] as (typeof STORED)[number];
+  for (let index = 0; index < STORED_OPTIONS.length; index += 1) {
+    const row = STORED_OPTIONS[index] as (typeof STORED_OPTIONS)[number];
     let value: unknown = given[row.option];
     if (row.inherits) value ??= (definition as DelayOptions)[row.option];
     const isStated = value !== undefined && !(value === null && row.hasDefault);
@@ -526,6 +563,7 @@ function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSett
       "atMostOnce cannot be false for a task defined with atMostOnce: true. Remove the option.",
     );
   }
+  // `preempt` needs an idle task. It is an error in the call, and dropped if the definition set it.
   if (settings.preempt && settings.when === undefined) {
     if (given.preempt) {
       throw new InvalidOptionsError(
@@ -548,7 +586,7 @@ export function checkTaskOptions(definition: TaskOptions): void {
   resolveIsolate(definition.isolate);
 }
 
-function requireOneOfTwo(given: DelayOptions, a: keyof DelayOptions, b: keyof DelayOptions): void {
+function requireNotBoth(given: DelayOptions, a: keyof DelayOptions, b: keyof DelayOptions): void {
   if (given[a] === undefined || given[b] === undefined) return;
   throw new InvalidOptionsError(`Set either ${a} or ${b}, not both.`);
 }

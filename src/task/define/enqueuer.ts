@@ -1,3 +1,9 @@
+/**
+ * The interface between task definitions and the broker. `task.delay()` builds an
+ * {@link EnqueueRequest}, and passes it to the {@link Enqueuer} of its app. This file also has the
+ * errors that users get from enqueueing, including those of a `delayMany` that was accepted only in
+ * part.
+ */
 import { EtaskError, messageOf } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { ParentRecord } from "../records/records.ts";
@@ -14,17 +20,17 @@ export interface EnqueueRequest {
   /** @internal */ readonly claim?: ResolvedClaim | undefined;
   /** @internal For a warning; it is not stored. */
   readonly fieldAsKey?: FieldAsKey;
-  /** The schedule that creates the task, and for which instant. */
+  /** The schedule that creates the task, and the time of the run, in ms since the epoch. */
   readonly schedule?: { readonly name: string; readonly tick: number };
-  /** @internal The task of which it is a step. */
+  /** @internal The workflow of which the task is a step. */
   readonly parent?: ParentRecord;
-  /** The agent that it will call. */
+  /** For an `rpcTask`: the name of the agent that it will call. */
   readonly agent?: string;
-  /** Its handler runs for each item of its input. */
+  /** The task is a chunk of a `ctx.map`: its input is a list, and its handler runs per item. */
   readonly chunk?: true;
   /** For a chunk: the indexes of inputs that are `undefined`. */
   readonly absent?: readonly number[];
-  /** The caller is the undo of a step. */
+  /** Set if the task is enqueued by the `undo` function of a workflow's step. */
   readonly byUndo?: true;
   /** With `unique`: the id of the task whose handler makes the call. It is not stored. */
   readonly caller?: string;
@@ -43,7 +49,7 @@ export type Coming<T> = T | Promise<T>;
 
 /** A task's access to the broker. `app/app.ts` provides it, so tasks need not import the broker. */
 export interface Enqueuer {
-  /** Identifies the app's store. */
+  /** The app's location, which identifies its store. Apps of one store have equal values. */
   readonly place?: unknown;
   /** Largest input, in bytes of JSON. */
   readonly payloadBytesMax: BytesMax;

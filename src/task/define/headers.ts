@@ -1,3 +1,4 @@
+/** Validates and merges headers, the strings that callers and middleware attach to a task. */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
 
@@ -45,11 +46,12 @@ export function addedHeaders(given: object): TaskHeaders {
 }
 
 /**
- * Adds headers to a task's own, which take precedence. `traceparent` and `tracestate` describe one
- * trace, so they are never mixed.
+ * Merges the headers that middleware has added with the task's own, which take precedence.
+ * `traceparent` and `tracestate` describe one trace together. So if the task has its own
+ * `traceparent`, an added `tracestate` is dropped.
  */
 export function withOwnHeaders(added: TaskHeaders, own: TaskHeaders = {}): TaskHeaders {
   if (own.traceparent === undefined) return { ...added, ...own };
-  const { tracestate: _ofAnother, ...rest } = added;
+  const { tracestate: _ofOtherTrace, ...rest } = added;
   return { ...rest, ...own };
 }

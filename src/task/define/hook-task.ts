@@ -1,4 +1,11 @@
-/** The definition by which a worker runs the `onFailed` of a task. */
+/**
+ * Builds the task definition that runs a task's `onFailed` function, its *hook*.
+ *
+ * When a task fails or expires, etask enqueues a separate task named `etask.onFailed.{name}`, with
+ * its own retries. Its handler gets the failed task's id, error and input. It applies the original
+ * task's schema to that input, and calls `onFailed`. A worker's registry of tasks gets the
+ * definition from {@link hookTaskOf}.
+ */
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { FinalError, type TaskFailure } from "../failure.ts";
@@ -13,8 +20,11 @@ import type { RegisteredTask } from "./task.ts";
 
 const RETRY = { attempts: 10, backoff: "exponential", delay: "1s", max: "5m" } as const;
 
-/** Refuses a task that was enqueued under the hook's name. A real hook's input is not checked. */
-const NO_INPUT: StandardSchemaV1 = {
+/**
+ * A schema that refuses every input, so that a task which a user has enqueued under the hook's name
+ * fails. The input of a hook that etask has created is not validated.
+ */
+const REFUSE_ANY_INPUT: StandardSchemaV1 = {
   "~standard": {
     version: 1,
     vendor: "etask",
@@ -22,18 +32,20 @@ const NO_INPUT: StandardSchemaV1 = {
   },
 };
 
-const HOOKS = new WeakMap<RegisteredTask, RegisteredTask>();
+const HOOK_BY_TASK = new WeakMap<RegisteredTask, RegisteredTask>();
 
-/** `undefined` if the task has no hook. */
+/** The definition of the task that runs this task's hook; `undefined` if it has no `onFailed`. */
 export function hookTaskOf(task: RegisteredTask | undefined): RegisteredTask | undefined {
   if (!task?.onFailed) return undefined;
-  const hook = HOOKS.get(task) ?? {
+  const hook = HOOK_BY_TASK.get(task) ?? {
     name: hookNameOf(task.name),
-    input: NO_INPUT,
+    input: REFUSE_ANY_INPUT,
     retry: RETRY,
     ...replayOptionOf(task),
+    // Nobody calls `delay()` on a hook, so there is no app to bind it to.
     bind: () => () => {},
     run: async ({ uncopied, ...failed }: FailedTask & HookRecord, context: TaskContext<never>) => {
+      // `uncopied` means that the hook has no copy of the input, and must read the failed task's.
       const stored = uncopied ? await storedInput(context, failed.id) : failed.input;
       const checked = await parseWith(task.input, `input of ${task.name}`, stored).then(
         (input) => ({ input }),
@@ -45,11 +57,14 @@ export function hookTaskOf(task: RegisteredTask | undefined): RegisteredTask | u
       return isSnooze(result) || isRetryAt(result) ? result : undefined;
     },
   };
-  HOOKS.set(task, hook);
+  HOOK_BY_TASK.set(task, hook);
   return hook;
 }
 
-/** Lets a hook read `error.status` and `error.cause.status`, as a `catch` does. */
+/**
+ * Moves the error's custom fields from `fields` to the top level, so that a hook can read
+ * `error.status` and `error.cause.status` as a `catch` block would.
+ */
 function withOwnFields(failure: TaskFailure): TaskFailure {
   const { fields, cause } = failure;
   return { ...fields, ...failure, ...(cause && { cause: withOwnFields(cause) }) };

@@ -1,3 +1,7 @@
+/**
+ * Validates the option `isolate`, which runs a task's handler outside the worker's own thread, so
+ * that etask can kill it. The thread or child process that runs the handler is called a *runner*.
+ */
 import { isAbsolute } from "node:path";
 import { pathToFileURL } from "node:url";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -27,16 +31,16 @@ export interface IsolateOptions {
 export interface ResolvedIsolate {
   readonly kind: "thread" | "process";
   readonly memoryBytes: number | undefined;
-  /** A URL. */
+  /** The `file:` URL of the module that exports the task. */
   readonly module: string | undefined;
 }
 
-/** Least memory of a runner. In a process, Node and a few packages take about half of it. */
+/** The lowest memory limit of a runner. In a process, Node and a few packages use half of it. */
 export const RUNNER_BYTES_MIN: Readonly<Record<"thread" | "process", number>> = {
   thread: 32 * 1_048_576,
   process: 192 * 1_048_576,
 };
-/** Most memory of a runner. */
+/** The highest memory limit of a runner. */
 export const RUNNER_BYTES_MAX: number = 64 * 1_073_741_824;
 
 const KINDS: readonly IsolateKind[] = ["inline", "thread", "process"];

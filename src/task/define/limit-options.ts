@@ -1,6 +1,17 @@
 /**
- * Limits as users write them: how many tasks run at once, or start within a period, for each key. A
- * limit's kind and number belong to its name, so tasks that use the same name share it.
+ * Validates the option `limit`, and converts it to the records that are stored with a task.
+ *
+ * A limit restricts how many tasks run at once or start within a period. For example,
+ * `{ key: ({ host }) => host, running: 2 }` allows two running tasks for each host. A limit has:
+ *
+ * - a name, by default the task's. Task types that use the same name share the limit;
+ * - a *kind* (`running`, `unfinished`, `starts` or `ready`) and a *number*, here 2;
+ * - optionally a key. Tasks are then counted separately for each value of the key.
+ *
+ * A `starts` limit with a `cost` is a *budget*: it adds up costs instead of counting starts.
+ *
+ * `declaredLimits` checks a definition, and `resolveLimits` computes the keys and costs for one
+ * enqueue.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
@@ -19,7 +30,7 @@ import { cancelsHolder, type KeyOf, type ResolvedClaim, requireKeyOfCall } from 
 
 /** Most limits of one task. */
 export const LIMITS_MAX = 3;
-/** Highest number of a limit. */
+/** The highest number that a limit can have, unless it is a budget. */
 export const LIMIT_COUNT_MAX = 1_000;
 const STARTS_BOUNDS: RateBounds = {
   countMax: LIMIT_COUNT_MAX,
@@ -31,7 +42,10 @@ const STARTS_BOUNDS: RateBounds = {
 export const COST_MAX = 1_000_000_000_000;
 const BUDGET_BOUNDS: RateBounds = { ...STARTS_BOUNDS, countMax: COST_MAX };
 
-/** Older versions would count each start as 1; compat(data). */
+/**
+ * Budgets need this version of the store's format. compat(data): older versions would count each
+ * start as 1.
+ */
 export const BUDGET_LAYOUT: LayoutNeed = { feature: "the option limit.cost", layout: 2 };
 
 /** One limit of a task: which tasks count together, and exactly one of the four numbers. */
@@ -83,22 +97,29 @@ export function resolveLimits(
 ): readonly LimitRecord[] | undefined {
   const limits = given ?? definition;
   if (!limits) return undefined;
-  const keyed = parseLimits(task, limits).flatMap(({ limit, at, ...rest }) => {
+  const resolved = parseLimits(task, limits).flatMap(({ limit, at, ...rest }) => {
     const key = keyOf(limit.key, at, input);
     if (limit.key !== undefined && key === undefined) return [];
-    const own = { ...rest, ...(key && { key }) };
-    if (limit.cost === undefined) return [own];
-    return [{ ...own, cost: requireCost(`${at}.cost`, valueFor(limit.cost, `${at}.cost`, input)) }];
+    const record = { ...rest, ...(key && { key }) };
+    if (limit.cost === undefined) return [record];
+    return [
+      { ...record, cost: requireCost(`${at}.cost`, valueFor(limit.cost, `${at}.cost`, input)) },
+    ];
   });
-  return keyed.length === 0 ? undefined : keyed;
+  return resolved.length === 0 ? undefined : resolved;
 }
 
-/** Adds the limit that makes a task with `again` or `replace` wait for the running one to end. */
+/**
+ * Adds the internal limit behind `unique.again` and `unique.replace`, if the task's `claim` (its
+ * resolved `unique`, `throttle` or `debounce` option) uses one of them. The limit allows one
+ * unfinished task per key, so the new task waits until the running one has ended.
+ */
 export function withOnceMore(
   task: string,
   claim: ResolvedClaim | undefined,
   limits: readonly LimitRecord[] | undefined,
 ): readonly LimitRecord[] | undefined {
+  // `unique.again` is resolved to a debounce with the flag `again`.
   const isAgain = claim?.kind === "debounce" && claim.again;
   if (!claim || !(isAgain || cancelsHolder(claim))) return limits;
   const what = `With ${isAgain ? "again" : "replace"}, the task name plus ".again"`;
@@ -106,7 +127,7 @@ export function withOnceMore(
   return [{ name, key: claim.key, kind: "unfinished", count: 1 }, ...(limits ?? [])];
 }
 
-/** The limit of {@link withOnceMore}; `undefined` if the task has none. */
+/** Finds the limit that {@link withOnceMore} has added to a task; `undefined` if there is none. */
 export function limitOnceMore({ name, limits }: TaskWithLimits): LimitRecord | undefined {
   return limits?.find((limit) => limit.name === onceMoreName(name) && limit.kind === "unfinished");
 }
@@ -116,7 +137,7 @@ interface TaskWithLimits {
   readonly limits?: readonly LimitRecord[];
 }
 
-/** The name of the limit of {@link withOnceMore}. */
+/** The name of the limit that {@link withOnceMore} adds to tasks of this name. */
 export function onceMoreName(task: string): string {
   return `${task}.again`;
 }
@@ -135,8 +156,8 @@ export function declaredLimits(
   limits: LimitsOption | undefined,
 ): readonly DeclaredLimit[] {
   if (!limits) return [];
-  return parseLimits(task, limits).map(({ limit: { key, cost }, at, ...read }) => {
-    const declared: DeclaredLimit = cost === undefined ? read : { ...read, budget: true };
+  return parseLimits(task, limits).map(({ limit: { key, cost }, at, ...parsed }) => {
+    const declared: DeclaredLimit = cost === undefined ? parsed : { ...parsed, budget: true };
     if (typeof key !== "function" && key !== undefined) {
       throw new InvalidOptionsError(
         `${at}.key must be a function of the input, as in ({ customer }) => customer; got ` +
@@ -150,7 +171,7 @@ export function declaredLimits(
   });
 }
 
-/** Whether a limit's key or cost depends on the input, so that it is not known before. */
+/** Whether the key or cost of any limit is a function, and so must be computed for each input. */
 export function limitsFollowInput(limits: LimitsOption | undefined): boolean {
   return [limits || []]
     .flat()
@@ -164,6 +185,7 @@ export function hasBudget(limits: LimitsOption | undefined): boolean {
 
 /** A cost, rounded up. @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option`. */
 export function requireCost(option: string, cost: unknown, advice = ""): number {
+  // `|| 0` turns -0 into 0.
   if (typeof cost === "number" && cost >= 0 && cost <= COST_MAX) return Math.ceil(cost) || 0;
   throw new InvalidOptionsError(
     `${option} must be a number from 0 to ${COST_MAX}, such as a count of tokens; got ` +
@@ -178,8 +200,9 @@ export interface RealCost {
 }
 
 /**
- * Checks the arguments of `ctx.setCost`. Returns `undefined` for NaN, which a sum of tokens is if
- * the provider has left one count out. The call has been paid for, so it must not fail.
+ * Validates the arguments of `ctx.setCost`. Returns `undefined` for NaN, which a sum of tokens
+ * becomes if an API's response lacks one of the counts. That API call has already been paid for, so
+ * the task must not fail because of it.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`)
  */
@@ -194,12 +217,14 @@ export function realCostOf(
   return limit === undefined ? { cost } : { cost, limit: requireTaskName(limit, "limit") };
 }
 
+/** A validated limit, whose key and cost are not computed yet. `limit` is what the user wrote. */
 interface ParsedLimit extends Omit<LimitRecord, "key"> {
   readonly limit: LimitOptions;
   /** Its path in the options, for messages. */
   readonly at: string;
 }
 
+/** Validates one limit or a list of them, and gives each its name, kind and number. */
 function parseLimits(
   task: string,
   given: LimitOptions | readonly LimitOptions[],
@@ -211,7 +236,7 @@ function parseLimits(
       `limit must list 1 to ${LIMITS_MAX} limits; got ${limits.length}.`,
     );
   }
-  const read = limits.map((limit, index) => {
+  const parsed = limits.map((limit, index) => {
     const at = isList ? `limit[${index}]` : "limit";
     requireKnownKeys(at, limit, MEMBERS);
     const name = limit.across === undefined ? task : requireTaskName(limit.across, `${at}.across`);
@@ -224,19 +249,20 @@ function parseLimits(
     }
     return { name, ...limitNumberIn(at, limit, cost !== undefined), limit, at };
   });
-  for (const [index, { name }] of read.entries()) {
-    if (read.findIndex((other) => other.name === name) === index) continue;
+  for (const [index, { name }] of parsed.entries()) {
+    if (parsed.findIndex((other) => other.name === name) === index) continue;
     throw new InvalidOptionsError(
       `Task ${task} has two limits named ${name}. Rename one with the "across" option.`,
     );
   }
-  return read;
+  return parsed;
 }
 
 /**
- * The kind and number of a limit.
+ * Reads the kind and number of a limit. `at` is the limit's path in the options, for messages.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is exactly one that is allowed.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless exactly one kind is set, with a valid
+ *   number.
  */
 export function limitNumberIn(
   at: string,
@@ -263,17 +289,17 @@ export function numberText({
   return perMs === undefined ? String(count) : rateText({ count, perMs });
 }
 
-function keyOf(wanted: KeyOf<never> | undefined, at: string, input: unknown): string | undefined {
-  if (wanted !== undefined) requireKeyOfCall(`${at}.key`, wanted);
-  const key = valueFor(wanted, `${at}.key`, input);
+function keyOf(given: KeyOf<never> | undefined, at: string, input: unknown): string | undefined {
+  if (given !== undefined) requireKeyOfCall(`${at}.key`, given);
+  const key = valueFor(given, `${at}.key`, input);
   return key === undefined ? undefined : storedLimitKey(`${at}.key`, key);
 }
 
 /** The value of an option that may be a function of the input. */
-function valueFor(wanted: unknown, option: string, input: unknown): unknown {
-  if (typeof wanted !== "function") return wanted;
+function valueFor(given: unknown, option: string, input: unknown): unknown {
+  if (typeof given !== "function") return given;
   try {
-    return wanted(input);
+    return given(input);
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : shown(cause);
     throw new InvalidOptionsError(`The function ${option} threw, so nothing was written: ${why}`, {

@@ -1,9 +1,13 @@
 /**
- * Middleware around every enqueue and every attempt of all tasks, for tenants, request ids, error
- * reports or traces.
+ * Middleware runs around every enqueue and every attempt of all tasks, for tenants, request ids,
+ * error reports or traces. This file has its public types, and `aroundEnqueue` and `aroundAttempt`,
+ * which run it.
  *
- * A middleware can observe, add headers and tags, and refuse. It cannot change the outcome, which
- * counts as soon as it is known, so no middleware can lose or delay a task.
+ * Middleware is nested as in Koa: each one calls `next()` to enter the following one, and the
+ * innermost `next()` starts the real work. A middleware can observe, add headers and tags, and
+ * refuse by throwing before `next()`. Unlike in Koa, the result of the work goes straight to the
+ * caller and does not pass back through the middleware. So once the work has begun, no middleware
+ * can change, lose or delay its outcome.
  */
 
 import { onAbort } from "../../base/async/aborted.ts";
@@ -110,7 +114,11 @@ export function requireMiddleware(
   );
 }
 
-/** Runs the enqueue `action` inside all middleware, unless `signal` aborts before it begins. */
+/**
+ * Runs `action`, which enqueues, inside all middleware, and returns its result. `summarize`
+ * converts that result to what `next()` resolves to. If `signal` aborts before `action` has begun,
+ * the call rejects with the error for a caller who has stopped waiting (`givenUp`).
+ */
 export function aroundEnqueue<Result>(
   middleware: readonly Middleware[],
   call: EnqueueCall,
@@ -127,14 +135,14 @@ export function aroundEnqueue<Result>(
   const ended = result.promise.then(summarize);
   // A middleware that does not await `next()` must not cause an unhandled rejection.
   ended.catch(() => {});
-  const forget = signal && onAbort(signal, () => result.reject(givenUp(signal)));
+  const stopListening = signal && onAbort(signal, () => result.reject(givenUp(signal)));
   const tags: string[] = [];
   const pass = (_headers: MoreHeaders, options: MoreOptions = {}) => {
     requireKnownKeys("next", options, ["tags"]);
     if (options.tags !== undefined) tags.push(...requireTags(options.tags, " of a middleware"));
   };
   const enqueue = (headers: MoreHeaders) => {
-    forget?.();
+    stopListening?.();
     return action({ headers: addedHeaders(headers), tags });
   };
   enter({ layers, ended, result, action: enqueue, pass }, 0, {});
@@ -160,13 +168,19 @@ export function aroundAttempt<Result>(
   return result.promise;
 }
 
+/** One middleware's function, already bound to its enqueue or attempt. */
 type Layer<End> = (next: (headers?: MoreHeaders, options?: MoreOptions) => Promise<End>) => unknown;
 
+/** One pass through all middleware. */
 interface Chain<Result, End> {
   readonly layers: readonly Layer<End>[];
+  /** What every `next()` returns: it settles when the work has ended. */
   readonly ended: Promise<End>;
+  /** What the caller gets: the result of `action`, or the error of a middleware that refuses. */
   readonly result: Deferred<Result>;
+  /** The real work. It gets the merged headers of all layers. */
   readonly action: (headers: MoreHeaders) => Promise<Result>;
+  /** Receives the arguments of each `next()`. If it throws, the work is refused. */
   readonly pass: (headers: MoreHeaders, options?: MoreOptions) => void;
 }
 
@@ -199,12 +213,13 @@ function enter<Result, End>(chain: Chain<Result, End>, index: number, headers: M
   };
   const threw = async (error: unknown) => {
     if (!hasCalledNext) return result.reject(error);
-    // The caller gets the error of the call itself, so only others are published.
-    const own = await ended.then(
+    // The middleware threw after `next()`, which cannot affect the result, so publish its error.
+    // Skip that if it only rethrew the error of the work, which the caller gets anyway.
+    const isOwnError = await ended.then(
       () => true,
       (failure) => failure !== error,
     );
-    if (own) publish("etask:loop:failed", { loop: "middleware", error });
+    if (isOwnError) publish("etask:loop:failed", { loop: "middleware", error });
   };
   try {
     Promise.resolve(layer(next)).then(returned, threw);

@@ -1,6 +1,14 @@
 /**
- * Chooses the tsconfig for a user's module. tsx has one for the whole process, by default that of
- * the working directory, and applies its options only to the files that it includes.
+ * Chooses the tsconfig with which tsx compiles a user's TypeScript module.
+ *
+ * tsx has one tsconfig for the whole process, by default that of the working directory, and applies
+ * its options only to the files that it includes. In a monorepo that is often the wrong one. So
+ * {@link tsconfigFor} takes the tsconfig nearest to the module, called `own` here. Usually its path
+ * is all that tsx needs. A new config is built in memory in three cases:
+ *
+ * - The working directory has a different tsconfig, called `outer`. The two are merged.
+ * - JSX needs options that the tsconfig lacks.
+ * - A tsconfig is encoded in UTF-16, which tsx cannot read.
  */
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -10,6 +18,7 @@ import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { projectRoot } from "../../store/project-store.ts";
 import { createTsconfigCache } from "./tsconfig-cache.ts";
 
+/** The package get-tsconfig, which the caller loads on demand. */
 type Reader = typeof GetTsconfig;
 type Tsconfig = GetTsconfig.TsConfigResult;
 type Options = GetTsconfig.TsConfigJson.CompilerOptions;
@@ -17,7 +26,10 @@ type Cache = GetTsconfig.Cache<string>;
 
 const FILE_NAME = "tsconfig.json";
 
-/** These keep the imports of types, which breaks code that was written without them. */
+/**
+ * Options that are not taken from `outer`. They preserve imports that name only types, which breaks
+ * code that was written without these options.
+ */
 const NOT_INHERITED = ["verbatimModuleSyntax", "preserveValueImports", "importsNotUsedAsValues"];
 
 /** With these targets, `useDefineForClassFields` is off by default. */
@@ -25,25 +37,25 @@ const BEFORE_ES2022 = /^es(?:\d|201\d|202[01])$/i;
 
 /** The tsconfig of a module. */
 export interface ModuleTsconfig {
-  /** The nearest one, if there is any. */
+  /** The path of the module's own tsconfig, if there is one. */
   readonly path: string | undefined;
-  /** Set if that does not suffice. Its paths are absolute, so it can be stored anywhere. */
+  /** A config to use instead of that file. Its paths are absolute, so it can be stored anywhere. */
   readonly extended?: GetTsconfig.TsConfigJson;
-  /** If two files are merged: names both, and says how to choose one. */
+  /** If two files were merged: a note for error messages that names both. */
   readonly hint?: string | undefined;
-  /** Set if those two disagree on class fields. */
+  /** A warning if the merged files disagree on `useDefineForClassFields`. */
   readonly warning?: string | undefined;
 }
 
 /**
- * The module's nearest tsconfig, extended so that JSX runs. compat(api): the tsconfig of the
- * working directory (`outer`) still adds its files, and the aliases and options that this lacks.
+ * Chooses or builds the tsconfig for a module. compat(api): the tsconfig of the working directory
+ * still contributes its files, and the aliases and options that the module's own one lacks.
  */
 export function tsconfigFor(module: string, reader: Reader, cwd = "."): ModuleTsconfig {
   const cache = createTsconfigCache();
-  const ofFolder = unlessBroken(() => reader.getTsconfig(resolve(cwd), FILE_NAME, cache));
-  const own = unlessBroken(() => nearestTo(module, reader, cache)) ?? ofFolder;
-  const outer = ofFolder?.path === own?.path ? undefined : ofFolder;
+  const cwdConfig = unlessBroken(() => reader.getTsconfig(resolve(cwd), FILE_NAME, cache));
+  const own = unlessBroken(() => nearestTo(module, reader, cache)) ?? cwdConfig;
+  const outer = cwdConfig?.path === own?.path ? undefined : cwdConfig;
   const options = mergedOptions(own, outer);
   const jsx = jsxOptionsFor(module, options);
   if (!outer && !jsx && !cache.hasUtf16) return { path: own?.path };
@@ -64,7 +76,7 @@ export function tsconfigFor(module: string, reader: Reader, cwd = "."): ModuleTs
   return { path: own.path, extended, hint, warning: classFieldsWarning(own, outer, options) };
 }
 
-/** The tsconfig that `TSX_TSCONFIG_PATH` names. It is copied only if tsx cannot read it. */
+/** The tsconfig that `TSX_TSCONFIG_PATH` names. It is rebuilt in memory only if it uses UTF-16. */
 export function namedTsconfig(named: string, reader: Reader): ModuleTsconfig {
   const path = resolve(named);
   const cache = createTsconfigCache();
@@ -88,8 +100,8 @@ function mergedOptions(own: Tsconfig | undefined, outer?: Tsconfig): Options {
 }
 
 /**
- * Whether the project's TypeScript has ES5 as its default target. tsx checks that too, but finds no
- * TypeScript beside a temporary file.
+ * Whether the project's TypeScript has ES5 as its default target, as it does before version 6. tsx
+ * checks that too, but would look for TypeScript beside our temporary tsconfig, and find none.
  */
 function targetsEs5({ path }: Tsconfig): boolean {
   const version = unlessBroken<string>(() => {
@@ -99,13 +111,14 @@ function targetsEs5({ path }: Tsconfig): boolean {
   return version !== undefined && Number.parseInt(version, 10) < 6;
 }
 
-/** The file of a user's package. Throws if `importer` cannot find it. */
+/** Resolves `specifier` as `require` would from the file `importer`. Throws if it is not found. */
 function resolveFrom(importer: string, specifier: string): string {
   // webpack would take a direct call for an import of our own, and try to bundle it.
   const resolver: NodeJS.Require = Reflect.apply(createRequire, undefined, [importer]);
   return resolver.resolve(specifier);
 }
 
+/** A warning if merging has changed how class fields are compiled for one of the two projects. */
 function classFieldsWarning(own: Tsconfig, outer: Tsconfig, merged: Options): string | undefined {
   const used = definesFields(merged) ?? true;
   const differing = [own, outer].find((each) => {
@@ -121,12 +134,15 @@ function classFieldsWarning(own: Tsconfig, outer: Tsconfig, merged: Options): st
   );
 }
 
-/** `undefined` if the options leave it open; the compiler then defines the fields. */
+/** The effective `useDefineForClassFields`; `undefined` if unset, which tsx treats as true. */
 function definesFields({ useDefineForClassFields, target }: Options): boolean | undefined {
   return useDefineForClassFields ?? (target ? !BEFORE_ES2022.test(target) : undefined);
 }
 
-/** As in tsx: a tsconfig may extend a package that is not installed in production. */
+/**
+ * Returns `undefined` if `read` throws. Like tsx, we tolerate a broken tsconfig, because it may
+ * extend a package that is not installed in production.
+ */
 function unlessBroken<T>(read: () => T | null): T | undefined {
   try {
     return read() ?? undefined;
@@ -135,7 +151,10 @@ function unlessBroken<T>(read: () => T | null): T | undefined {
   }
 }
 
-/** A tsconfig may only refer to others, as Vite's does. Then use the one that has the module. */
+/**
+ * The nearest tsconfig above the module. If that does not include the module but has `references`,
+ * as Vite's does, returns the referenced tsconfig that includes it.
+ */
 function nearestTo(module: string, reader: Reader, cache: Cache): Tsconfig | null {
   const nearest = reader.getTsconfig(dirname(module), FILE_NAME, cache);
   const hasModule = (each: Tsconfig | undefined) => each && reader.createFilesMatcher(each)(module);
@@ -148,7 +167,10 @@ function nearestTo(module: string, reader: Reader, cache: Cache): Tsconfig | nul
   return referenced.find(hasModule) ?? nearest;
 }
 
-/** A tsconfig often leaves JSX to a bundler, which then uses the automatic runtime. */
+/**
+ * The options that make JSX run with the automatic runtime, because a tsconfig often leaves JSX to
+ * a bundler. `undefined` if the project uses the classic runtime, or has no runtime installed.
+ */
 function jsxOptionsFor(module: string, options: Options): Options | undefined {
   const { jsx, jsxFactory, jsxImportSource = "react" } = options;
   if (jsx === "react" || jsxFactory !== undefined) return undefined;
@@ -161,6 +183,7 @@ function jsxOptionsFor(module: string, options: Options): Options | undefined {
   return { jsx: jsx === "react-jsxdev" ? jsx : "react-jsx", allowJs: true };
 }
 
+/** The compiler options of a tsconfig, with `baseUrl` made absolute. */
 function optionsOf(tsconfig: Tsconfig | undefined): Options {
   // A tsconfig unsets an option of its base with `null`.
   const given = Object.entries(tsconfig?.config.compilerOptions ?? {});
@@ -171,7 +194,10 @@ function optionsOf(tsconfig: Tsconfig | undefined): Options {
   return { ...options, baseUrl: resolve(dirname(tsconfig.path), options.baseUrl) };
 }
 
-/** Gives each alias the targets of both files. tsx takes the first that exists. */
+/**
+ * Merges the `paths` of both files. Each alias gets the targets of both, and tsx takes the first
+ * target that exists. Those of `own` come first, unless only `outer` declares the alias.
+ */
 function mergedAliases(
   own: Tsconfig | undefined,
   outer: Tsconfig | undefined,
@@ -190,9 +216,11 @@ function mergedAliases(
   const aliases = Object.fromEntries(patterns.map((pattern) => [pattern, targetsOf(pattern)]));
   if (!own || !ownBase || !outerBase || ownBase === outerBase) return aliases;
 
-  // A tsconfig has only one `baseUrl`, but the alias `*` does the same.
+  // The two files have different `baseUrl`s, but the merged config can have only one. The alias `*`
+  // has the same effect, and can list both folders.
   aliases["*"] = targetsOf("*");
-  // tsx tries aliases first, so the root's `config/` would replace the package `config`.
+  // tsx tries aliases before packages, so through `*` a folder `config/` under the outer `baseUrl`
+  // would hide the package `config`. Give each dependency an alias without that target.
   for (const name of dependenciesOf(own)) {
     const targets = targetsOf(name);
     const others = targets.filter((target) => resolve(target) !== join(outerBase, name));
@@ -210,10 +238,12 @@ function dependenciesOf({ path }: Tsconfig): string[] {
   return Object.keys({ ...dependencies, ...devDependencies, ...peerDependencies });
 }
 
+/** A function that maps an import to the targets of this tsconfig's aliases. */
 function matcherOf(tsconfig: Tsconfig | undefined, reader: Reader) {
   if (!tsconfig) return null;
   const { path, config } = tsconfig;
-  // The original options have a symbol with the folder to which their aliases are relative.
+  // Spread the original options too: get-tsconfig keeps the aliases' base folder there, in a
+  // symbol.
   const compilerOptions = { ...config.compilerOptions, ...optionsOf(tsconfig) };
   try {
     return reader.createPathsMatcher({ path, config: { compilerOptions } });
@@ -226,6 +256,7 @@ function matcherOf(tsconfig: Tsconfig | undefined, reader: Reader) {
   }
 }
 
+/** One of a tsconfig's lists of files, with absolute paths and the default of `include`. */
 function listOf(tsconfig: Tsconfig | undefined, list: "files" | "include" | "exclude"): string[] {
   if (!tsconfig) return [];
   const { path, config } = tsconfig;

@@ -1,6 +1,14 @@
 /**
- * The columns of `OPTION_TABLE` in `enqueue-options.ts`. That table has a row for each option of a
- * task, and a cell for each way of enqueueing, such as a schedule or a step.
+ * The types of `OPTION_TABLE` in `enqueue-options.ts`. That table has a row for each option of a
+ * task, such as `priority`. A task can be enqueued in many *ways*: by `delay`, by a schedule, as a
+ * step of a workflow, and so on. For each way, a row answers two questions:
+ *
+ * - Does the call accept the option as an argument? That is the column `given`.
+ * - What happens if the task's definition has the option? That is a {@link Cell} in the columns
+ *   `defined` and `steps`. For example, `steps.run` of `unique` is `"warns:join"`: `ctx.run`
+ *   ignores the definition's `unique`, and warns with the reason that {@link CELL_REASONS} gives.
+ *
+ * A *canvas* is a task that is composed of others with `chain` or `group`; those are its *parts*.
  */
 import type { TaskView } from "../read/view.ts";
 import type { TaskSettings } from "../records/records.ts";
@@ -27,7 +35,7 @@ export const CELL_REASONS = {
  */
 export type Cell = "yes" | "late" | keyof typeof CELL_REASONS;
 
-/** The calls that take options. */
+/** The kinds of calls that take options as an argument. */
 export type OptionCall =
   /** `delay`, `delayMany` and `app.tasks.enqueue`, also with `tx`. */
   | "delay"
@@ -44,26 +52,30 @@ export type OptionCall =
   | "change";
 
 /**
- * The ways of enqueueing that differ from `delay` with the definition or a declaration. `byName` is
- * any call from a process that has neither; `edit` and `retry` give the task a new input.
+ * The ways of enqueueing a top-level task that differ from a plain `delay`. `start` is
+ * `signalOrStart`, and `byName` is any call from a process that has neither the definition nor a
+ * declaration. `edit` and `retry` are an edit and a manual retry that give the task a new input.
  */
 export type TopLevelWay = "start" | "schedule" | "byName" | "edit" | "retry";
 
-/** `ctx.run` and `ctx.map`; `ctx.map` with `chunk`; a part of a canvas. */
+/**
+ * The ways of starting a task as a step. `run` is `ctx.run` or `ctx.map`, `chunk` is `ctx.map` with
+ * the option `chunk`, and `part` is a part of a canvas.
+ */
 export type StepWay = "run" | "chunk" | "part";
 
 /** The row of an option. */
-export type OptionRow = RowOfAny &
+export type OptionRow = CommonColumns &
   (
     | {
         readonly defined: Readonly<Record<TopLevelWay, Cell>>;
         readonly steps: Readonly<Record<StepWay, Cell>>;
       }
-    /** A definition cannot have it. */
+    /** The option is only for calls; a definition cannot have it. */
     | { readonly defined: "refuses"; readonly steps?: undefined }
   );
 
-/** The rows of settings within an option whose cells differ from those of the option. */
+/** Extra rows, for a field within an option that is treated differently from the option itself. */
 export const SETTING_TABLE: Readonly<Record<"unique.replace", OptionRow>> = {
   "unique.replace": {
     given: { delay: 1, remote: 1, cli: 1, start: 0, schedule: 0, step: 0, change: 0 },
@@ -79,19 +91,24 @@ export const SETTING_TABLE: Readonly<Record<"unique.replace", OptionRow>> = {
   },
 };
 
-interface RowOfAny {
-  /** If a call is given the option, 1: it applies it; 0: it refuses it. */
+/** The columns that every row has. */
+interface CommonColumns {
+  /** For each kind of call: 1 if it accepts the option as an argument, 0 if it refuses it. */
   readonly given: Readonly<Record<OptionCall, 0 | 1>>;
   readonly reaches: {
-    /** A canvas passes it on to those of its parts that have none of their own. */
+    /** Whether a canvas passes the option on to those of its parts that do not set it. */
     readonly parts: boolean;
-    /** The field of a task's view that shows it. */
+    /** The field of a task's view that shows the option, if any does. */
     readonly view: keyof TaskView | false;
   };
-  /** The field that holds the result of `check`, unless that is `undefined`. */
+  /** The stored setting that holds the result of `check`, unless that result is `undefined`. */
   readonly stored?: keyof TaskSettings;
+  /** Validates the user's value, and converts it to the value that is stored. */
   readonly check?: (given: never) => unknown;
-  /** The definition's value is stored as the default. Otherwise the worker takes its own. */
+  /**
+   * If the call does not set the option, the definition's value is stored with the task. Without
+   * this flag, the worker reads the option from its own copy of the definition.
+   */
   readonly inherits?: true;
   readonly default?: unknown;
 }

@@ -1,21 +1,31 @@
-/** Warns of a definition's options that a step, an edit or a retry ignores; see `OPTION_TABLE`. */
+/**
+ * Publishes a warning when an option of a task's definition has no effect. For example, `unique` is
+ * ignored when the task runs as a step of a workflow, and its key is not recomputed when an edit or
+ * a manual retry changes the input.
+ *
+ * `OPTION_TABLE` has a *cell* for each option and each way of enqueueing. A cell such as
+ * `"warns:join"` asks for a warning, and `CELL_REASONS` has the text for it.
+ */
 import { publish } from "../../base/events/events.ts";
 import { cellOf, OPTION_TABLE, optionsWhere, type TaskOptions } from "./enqueue-options.ts";
 import { CELL_REASONS, type StepWay } from "./option-cells.ts";
 
 type Option = keyof TaskOptions;
 
-const OF_STEPS = optionsWhere(({ steps }) => steps?.run.startsWith("warns")) as readonly Option[];
+/** The options that cause a warning when their task runs as a step. */
+const IGNORED_IN_STEPS = optionsWhere(({ steps }) =>
+  steps?.run.startsWith("warns"),
+) as readonly Option[];
 const WARNED = new Set<string>();
 
 /** Warns of the options of a definition that do not apply to a step. */
 export function warnOfStep(task: TaskOptions & { readonly name: string }, way: StepWay): void {
-  for (const option of OF_STEPS) {
+  for (const option of IGNORED_IN_STEPS) {
     if (task[option]) warnOfOption(task.name, option, way);
   }
 }
 
-/** Warns if the option's cell says so; once in a process for each type, option and reason. */
+/** Warns if the option's cell asks for it, once per process for each task name, option and cell. */
 export function warnOfOption(name: string, option: Option, way: StepWay | "edit" | "retry"): void {
   const cell = cellOf(OPTION_TABLE[option], way);
   const key = `${name} ${option} ${cell}`;

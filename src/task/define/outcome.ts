@@ -1,3 +1,12 @@
+/**
+ * *Directives* are values that a handler returns instead of a result, to tell the worker what to do
+ * next: `snooze` postpones the task, `retryAt` fails the attempt and sets the time of the next one,
+ * and `again` starts the task over. Each carries a registered symbol, so the worker recognizes it
+ * even if it comes from another copy of the package.
+ *
+ * The handler of an `rpcTask` also returns a snooze when it must wait for an agent, and sets
+ * further fields on it.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
@@ -18,21 +27,28 @@ export interface Snooze {
   readonly reason: string | undefined;
   /** @internal The task continues sooner if one of these agents has a free slot. */
   readonly calls?: AgentWait | undefined;
-  /** The agent with the task stopped; this uses up an attempt only if it happens repeatedly. */
+  /**
+   * The agent stopped while it had the task. This uses an attempt only if it happens repeatedly.
+   */
   readonly stopped?: Error | undefined;
   /** No agent has accepted the call, so the attempt has not begun the task. */
   readonly unbegun?: true;
 }
 
-/** The agents that a task waits for. */
+/** The agent, or the set of agents, that a snoozed `rpcTask` waits for. */
 export interface AgentWait {
+  /** The agent's name, or the labels that an agent must have. */
   readonly choice: AgentChoice;
-  /** The one that it names or has just tried, and the revision of its key; 0: that was absent. */
+  /** The agent that the task names or has just tried. */
   readonly agent: string | undefined;
+  /** The revision of that agent's registration when it was read; 0 if it was not registered. */
   readonly seen: Revision;
-  /** It is registered, and recorded as unreachable. */
+  /** That agent is registered, but has been recorded as unreachable. */
   readonly unreachable?: true;
-  /** The revision of `forgotten/{name}`, for a task that `forget` cannot find while it runs. */
+  /**
+   * The revision of the key `forgotten/{name}` when it was read. `etask agents forget` writes that
+   * key when it removes a node, and cannot find this task while it runs.
+   */
   readonly forgottenSeen?: Revision | undefined;
 }
 

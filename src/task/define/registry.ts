@@ -1,3 +1,12 @@
+/**
+ * The tasks that an app lists in `createApp({ tasks })`, by name. The app looks up definitions
+ * here, and its workers get the ones that they can run.
+ *
+ * Names must be unique, with two exceptions. A *declaration* (a task without a handler, from
+ * `declareTask`) may be listed together with its implementation, which then takes precedence. And
+ * all *canvases* (tasks composed with `chain` or `group`) share one name. A task's *hook* is the
+ * separate task that runs its `onFailed`.
+ */
 import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { CANVAS } from "../../base/values/canvas-names.ts";
@@ -23,8 +32,9 @@ export type RunnableTasks = Pick<Registry, "names" | "tasks" | "find">;
 /** The tasks of an app, by name. An implementation takes the place of its declaration. */
 export class Registry {
   readonly #tasks = new Map<string, RegisteredTask>();
-  /** All canvases (`chain`, `group`) but the first. They share one name. */
+  /** The second and later canvases. `#tasks` can hold only the first, since they share a name. */
   readonly #canvases: RegisteredTask[] = [];
+  /** The declarations from which the listed tasks were made. */
   readonly #declarations = new Set<RegisteredTask>();
 
   constructor(tasks: readonly RegisteredTask[]) {
@@ -41,25 +51,28 @@ export class Registry {
     return [...this.#tasks.values(), ...this.#canvases];
   }
 
-  /** All tasks and the declarations from which they were made: their calls go to this app. */
+  /** Every task object whose `delay()` goes to this app: the tasks and their declarations. */
   get served(): readonly RegisteredTask[] {
     return [...new Set([...this.tasks, ...this.#declarations])];
   }
 
-  /** The tasks that are not only declared, and their hooks. Follows {@link replace}. */
+  /**
+   * The tasks that a worker can run: those with a handler, and their hooks. The result is a live
+   * view, so it reflects later calls of {@link replace}.
+   */
   get runnable(): RunnableTasks {
-    const all = this;
+    const registry = this;
     const find = (name: string): RegisteredTask | undefined => {
       const task = this.#tasks.get(name);
-      const hooked = task ? undefined : hookedType(name);
-      if (hooked !== undefined) return hookTaskOf(find(hooked));
+      const failedTaskName = task ? undefined : hookedType(name);
+      if (failedTaskName !== undefined) return hookTaskOf(find(failedTaskName));
       return task?.isDeclaration ? undefined : task;
     };
     return {
       find,
       names: [...this.names, ...this.names.map(hookNameOf)].filter(find),
       get tasks() {
-        return all.tasks.filter(({ isDeclaration }) => !isDeclaration);
+        return registry.tasks.filter(({ isDeclaration }) => !isDeclaration);
       },
     };
   }
@@ -78,8 +91,8 @@ export class Registry {
   }
 
   /**
-   * Replaces the task of the same name, unless only one of the two is a declaration. Returns false
-   * if there is none.
+   * For hot reloads: replaces the listed task of the same name. A declaration and an implementation
+   * do not replace each other. Returns whether the app has a task of that name.
    */
   replace(task: RegisteredTask): boolean {
     const before = this.#tasks.get(task.name);
@@ -106,6 +119,7 @@ export class Registry {
       this.#declarations.add(each);
       noteListed(each);
     }
+    // A declaration that is listed after its implementation does not replace it.
     if (other && declarationsOf(other).includes(task)) return;
     if (other && other !== task && !declarationsOf(task).includes(other)) {
       if (other.isDeclaration !== task.isDeclaration) {
@@ -124,6 +138,7 @@ export class Registry {
   }
 }
 
+/** The declarations from which a task was made, the nearest first. */
 function declarationsOf({ declaration }: RegisteredTask): readonly RegisteredTask[] {
   return declaration ? [declaration, ...declarationsOf(declaration)] : [];
 }

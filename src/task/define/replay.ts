@@ -1,4 +1,9 @@
-/** The `replay` option: what happens to a workflow whose code no longer fits its history. */
+/**
+ * The `replay` option. A workflow continues by *replay*: its handler runs again from the top, and
+ * finished steps return the results recorded in its history. After a deploy, the new code may
+ * request other steps than the history has; the replay then *diverges*. The option decides whether
+ * the workflow is paused or goes on.
+ */
 import { EtaskError } from "../../base/errors.ts";
 import { requireOneOf } from "../../base/values/options.ts";
 
@@ -22,8 +27,8 @@ export function requireReplayMode(given: unknown): ReplayMode | undefined {
 }
 
 /**
- * The option as a task has it. `BaseTask` does not declare the field, because a user's subclass may
- * have a member of that name for another purpose.
+ * Reads the option from a task, and ignores any value that is not a mode. `BaseTask` does not
+ * declare the field, because a user's subclass may have a member of that name for another purpose.
  */
 export function replayOptionOf(task: object | undefined): TaskReplayOptions {
   const { replay } = Object(task);

@@ -1,3 +1,10 @@
+/**
+ * The option `retry`: its public types, its validation, and the pause before the next attempt.
+ *
+ * A policy has two parts. Numbers and names form a `RetryRecord`, which can be stored with a task
+ * or a queue. Functions and error classes cannot be stored, so only a task's definition may have
+ * them; {@link RetryPolicy} holds both parts.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import {
@@ -77,7 +84,7 @@ export function refusesRetry({ retryIf, noRetryClasses }: RetryPolicy, thrown: u
   return noRetryClasses.some((each) => thrown instanceof each);
 }
 
-/** Refuses other values, because a promise would always count as true. */
+/** Requires a boolean from `retryIf`. The promise of an async function would always be truthy. */
 function returnsTrue(answer: unknown): boolean {
   if (typeof answer === "boolean") return answer;
   throw new InvalidOptionsError(`retry.retryIf must return true or false; got ${shown(answer)}.`);
@@ -86,24 +93,28 @@ function returnsTrue(answer: unknown): boolean {
 /** The policy without retries. */
 export const NO_RETRY: RetryRecord = resolveStoredRetry({});
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed. */
+/**
+ * Validates a definition's policy, and separates what can be stored from functions and classes.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed.
+ */
 export function resolveRetry(given: RetryOptions): RetryPolicy {
   requireRetryKeys(given, [...MEMBERS, "retryIf"]);
   const { backoff, retryIf, noRetry = [], ...rest } = given;
   if (retryIf !== undefined && typeof retryIf !== "function") {
     throw new InvalidOptionsError(`retry.retryIf must be a function; got ${shown(retryIf)}.`);
   }
-  if (!Array.isArray(noRetry)) throw notNames(noRetry);
+  if (!Array.isArray(noRetry)) throw invalidNoRetry(noRetry);
   const classes = noRetry.filter((each) => typeof each === "function");
   const names = noRetry.filter((each) => typeof each !== "function");
-  const own = typeof backoff === "function" ? backoff : undefined;
+  const backoffFunction = typeof backoff === "function" ? backoff : undefined;
   return {
     record: resolveStoredRetry({
       ...rest,
-      ...(own || backoff === undefined ? undefined : { backoff: backoff as Backoff }),
+      ...(backoffFunction || backoff === undefined ? undefined : { backoff: backoff as Backoff }),
       ...(names.length === 0 ? undefined : { noRetry: names }),
     }),
-    ...(own && { backoff: own }),
+    ...(backoffFunction && { backoff: backoffFunction }),
     ...(retryIf && { retryIf }),
     noRetryClasses: classes,
   };
@@ -134,7 +145,10 @@ export function resolveStoredRetry(given: StoredRetryOptions): RetryRecord {
   };
 }
 
-/** The options that give a stored policy with `changes`. A default `max` grows with `delay`. */
+/**
+ * Converts a stored policy back to options, and applies `changes`. If `max` had its default and the
+ * new `delay` is longer, `max` is raised to that delay.
+ */
 export function changedRetry(stored: RetryRecord, changes: StoredRetryOptions): StoredRetryOptions {
   const { delayMs, maxMs, ...rest } = stored;
   const grows = changes.delay !== undefined && maxMs === defaultMaxMs(delayMs);
@@ -150,6 +164,7 @@ function defaultMaxMs(delayMs: number): number {
   return Math.max(3_600_000, delayMs);
 }
 
+/** Refuses unknown fields, and suggests the right spelling for `retry: 3` or `retry: true`. */
 function requireRetryKeys(given: object | number | boolean, known: readonly string[]): void {
   if (typeof given === "number" || typeof given === "boolean") {
     const attempts = given === true ? 3 : given || 1;
@@ -164,10 +179,10 @@ function requireRetryKeys(given: object | number | boolean, known: readonly stri
 function requireNames(names: unknown): readonly string[] {
   const valid = (name: unknown) => typeof name === "string" && name !== "" && name.length <= 200;
   if (Array.isArray(names) && names.length <= NO_RETRY_MAX && names.every(valid)) return names;
-  throw notNames(names);
+  throw invalidNoRetry(names);
 }
 
-function notNames(names: unknown): InvalidOptionsError {
+function invalidNoRetry(names: unknown): InvalidOptionsError {
   return new InvalidOptionsError(
     `retry.noRetry must list at most ${NO_RETRY_MAX} error names or codes (or error classes, in ` +
       `a task's definition); got ${shown(names)}.`,
@@ -196,6 +211,7 @@ export function retryDelayMs(
   }
 }
 
+/** The pause before `max` and jitter are applied. */
 function fullPauseMs({ backoff, delayMs }: RetryRecord, failures: number): number {
   switch (backoff) {
     case "immediate":

@@ -1,7 +1,8 @@
 /**
- * Lets tasks of a Next project be loaded outside of it. Next itself gives a meaning to `import
- * "server-only"`; elsewhere that package is missing, or throws because it cannot tell that this is
- * a server. A worker is one, so the import does nothing there.
+ * Lets a worker load the tasks of a Next.js project that import the package `server-only`. Next's
+ * bundler handles that import itself. Outside Next the package is missing, or throws because it
+ * cannot tell that it runs on a server. A worker is a server, so this file redirects the import to
+ * a harmless built-in module.
  */
 import Module from "node:module";
 
@@ -32,7 +33,7 @@ export function isInNextProject(url: string): boolean {
   }
 }
 
-/** Call it after the compiler was registered. Idempotent. */
+/** Redirects `server-only` for the whole process. Call it after tsx is registered. Idempotent. */
 export function allowServerOnly(): void {
   if (allowed) return;
   allowed = true;
@@ -43,6 +44,7 @@ export function allowServerOnly(): void {
     });
     return;
   }
+  // Without `registerHooks`, ES modules and CommonJS each need a hook of their own.
   const hooks = `export const resolve = (name, context, next) =>
     name === "${NAME}" ? ${JSON.stringify(RESOLVED)} : next(name, context);`;
   Module.register(`data:text/javascript,${encodeURIComponent(hooks)}`);

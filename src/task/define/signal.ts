@@ -1,4 +1,7 @@
-/** Signals: messages that a task waits for. */
+/**
+ * The public types of signals. A signal is a message that someone sends to one workflow with
+ * `handle.signal` or `handle.ask`, and that the workflow receives with `ctx.waitFor`.
+ */
 
 import type { Arrived } from "../../base/async/arrived.ts";
 import { EtaskError } from "../../base/errors.ts";
@@ -10,7 +13,7 @@ import type { ActionOptions } from "./action-options.ts";
 /** A message for tasks that wait for it, see {@link defineSignal}. */
 export interface Signal<Value = unknown, Answer = unknown> {
   readonly name: string;
-  /** Only their types are used. */
+  /** `value` and `answer` are never set. They only carry the signal's types. */
   readonly value?: Value;
   readonly answer?: Answer;
 }
@@ -37,10 +40,14 @@ export interface SendSignalOptions extends ActionOptions {
   readonly tx?: object | undefined;
 }
 
-/** The value type of a signal without a value. */
+/** `void`, the value type of a signal without a value. */
 type NoValue = ReturnType<() => void>;
 
-/** The type that `ctx.waitFor` returns for a signal. */
+/**
+ * The type that `ctx.waitFor` returns for a signal: `true` if the signal has no value, and
+ * otherwise the value's type after a round trip through JSON. The first condition keeps `any` as it
+ * is.
+ */
 export type Heard<Value> = 0 extends 1 & Value
   ? Value
   : [Value] extends [NoValue]

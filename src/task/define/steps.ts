@@ -1,4 +1,12 @@
-/** The steps of a task, as its handler sees them. */
+/**
+ * The public types of a workflow's steps: the methods of `ctx` in {@link TaskSteps}, their options,
+ * and their errors. The implementation is in `worker/steps/`.
+ *
+ * A step's result is recorded under its name. When the workflow continues after a wait or a crash,
+ * its handler runs again from the top (a *replay*), and recorded steps return their results at
+ * once. A *try* is one call of a step's function. An *undo* is a function that compensates for a
+ * step when the workflow fails. `Arrived<T>` is the type of `T` after a round trip through JSON.
+ */
 
 import type { Arrived } from "../../base/async/arrived.ts";
 import { EtaskError } from "../../base/errors.ts";
@@ -29,9 +37,9 @@ export interface UndoOptions<Out = unknown> {
 
 /** How a step is undone that may have had its effect although it has no result. */
 export interface UndoIfUnsureOptions<Out = unknown> extends Pick<UndoOptions, "undoRetry"> {
-  /** Also calls `undo` if the step has failed or was cut off. */
+  /** Also calls `undo` if the step has failed or was interrupted. */
   readonly undoIfUnsure: true;
-  /** Gets `undefined` if the step has no result. Look up by `stepIdempotencyKey` what it did. */
+  /** Gets `undefined` if the step has no result. Use `stepIdempotencyKey` to look up its effect. */
   readonly undo: (result: Out | undefined, step: UndoContext) => unknown;
 }
 
@@ -57,8 +65,8 @@ export interface StepOptions<Out = unknown> extends UndoOptions<Out> {
   /** Allows a result of 1 MiB, even if the app's `payloadBytesMax` is less. */
   readonly largeResult?: boolean;
   /**
-   * Up to 10 other names under which a release has recorded this step. A workflow that has one of
-   * them keeps it, with its result, its `id` and its undo.
+   * For renaming a step: up to 10 other names under which a release of your code has recorded it. A
+   * workflow that has recorded one of them keeps that step, with its result, its `id` and its undo.
    */
   readonly formerly?: readonly string[];
 }
@@ -93,8 +101,9 @@ export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
   /** The name of the step. Default: that of the task. */
   readonly as?: string;
   /**
-   * Up to 10 other names under which a release has recorded this step, with the same task. A
-   * workflow that has one of them keeps it, with its child tasks and its undo.
+   * For renaming a step: up to 10 other names under which a release of your code has recorded it,
+   * with the same task. A workflow that has recorded one of them keeps that step, with its child
+   * tasks and its undo.
    */
   readonly formerly?: readonly string[];
   /** `true`: the readers of a stream of this workflow also get the child's stream of that name. */
@@ -202,8 +211,9 @@ export interface TaskSteps {
     branches: Branches,
   ): Promise<RaceWinner<Branches>>;
   /**
-   * Waits for the first of several steps, as `Promise.race` does. Of the losers it stops only bare
-   * tasks, maps and callbacks, unless the handler also waits for them elsewhere.
+   * Waits for the first of several steps, as `Promise.race` does. A loser is stopped only if it is
+   * directly the promise of a task, a map or a callback, and the handler does not also wait for it
+   * elsewhere.
    */
   race<const Parts extends readonly unknown[]>(parts: Parts): Promise<Awaited<Parts[number]>>;
   /** Sleeps for a duration or until a time, at most 10 years. A negative duration is due now. */

@@ -1,4 +1,11 @@
-/** The public types of streams; `docs/guides/streams.md` has their rules. */
+/**
+ * The public types of streams. A stream is live output of a task, such as the text of a model: the
+ * handler writes *chunks*, and others read them while it runs.
+ *
+ * The chunks that one piece of work writes, such as one try of a step, form a *part*. If that work
+ * is repeated, readers get a *reset* event, and drop the chunks of that part.
+ * `docs/guides/streams.md` has the rules.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireNoOptions, shown } from "../../base/values/options.ts";
 import type { FinalState } from "../records/state.ts";
@@ -31,12 +38,16 @@ export interface StreamWriter<Value = unknown> {
 
 /** What every event of a stream has. */
 type StreamEventBase = {
-  /** Unique among all tasks whose events the reader gets. */
+  /** The id of the event's part. It is unique among all tasks whose events the reader gets. */
   readonly part: string;
   /** The id of the task that has written the part. */
   readonly task: string;
-  /** If that is a shown child, or below one: the name of its `ctx.run` in the reader's task. */
+  /**
+   * Set if the part comes from a child task that was started with `streams: true`, or from a task
+   * below such a child: the name of that `ctx.run` step in the task that is being read.
+   */
   readonly step?: string;
+  /** Pass it as `after` to resume reading after this event. */
   readonly cursor: string;
 };
 

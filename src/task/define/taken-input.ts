@@ -1,4 +1,12 @@
-/** Copies and checks the inputs of child tasks, when a workflow calls `ctx.run` or `ctx.map`. */
+/**
+ * Prepares the inputs of child tasks when a workflow calls `ctx.run` or `ctx.map`. To *take* an
+ * input means to copy it as JSON at the time of the call, so that later mutations have no effect,
+ * and to compute what depends on it: limits, tags and the agent.
+ *
+ * `inputOf` makes the copy and checks its size. The parameter `at` is the input's position for
+ * error messages, such as `[3]`. A *chunk* is one child task that handles several inputs of a
+ * `ctx.map`.
+ */
 import type { BytesMax } from "../../base/values/payload.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import type { LimitRecord } from "../records/limit-record.ts";
@@ -7,23 +15,23 @@ import { parseWith } from "./input.ts";
 import { limitsFollowInput, resolveLimits } from "./limit-options.ts";
 import type { RegisteredTask } from "./task.ts";
 
-/** The fields that differ between the tasks of one `ctx.map`. */
+/** An input and what was computed from it: all that differs between the tasks of one `ctx.map`. */
 export interface TakenInput {
   /** The input as it is stored. */
   readonly input?: unknown;
-  /** Its limits, if they depend on the input. */
+  /** The task's limits, if they depend on the input. */
   readonly limits?: readonly LimitRecord[];
-  /** The tags of its definition, if they depend on the input. */
+  /** The tags that the task's definition gives it, if they depend on the input. */
   readonly tagged?: Tagged | undefined;
-  /** The agent that it will call, if that is known. */
+  /** For an `rpcTask`: the agent that it will call, if that is known. */
   readonly agent?: string;
   /** For a chunk: the indexes of inputs that are `undefined`, which JSON stores as `null`. */
   readonly absent?: readonly number[];
 }
 
 /**
- * Takes an input as it is at the call, like `delay`. With a schema it copies the input now, and
- * returns a function that validates the copy.
+ * Takes one input. Without a schema it returns the result at once. With a schema, which may be
+ * asynchronous, it copies the input now and returns a function that validates the copy.
  *
  * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError; the function throws
  *   InvalidInputError, too.
@@ -35,24 +43,25 @@ export function takeInput(
   at = "",
 ): TakenInput | (() => Promise<TakenInput>) {
   const { name, input: schema, limit } = task;
-  const bounded = task.agentOf && "agents";
-  const taken = (value: unknown, checked: unknown): TakenInput => {
-    const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at, bounded);
-    const agent = task.agentOf?.(checked as never);
-    const own = tagsFollowInput(task.tags)
-      ? { input, tagged: tagsOfDefinition(task, checked) }
+  // Inputs for agents are limited to 1 MiB, even if the app allows larger payloads.
+  const sizeRule = task.agentOf && "agents";
+  const build = (value: unknown, parsedInput: unknown): TakenInput => {
+    const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at, sizeRule);
+    const agent = task.agentOf?.(parsedInput as never);
+    const withTags = tagsFollowInput(task.tags)
+      ? { input, tagged: tagsOfDefinition(task, parsedInput) }
       : { input };
-    const routed = agent === undefined ? own : { ...own, agent };
-    if (!limitsFollowInput(limit)) return routed;
-    const limits = resolveLimits(name, limit, undefined, checked);
-    return { ...routed, ...(limits && { limits }) };
+    const withAgent = agent === undefined ? withTags : { ...withTags, agent };
+    if (!limitsFollowInput(limit)) return withAgent;
+    const limits = resolveLimits(name, limit, undefined, parsedInput);
+    return { ...withAgent, ...(limits && { limits }) };
   };
-  if (!schema) return taken(given, given);
-  const copy = inputOf(given, bytesMax, name, at, bounded);
-  return async () => taken(copy, await parseWith(schema, `input${at} of ${name}`, copy));
+  if (!schema) return build(given, given);
+  const copy = inputOf(given, bytesMax, name, at, sizeRule);
+  return async () => build(copy, await parseWith(schema, `input${at} of ${name}`, copy));
 }
 
-/** Takes several inputs for one task, which validates each just before it handles it. */
+/** Takes the inputs of a chunk. They are validated later, each just before it is handled. */
 export function takeChunk(
   task: RegisteredTask,
   given: readonly unknown[],

@@ -1,6 +1,7 @@
 /**
- * The API for the kinds of tasks that come with etask (`src/kinds/`): what every user of etask has,
- * and etask's own checks of options, schemas and reports.
+ * The imports for etask's built-in kinds of tasks, such as `httpTask` and `rpcTask` in
+ * `src/kinds/`. It re-exports the public API for defining tasks, and the internal helpers that
+ * validate options, schemas and progress reports.
  */
 
 export { clampPercent, detailOf, percentIn } from "../attempts/progress.ts";

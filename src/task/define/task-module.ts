@@ -12,22 +12,26 @@ import { registerCompiler } from "./compiler.ts";
 import { allowServerOnly, isInNextProject } from "./server-only.ts";
 import type { RegisteredTask } from "./task.ts";
 
-const COMPILED = [".ts", ".mts", ".cts", ".tsx", ".jsx"];
+const COMPILED_EXTENSIONS = [".ts", ".mts", ".cts", ".tsx", ".jsx"];
 
 /** Whether a module has to be compiled before Node can run it. */
 function needsCompiler(url: string): boolean {
-  return COMPILED.includes(extname(fileURLToPath(url)));
+  return COMPILED_EXTENSIONS.includes(extname(fileURLToPath(url)));
 }
 
 /** Loads the module at a `file:` URL. @throws what the module throws. */
 export async function importModule(url: string): Promise<Record<string, unknown>> {
   if (needsCompiler(url)) await registerCompiler(fileURLToPath(url));
-  // Hooks slow down the loading of every module, so plain JavaScript gets them only where needed.
+  // Make the import of `server-only`, which Next.js projects use, harmless. That takes loader
+  // hooks, which slow down every import, so plain JavaScript gets them only in such a project.
   if (needsCompiler(url) || isInNextProject(url)) allowServerOnly();
   return exportsOf(await import(/* webpackIgnore: true */ url));
 }
 
-/** TypeScript in a package that does not say `"type": "module"` arrives as the default export. */
+/**
+ * The exports of a loaded module. TypeScript in a package without `"type": "module"` is compiled to
+ * CommonJS, so its exports arrive inside the default export, and are unwrapped here.
+ */
 function exportsOf(module: Record<string, unknown>): Record<string, unknown> {
   const inner = module.default as Record<string, unknown> | null | undefined;
   return inner?.__esModule === true ? { ...module, ...inner } : module;

@@ -1,3 +1,17 @@
+/**
+ * Task types, as users define and enqueue them.
+ *
+ * - {@link BaseTask} is the base class. It holds the options, and has `delay` and the other methods
+ *   that enqueue. Each finds the task's app (`enqueuerOf`), builds a validated request
+ *   (`requestOf`), and passes it to that app.
+ * - {@link defineTask} creates a task from a plain object, as a `DefinedTask`.
+ * - `task.derive` wraps an existing task in a `DerivedTask`.
+ * - {@link RegisteredTask} is the untyped view of any task that apps and workers use. It documents
+ *   the internal fields.
+ *
+ * Inputs and results are stored as JSON. `Arrived<T>` is the type of `T` after that round trip, in
+ * which a `Date` becomes text.
+ */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -142,7 +156,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     extension: TaskExtension<Handler<In, Out, Progress>, NewIn, NewOut, NewProgress, More>,
   ): BaseTask<NewIn, NewOut, NewProgress, Methods & More>;
   derive(extension: object): unknown {
-    requireKnownKeys("derive", extension, EXTENSION);
+    requireKnownKeys("derive", extension, EXTENSION_KEYS);
     const base = this as unknown as BaseTask;
     return checked(new DerivedTask(base, extension as AnyExtension));
   }
@@ -162,8 +176,8 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   ): Promise<TaskHandle<Out, Progress> & Methods> {
     const enqueuer = enqueuerOf(this);
     const request = requestOf(this, input, enqueuer.payloadBytesMax, options);
-    const made = enqueuer.enqueue(request instanceof Promise ? await request : request, wait);
-    return this.#withMethods(await made);
+    const enqueued = enqueuer.enqueue(request instanceof Promise ? await request : request, wait);
+    return this.#withMethods(await enqueued);
   }
 
   /**
@@ -187,8 +201,8 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     const bytesMax = enqueuer.payloadBytesMax;
     const copy = inputOf(value, bytesMax, `the signal for ${this.name}`, "", "signals");
     const sent = { signal, id, value: copy };
-    const coming = requestOf(this, input, bytesMax, delay);
-    const request = coming instanceof Promise ? await coming : coming;
+    const maybePromise = requestOf(this, input, bytesMax, delay);
+    const request = maybePromise instanceof Promise ? await maybePromise : maybePromise;
     return this.#withMethods(await enqueuer.enqueue({ ...request, signal: sent }, wait));
   }
 
@@ -228,13 +242,16 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     wait?: WaitOptions,
   ): Promise<(TaskHandle<Out, Progress> & Methods)[] | EnqueuedCount> {
     const enqueuer = enqueuerOf(this);
-    let alike: ReturnType<typeof requestsOf> | undefined;
+    // Builds the requests. It is reused while the options stay the same, to validate them only
+    // once.
+    let buildRequest: ReturnType<typeof requestsOf> | undefined;
     const request = (input: In, index: number) => {
-      const own = typeof options === "function" ? options(input, index) : options;
+      const optionsOfInput = typeof options === "function" ? options(input, index) : options;
       // The code of an iterable may change the options between two inputs.
-      const isAlike = own === options && Array.isArray(inputs);
-      if (!alike || !isAlike) alike = requestsOf(this, enqueuer.payloadBytesMax, own);
-      return alike(input, `[${index}]`);
+      const canReuse = optionsOfInput === options && Array.isArray(inputs);
+      if (!buildRequest || !canReuse)
+        buildRequest = requestsOf(this, enqueuer.payloadBytesMax, optionsOfInput);
+      return buildRequest(input, `[${index}]`);
     };
     if (Array.isArray(inputs)) {
       const handles = await enqueuer.enqueueMany(mapped([...inputs], request), wait);
@@ -262,6 +279,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     return bindTask(this, enqueuer);
   }
 
+  /** Adds the task's own `methods` to a handle. */
   #withMethods(handle: TaskHandle): TaskHandle<Out, Progress> & Methods {
     const own = handle as TaskHandle<Out, Progress>;
     const methods = this.methods?.(own);
@@ -317,9 +335,10 @@ declare module "./steps.ts" {
   }
 }
 
-const DEFINITION = ["name", "input", "progress", "run", "replay", ...TASK_OPTIONS];
-const EXTENSION = [...DEFINITION, "mapError", "methods"];
+const DEFINITION_KEYS = ["name", "input", "progress", "run", "replay", ...TASK_OPTIONS];
+const EXTENSION_KEYS = [...DEFINITION_KEYS, "mapError", "methods"];
 
+/** A task that `defineTask` has created from a plain object. */
 class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
   readonly name: string;
   override readonly input: StandardSchemaV1 | undefined;
@@ -327,7 +346,7 @@ class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
 
   constructor(definition: TaskDefinition<In, Out, Progress> & { input?: StandardSchemaV1 }) {
     super();
-    requireKnownKeys("defineTask", definition, DEFINITION);
+    requireKnownKeys("defineTask", definition, DEFINITION_KEYS);
     const { name, input, progress: _typeOnly, run, ...options } = definition;
     requireFunction("run", run, "(the task's handler)");
     requireReplayMode(options.replay);
@@ -355,6 +374,10 @@ type AnyExtension = TaskExtension<
   readonly input?: StandardSchemaV1;
 };
 
+/**
+ * A task that `derive` has created. It inherits every option that the extension does not set, and
+ * wraps the base task's `run`, `mapError` and `methods`.
+ */
 class DerivedTask extends BaseTask {
   readonly name: string;
   override readonly input: StandardSchemaV1 | undefined;
@@ -371,17 +394,21 @@ class DerivedTask extends BaseTask {
     this.input = input ?? base.input;
     this.#base = base;
     this.#extension = extension;
+    // Under the base task's name, this task belongs to the same apps and the same declaration.
     noteDerived(this, base, extension);
     const declaration = base.isDeclaration ? base : base.declaration;
     if (declaration?.name === this.name) Object.assign(this, { declaration });
     requireReplayMode(options.replay);
     Object.assign(this, replayOptionOf(base), replayOptionOf(options));
+    // Inherit the fields that `batched`, `rpcTask` and `commandTask` have set. `onlyRunsProgram` no
+    // longer holds with a new handler, nor `agentOf` with a new input schema.
     if (base.batch) Object.assign(this, { batch: base.batch });
     if (base.callsAgent) Object.assign(this, { callsAgent: true });
     if ("programStop" in base) Object.assign(this, { programStop: base.programStop });
     if ("onlyRunsProgram" in base && !run) Object.assign(this, { onlyRunsProgram: true });
     if (base.agentOf && !input) Object.assign(this, { agentOf: base.agentOf });
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
+      // `unique`, `throttle` and `debounce` exclude each other, so setting one drops the base's.
       const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
       if (value !== undefined) Object.assign(this, { [option]: value });
     }
@@ -417,11 +444,17 @@ function checked<T extends RegisteredTask>(task: T): T {
   return task;
 }
 
-/** The type of a task that is defined without a schema. */
+/**
+ * The type of a task that is defined without a schema. It is a {@link MistakenTask} if JSON would
+ * change the type of its input.
+ */
 export type DefinedBy<In, Out, Progress> =
   ArrivesSo<In> extends true ? BaseTask<In, Out, Progress> : MistakenTask<In, Out, Progress>;
 
-/** A task whose input changes its type in JSON, as a `Date` does: it cannot be enqueued. */
+/**
+ * A task whose input would change its type in JSON, as a `Date` does. Its `delay` and `delayMany`
+ * do not compile, and the compiler's message explains why.
+ */
 export interface MistakenTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
   delay(
     input: In & InputMistake,
@@ -513,7 +546,7 @@ export interface RegisteredTask extends TaskOptions {
   mapError?(error: unknown, context: TaskContext<never>): unknown;
   /** Converts an input to the value that is stored. */
   wrap?(input: unknown, options?: DelayOptions): unknown;
-  /** Prefix of its claims' keys, for different tasks that share a name. */
+  /** A prefix for its `unique`, `throttle` and `debounce` keys, for tasks that share a name. */
   readonly claimScope?: string;
   /** @internal */
   bind(enqueuer: Enqueuer): () => void;

@@ -1,3 +1,7 @@
+/**
+ * Validates the option `timeout`. The soft limit asks the handler to stop, by aborting
+ * `ctx.signal`. The hard limit fails the attempt even if the handler keeps running.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
@@ -16,6 +20,7 @@ export interface TimeoutOptions {
 
 const MS_MIN = 10;
 const MS_MAX = 24 * 86_400_000;
+/** The default time between the soft and the hard limit. */
 const GRACE_MS = 10_000;
 
 /**

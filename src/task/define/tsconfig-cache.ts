@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs";
 import { encodingOf } from "../../base/text/byte-order-mark.ts";
 
+/** Matches the cache key that get-tsconfig uses for reading a file, and captures the path. */
 const READ_KEY = /^readFileSync:(.+):utf8$/s;
 
 /** A cache for get-tsconfig. */

@@ -11,7 +11,7 @@ export interface AnyTask extends Pick<BaseTask<never, unknown, unknown, unknown>
   delay(input?: unknown, options?: DelayOptions, wait?: WaitOptions): Promise<TaskHandle>;
 }
 
-/** What follows the name of a task: its input, which may be left out if it has none. */
+/** The arguments that follow the task's name in a call. The input is optional if it has none. */
 export type ArgumentsOf<Task> = [
   ...(undefined extends InputOf<Task> ? [input?: InputOf<Task>] : [input: InputOf<Task>]),
   options?: DelayOptions,

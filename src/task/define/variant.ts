@@ -1,9 +1,12 @@
 /**
- * Variants: tasks that were derived without a name of their own.
+ * Handles *variants*: tasks that were derived without a name of their own, such as
+ * `resize.derive({ timeout: "5m" })`.
  *
- * An app has one task of each name, and its workers run that one. So a variant that no app lists is
- * the listed task with other options. Of these, the time limit and the retry policy are stored with
- * each of its tasks, because workers would take them from their own definition.
+ * An app *lists* one task of each name in `createApp({ tasks })`, and its workers run that
+ * definition. They know nothing of an unlisted variant, so whatever it changes must be stored with
+ * each task that it enqueues. Most options are stored anyway. `timeout` and `retry` are normally
+ * read from the worker's definition, so {@link withChanges} adds them to the options of the call.
+ * Code, such as another `run`, cannot be stored, and enqueueing such a variant throws.
  */
 import { bindLike, type Named } from "./bindings.ts";
 import type { DelayOptions, TaskOptions } from "./enqueue-options.ts";
@@ -15,6 +18,7 @@ interface Derived {
   readonly changes: TaskOptions;
 }
 
+/** For each variant, the task that it was derived from and what it changed. */
 const DERIVED = new WeakMap<Named, Derived>();
 const LISTED = new WeakSet<Named>();
 
@@ -23,7 +27,9 @@ export function noteListed(task: Named): void {
   LISTED.add(task);
 }
 
-/** Notes what a task was derived from. Without a name of its own, it belongs to the same apps. */
+/**
+ * Records a task that `derive` has created, if it is a variant. Its calls go to its base's apps.
+ */
 export function noteDerived(task: Named, base: Named, extension: TaskOptions): void {
   if (task.name !== base.name) return;
   const given = Object.entries(extension).filter(([, value]) => value !== undefined);
@@ -32,32 +38,39 @@ export function noteDerived(task: Named, base: Named, extension: TaskOptions): v
 }
 
 /**
- * The options that a variant changes of the task that workers have; `undefined` for other tasks.
+ * The options in which a variant differs from the listed task, merged along its chain of `derive`
+ * calls; `undefined` for a task that is listed itself or is no variant.
  *
- * @throws TaskUnboundError (`TASK_UNBOUND`) if it changes what only a listed task can.
+ * @throws TaskUnboundError (`TASK_UNBOUND`) if the variant changes something that cannot be stored.
  */
 export function changesOf(task: Named): TaskOptions | undefined {
   let changes: TaskOptions | undefined;
-  let at = task;
-  for (let each = DERIVED.get(at); each && !LISTED.has(at); each = DERIVED.get(at)) {
-    const member = unstorableIn(each.changes);
+  let current = task;
+  for (
+    let derivation = DERIVED.get(current);
+    derivation && !LISTED.has(current);
+    derivation = DERIVED.get(current)
+  ) {
+    const member = unstorableIn(derivation.changes);
     if (member !== undefined) {
-      if (isListed(each.base)) throw needsName(task, member);
+      if (isListed(derivation.base)) throw needsName(task, member);
       // No app here lists its base, so it may be a full definition that other processes list.
       break;
     }
-    changes = { ...each.changes, ...changes };
-    at = each.base;
+    changes = { ...derivation.changes, ...changes };
+    current = derivation.base;
   }
   return changes;
 }
 
-/** A call's policy keeps the `noRetry` of its variant, as it does that of a definition. */
-function withNoRetry(own: StoredRetryOptions, { noRetry }: RetryOptions = {}): RetryOptions {
-  return noRetry && typeof own === "object" && !own.noRetry ? { ...own, noRetry } : own;
+/** A call's retry policy without `noRetry` inherits the variant's, as it would a definition's. */
+function withNoRetry(callRetry: StoredRetryOptions, { noRetry }: RetryOptions = {}): RetryOptions {
+  return noRetry && typeof callRetry === "object" && !callRetry.noRetry
+    ? { ...callRetry, noRetry }
+    : callRetry;
 }
 
-/** The options of a call, with those of a variant that workers would not take from it. */
+/** Adds a variant's `retry` and `timeout` to the options of a call, unless the call sets them. */
 export function withChanges<Options extends Pick<DelayOptions, "retry" | "timeout">>(
   task: Named,
   given: Options,
@@ -80,8 +93,8 @@ export function needsName({ name }: Named, member: string): TaskUnboundError {
 
 /** Whether an app lists the task, or one of the same name from which it was derived. */
 export function isListed(task: Named): boolean {
-  for (let at: Named | undefined = task; at; at = DERIVED.get(at)?.base) {
-    if (LISTED.has(at)) return true;
+  for (let current: Named | undefined = task; current; current = DERIVED.get(current)?.base) {
+    if (LISTED.has(current)) return true;
   }
   return false;
 }

@@ -1,4 +1,7 @@
-/** Warnings about calls that are allowed, but probably do not do what their author meant. */
+/**
+ * Warnings about enqueue calls that are allowed, but probably do not do what their author meant.
+ * Each is published as an event, once for each store and task name.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { remember } from "../../base/collections/remember.ts";
 import { hasListeners, publish } from "../../base/events/events.ts";
@@ -11,25 +14,31 @@ import type { SpecRecord } from "../records/records.ts";
 type CallWarning = "etask:task:input-ignored" | "etask:task:key-names-field";
 
 const WARNINGS_MAX = 1_000;
+/** The warnings given so far, by store. `originOf` unwraps a store, so its wrappers share them. */
 const WARNED = new WeakMap<Store, Map<string, true>>();
 
-/** Warns if `call` has another input than `task`, which it joins by its id. */
+/**
+ * Warns that a call's input is ignored. The call has used the id of an existing task, and so gets
+ * that task, which has another input. Both arguments are specs: tasks as they were enqueued.
+ */
 export function warnOfOtherInput(store: Store, call: SpecRecord, task: SpecRecord): void {
   const { id, name, input } = task;
-  // Without the key, nothing is known of the input.
+  // An input that is still encoded (an envelope) cannot be compared.
   if (name !== call.name || isEnvelope(input) || isDeepStrictEqual(input, call.input)) return;
   const event = "etask:task:input-ignored";
-  if (isFirst(store, event, name)) publish(event, { id, name });
+  if (shouldWarn(store, event, name)) publish(event, { id, name });
 }
 
-/** Warns if the fixed key of a call is the name of a field of its input. */
+/**
+ * Warns of a fixed key such as `unique: "userId"` that is also the name of a field of the input.
+ */
 export function warnOfFieldAsKey(store: Store, { name, fieldAsKey }: EnqueueRequest): void {
   const event = "etask:task:key-names-field";
-  if (fieldAsKey && isFirst(store, event, name)) publish(event, { name, ...fieldAsKey });
+  if (fieldAsKey && shouldWarn(store, event, name)) publish(event, { name, ...fieldAsKey });
 }
 
-/** Whether a warning is new for this store and task type. If so, it now counts as given. */
-function isFirst(store: Store, event: CallWarning, name: string): boolean {
+/** Whether to publish a warning now: it is new, and someone listens. Records it as given if so. */
+function shouldWarn(store: Store, event: CallWarning, name: string): boolean {
   const warned = WARNED.get(originOf(store)) ?? new Map<string, true>();
   const key = `${event} ${name}`;
   if (!hasListeners(event) || warned.has(key)) return false;

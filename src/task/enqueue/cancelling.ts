@@ -1,6 +1,11 @@
 /**
- * An enqueue whose id is taken normally joins the existing task. That is refused while the task is
- * being cancelled, undone or removed, because the new request would be lost with it.
+ * Decides whether an enqueue may *join* an existing task. A call whose id is already taken normally
+ * creates nothing, and gets the handle of the existing task. But if that task is being cancelled,
+ * is undoing its steps, or is being removed, the caller's new work would be lost with it. Such a
+ * call is refused with a {@link TaskCancellingError}.
+ *
+ * A call that only repeats the original one, with the same input, still joins, unless the task is
+ * being removed. Calls and tasks are compared by their *specs*, the records of what was enqueued.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -27,7 +32,11 @@ export class TaskCancellingError extends EtaskError {
   }
 }
 
-/** @throws TaskCancellingError (`TASK_CANCELLING`), which ends with `advice`. */
+/**
+ * Refuses a task that is being removed, cancelled or undone.
+ *
+ * @throws TaskCancellingError (`TASK_CANCELLING`), whose message ends with `advice`.
+ */
 export function requireNotCancelling(task: StoredTask | undefined, advice: string): void {
   if (task && isBeingRemoved(task)) throw beingRemoved(task.id);
   if (!task?.state || isFinal(task.state.state)) return;
@@ -37,7 +46,10 @@ export function requireNotCancelling(task: StoredTask | undefined, advice: strin
   throw new TaskCancellingError(id, `Task ${id} is ${what}, and accepts no request. ${advice}`);
 }
 
-/** Checks the task that a request with another input would join by its id. */
+/**
+ * Checks the task that a call with a different input would join by its id. Throws if the task is
+ * being cancelled, and otherwise warns that the call's input will not be used.
+ */
 export function requireOtherJoinable(
   store: Store,
   call: SpecRecord,
@@ -51,15 +63,22 @@ export function requireOtherJoinable(
 
 const ID_ADVICE = "Enqueue the new input with another id.";
 
-/** Whether a request differs from the stored spec with its id, and so is no mere repetition. */
+/**
+ * Whether a call has another input than the stored task with its id. A different name is refused
+ * elsewhere, and an equal `sequence` means that this very call has created the task.
+ */
 function isOtherRequest(spec: SpecRecord, existing: Entry | undefined): boolean {
   const stored = existing && readOr(existing, decodeSpec);
   if (!stored || stored.name !== spec.name || stored.sequence === spec.sequence) return false;
-  // A loop no longer has the input with which it was enqueued.
+  // A task that has looped with `again()` no longer has its first input, so it cannot be compared.
   return loopRound(stored) === 1 && !isDeepStrictEqual(stored.input, spec.input);
 }
 
-/** Whether the task with a request's id must be read before the request joins it. */
+/**
+ * A quick test of whether the join might be refused, so that the whole task must be read. `reads`
+ * are the entries that the enqueue has found: first the existing spec, and among the others the key
+ * `removing/{id}`, if the task is being removed.
+ */
 export function mayRefuseJoin(spec: SpecRecord, reads: readonly (Entry | undefined)[]): boolean {
   return isRemoving(spec, reads) || isOtherRequest(spec, reads[0]);
 }
@@ -73,7 +92,11 @@ export function beingRemoved(id: string): TaskCancellingError {
   return new TaskCancellingError(id, `Task ${id} is being removed. Try again in a moment.`);
 }
 
-/** Checks a request whose enqueue was refused with these reads. @throws TaskCancellingError */
+/**
+ * Checks that a call whose id is taken may join that task. `reads` is as in {@link mayRefuseJoin}.
+ *
+ * @throws TaskCancellingError
+ */
 export async function requireJoinableById(
   store: Store,
   spec: SpecRecord,

@@ -1,6 +1,10 @@
 /**
- * A process that enqueues a task by name, without its definition, misses options such as its queue.
- * This compares such a call with the definition that workers have published, for a warning.
+ * Finds the options that a call by name lacks, and words the warning about them.
+ *
+ * A process that enqueues a task by name does not have its definition, and so misses options such
+ * as its queue. Workers therefore publish these options in the store, as `DefinitionFacts`. If the
+ * definition has `queue: "mail"` and a call passes no queue, `queue` is missing. The workers'
+ * `codec` counts as such an option too. A *claim* is one of `unique`, `throttle` and `debounce`.
  */
 import { cellOf, type DelayOptions, optionsWhere } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
@@ -10,12 +14,16 @@ import type { DefinitionFacts } from "./published-definition.ts";
 /** The options of a call, as far as they matter here. */
 export type StatedOptions = { readonly [Option in keyof DelayOptions]?: unknown };
 
-/** What a definition has, and a call neither has nor declines. */
+/** The options that the definition has, and that a call has neither set nor turned off. */
 export type MissingOptions = Omit<DefinitionFacts, "tags" | "onFailed">;
 
-const NEEDED = [...optionsWhere((row) => cellOf(row, "byName") === "warns:pass"), "codec"];
+/** The options that a call by name must pass itself, because no worker can add them later. */
+const CALLER_MUST_PASS = [
+  ...optionsWhere((row) => cellOf(row, "byName") === "warns:pass"),
+  "codec",
+];
 
-/** The facts with these names; `undefined` if the definition has none of them. */
+/** Picks the options with these names from a published definition; `undefined` if it has none. */
 export function factsNamed(
   facts: DefinitionFacts,
   names: readonly string[],
@@ -24,23 +32,27 @@ export function factsNamed(
   return found.length > 0 ? Object.fromEntries(found) : undefined;
 }
 
-/** What any of the calls lacks. `encodes`: their process has a codec. */
+/** The options that at least one of the calls lacks. `encodes`: the caller has a codec. */
 export function missingIn(
   calls: readonly StatedOptions[],
   facts: DefinitionFacts,
   encodes: boolean,
 ): MissingOptions | undefined {
-  const has = (call: StatedOptions, option: string) => {
+  const isSet = (call: StatedOptions, option: string) => {
     if (option === "codec") return encodes || call.allowPlain === true;
     // A claim of the call replaces that of the definition, whatever their kinds.
-    const ways = CLAIM_KINDS.some((kind) => kind === option) ? CLAIM_KINDS : [option];
-    return ways.some((way) => (call[way as keyof StatedOptions] ?? undefined) !== undefined);
+    const alternatives = CLAIM_KINDS.some((kind) => kind === option) ? CLAIM_KINDS : [option];
+    return alternatives.some(
+      (way) => (call[way as keyof StatedOptions] ?? undefined) !== undefined,
+    );
   };
-  const lacked = NEEDED.filter((name) => name in facts && !calls.every((call) => has(call, name)));
+  const lacked = CALLER_MUST_PASS.filter(
+    (name) => name in facts && !calls.every((call) => isSet(call, name)),
+  );
   return factsNamed(facts, lacked);
 }
 
-/** Says what is missing. */
+/** The first sentence of the warning, which lists the missing options as "a, b and c". */
 export function missingText(name: string, missing: MissingOptions): string {
   const what = Object.keys(missing)
     .join(", ")
@@ -48,7 +60,7 @@ export function missingText(name: string, missing: MissingOptions): string {
   return `${name} was enqueued without the ${what} of its definition`;
 }
 
-/** Says what to pass, as JSON, which is also valid in JavaScript. */
+/** The rest of the warning: the options to pass, as JSON, which is also valid in JavaScript. */
 export function optionsAdvice({ codec, ...options }: MissingOptions): string {
   const claim = CLAIM_KINDS.find((kind) => options[kind]);
   const keyed = { ...options, ...(claim && { [claim]: { key: "<key>", ...options[claim] } }) };
@@ -65,8 +77,8 @@ export function optionsAdvice({ codec, ...options }: MissingOptions): string {
 const SQL_CALL = { missing: "texts", at: "number", corrected: "number?" } as const;
 
 /**
- * `sql-call/{name}`: a call from SQL lacked these options at that time. `corrected` is 1 if a later
- * one lacked none.
+ * The record at `sql-call/{name}`, from which a finding is reported: at the time `at`, a call from
+ * SQL lacked the `missing` options. `corrected` is 1 if a later call lacked none.
  */
 export type SqlCallRecord = RecordOf<typeof SQL_CALL>;
 

@@ -1,12 +1,18 @@
-/** Catches a handler that enqueues with its own task's `unique` key, which creates no new task. */
+/**
+ * Catches a handler that enqueues a task with the `unique` key of the task that it is running. The
+ * running task still holds that key, so the call creates nothing and returns the caller's own task.
+ * That gets a warning. With `unique.replace` the call would cancel its own task, so it throws.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import type { SpecRecord } from "../records/records.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
 /**
- * Checks a call whose key is held by the task that makes it. A timer or a listener keeps the
- * context of a handler that has returned, so the call counts only while that task is running.
+ * Checks a call that was made from the handler of task `id`, which holds the call's `unique` key.
+ * `state` is that task's state. A timer or a listener keeps the async context of a handler that has
+ * returned, so the check applies only while the task is running. A call that also passes the task's
+ * own id is left alone.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the call would cancel its own task.
  */

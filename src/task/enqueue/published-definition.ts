@@ -1,6 +1,11 @@
 /**
- * Workers publish the options of each task type, for producers that enqueue it by name. A type that
- * has only ever had the defaults has no record, unless the store takes requests from SQL.
+ * Workers publish some options of each task type in the store, at `definition/{name}`. A producer
+ * that enqueues the task by name, without its definition, reads that record to find out which
+ * options its call lacks. This file has the record's type, computes its content from a definition,
+ * and reads it with caching.
+ *
+ * A type that has only ever had the defaults has no record, unless the store accepts calls from
+ * SQL.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
@@ -11,10 +16,10 @@ import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../keys/names.ts";
 import { readOr } from "../read/task-reader.ts";
 import { COMMON, type Decoder, decoder } from "../records/record-members.ts";
 
-/** The options of a claim as they were written, without a `key` that is a function. */
+/** The value of `unique`, `throttle` or `debounce`, without a `key` that is a function. */
 type ClaimSettings = Readonly<Record<string, unknown>>;
 
-/** The parts of a definition that a call by name would miss. Defaults are left out. */
+/** The options of a definition that a call by name would miss. Defaults are left out. */
 export interface DefinitionFacts {
   readonly queue?: string;
   readonly priority?: number;
@@ -25,17 +30,19 @@ export interface DefinitionFacts {
   readonly tags?: number;
   /** 1 if the app of its workers encodes payloads. */
   readonly codec?: number;
-  /** 1 if the definition has a hook. */
+  /** 1 if the definition has an `onFailed` function. */
   readonly onFailed?: number;
 }
 
-/** `definition/{name}` */
+/** The record at `definition/{name}`. */
 export interface PublishedDefinition extends DefinitionFacts {
-  /** The digest of the facts, those that it has replaced, and when it was stored. */
+  /** The digest of the published options. */
   readonly hash: string;
+  /** The digests of the definitions that this one has replaced. */
   readonly superseded: readonly string[];
+  /** When the record was stored. */
   readonly at: number;
-  /** 1 once a worker has run with it, if it has replaced another. */
+  /** 1 once a worker has run with this definition. Only set if it has replaced another one. */
   readonly ran?: number;
 }
 
@@ -52,7 +59,7 @@ export const decodePublished: Decoder<PublishedDefinition> = decoder(COMMON, {
   ran: "number?",
 });
 
-/** The facts of a definition in an app that `encodes` or not. */
+/** The options to publish for a definition. `encodes`: its app has a codec. */
 export function factsOf(task: TaskOptions, encodes: boolean): DefinitionFacts {
   const { queue = DEFAULT_QUEUE, priority = DEFAULT_PRIORITY, tags = [] } = task;
   const claims = CLAIM_KINDS.filter((kind) => task[kind]).map((kind) => {
@@ -78,14 +85,17 @@ export async function readPublished(
   return entry && readOr(entry, decodePublished);
 }
 
-type Found = PublishedDefinition | undefined;
+type MaybePublished = PublishedDefinition | undefined;
 
 /** Returns the record of a type. */
-export type FindPublished = (name: string) => Promise<Found>;
+export type FindPublished = (name: string) => Promise<MaybePublished>;
 
-/** Reads each type once, on first use. Make one for each batch of tasks, after finding them. */
+/**
+ * Returns a reader that reads each type's record once, on first use, and never again. Create one
+ * for each batch of tasks, after reading the tasks, so that the records are at least as new.
+ */
 export function publishedOnce(store: Store): FindPublished {
-  const reads = new Map<string, Promise<Found>>();
+  const reads = new Map<string, Promise<MaybePublished>>();
   return (name) => {
     const read = reads.get(name) ?? readPublished(store, name);
     reads.set(name, read);
@@ -94,25 +104,25 @@ export function publishedOnce(store: Store): FindPublished {
 }
 
 /** How long a record, or its absence, is remembered. */
-const KEPT_MS = 1_000;
+const CACHE_MS = 1_000;
 const NAMES_MAX = 1_000;
 
-/** Reads published definitions, each at most once a second. */
+/** A cache of published definitions, which reads each at most once a second. */
 export class PublishedDefinitions {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #cache = new Map<string, { at: number; read: Promise<Found> }>();
+  readonly #cache = new Map<string, { at: number; read: Promise<MaybePublished> }>();
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
   }
 
-  /** @throws StoreError; the next call then reads again. */
-  find(name: string): Promise<Found> {
+  /** The record of a type. @throws StoreError; the next call then reads again. */
+  find(name: string): Promise<MaybePublished> {
     const at = this.#clock.now();
     const cached = this.#cache.get(name);
-    if (cached && Math.abs(at - cached.at) < KEPT_MS) return cached.read;
+    if (cached && Math.abs(at - cached.at) < CACHE_MS) return cached.read;
     if (this.#cache.size >= NAMES_MAX) this.#cache.clear();
     const read = readPublished(this.#store, name);
     read.catch(() => this.#cache.delete(name));

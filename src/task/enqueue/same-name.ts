@@ -1,6 +1,14 @@
 /**
- * An enqueue whose id or key is taken *joins* the existing task: it gets that task's handle. This
- * is refused if the task has another name, or tags that may belong to another tenant.
+ * Checks that an enqueue may *join* an existing task. A call whose id is taken, or whose `unique`,
+ * `throttle` or `debounce` key is, creates nothing and gets the existing task's handle. That is
+ * refused in two cases:
+ *
+ * - The task has another name, so the caller would wait for a different kind of work.
+ * - The task's tags differ in a way that suggests another tenant, whose result the caller must not
+ *   get. Tenants are normally named by the tags that come from the definition (`definedTags`).
+ *
+ * Calls and tasks are compared by their *specs*, the records of what was enqueued. A call by name
+ * does not know the definition, so the options that workers publish in the store are consulted.
  */
 import type { Entry, Store } from "../../store/store.ts";
 import { IdTakenError } from "../define/enqueuer.ts";
@@ -10,7 +18,10 @@ import type { SpecRecord } from "../records/records.ts";
 import { mayJoin, type Tagged, TagMismatchError } from "../tags.ts";
 import { readPublished } from "./published-definition.ts";
 
-/** Marks a call whose type is assumed to have tags until it is published. Never stored. */
+/**
+ * Set on a call by name to assume that its definition has tags, as long as no worker has published
+ * the definition. It is a symbol, so it is never stored.
+ */
 export const PRESUMES_TAGS: unique symbol = Symbol("presumes tags");
 
 /** What decides whether a call may join a task with its key. */
@@ -19,20 +30,26 @@ export type TaggedCall = Tagged & { readonly [PRESUMES_TAGS]?: boolean };
 /** What decides whether a call may join the task with its id. */
 export type JoiningCall = Pick<SpecRecord, "id" | "name"> & TaggedCall;
 
-/** An enqueue in a user's transaction. Its handle learns only later whether it created a task. */
+/**
+ * An enqueue inside a user's database transaction, which reaches the store only after the commit.
+ * So its handle learns only later whether the call has created a task.
+ */
 export interface DepositedCall extends JoiningCall {
-  /** The {@link creatorOf} the task that is the call's own. */
+  /** What {@link creatorOf} returns for the stored task if that is the task this call expects. */
   readonly creator?: string;
 }
 
 type Reader = Pick<Store, "get">;
 
-/** The unique name of the call that has created a task. Nothing changes it later. */
+/** A unique id of the call that has created a task. It stays the same when the task is edited. */
 export function creatorOf({ call, sequence, id }: SpecRecord): string {
   return call ?? sequence ?? id;
 }
 
-/** What the handle of such an enqueue keeps. `own` is the spec of the task that it would create. */
+/**
+ * What the handle of an enqueue in a transaction must remember in order to check its task later.
+ * `own` is the spec of the task that the call expects to find: by default, the one it creates.
+ */
 export function depositedCall(call: SpecRecord, own: SpecRecord = call): DepositedCall {
   const { id, name, tags, definedTags } = call;
   const creator = creatorOf(own);
@@ -40,8 +57,9 @@ export function depositedCall(call: SpecRecord, own: SpecRecord = call): Deposit
 }
 
 /**
- * Checks that the call has created the stored task, or may join it. Only the creator is compared,
- * because a worker or an edit may have changed all other fields.
+ * Checks that the stored task with the call's id was created by this call, or that the call may
+ * join it. Only the creator is compared, because a worker or an edit may have changed all other
+ * fields.
  *
  * @throws IdTakenError or TagMismatchError from {@link clashWith}.
  */
@@ -55,10 +73,12 @@ export async function requireOwnTask(
 }
 
 /**
- * The error for a call that may be another tenant's. It omits the task's tags, which may name one.
+ * Returns an error if the call may belong to another tenant than the task, and else `undefined`.
  *
- * If neither call nor task knows which tags come from the definition, any tag may name the tenant,
- * so one set must contain the other. If neither does, the definition must have no tags at all.
+ * Normally it is enough that each side has the tags that the other got from its definition
+ * (`mayJoin`). If neither side knows which tags those are, any tag may name the tenant, so the tags
+ * of one must include all tags of the other. Failing that, the join is allowed only if the
+ * definition has no tags at all.
  */
 export async function tagMismatch(
   store: Reader,
@@ -74,7 +94,8 @@ export async function tagMismatch(
 }
 
 /**
- * A cancel cannot be undone, so here any tag may be the tenant's even if the definition has none.
+ * Checks that a call with `unique.replace` may cancel this task. That is stricter than a join: a
+ * cancel cannot be undone, so any tag may be the tenant's, even if the definition has no tags.
  *
  * @throws TagMismatchError (`TAG_MISMATCH`) if the call may not replace the task.
  */
@@ -82,11 +103,13 @@ export function requireReplaceable(call: Tagged, task: SpecRecord): void {
   if (!mayJoin(call, task) || !tagsAgree(call, task)) throw mismatchOf(call, task);
 }
 
+/** True if one side knows its definition's tags, or the tags of one include those of the other. */
 function tagsAgree(call: Tagged, task: Tagged): boolean {
   const hasDefinedTags = Boolean(call.definedTags ?? task.definedTags);
-  return hasDefinedTags || contains(call, task) || contains(task, call);
+  return hasDefinedTags || hasAllTagsOf(call, task) || hasAllTagsOf(task, call);
 }
 
+/** The message omits the task's tags, because they may name another tenant. */
 function mismatchOf(call: Tagged, task: SpecRecord): TagMismatchError {
   return new TagMismatchError(
     `Task ${task.id} has the same id or key as this call, but other tags than ` +
@@ -95,7 +118,7 @@ function mismatchOf(call: Tagged, task: SpecRecord): TagMismatchError {
   );
 }
 
-function contains({ tags: all = [] }: Tagged, { tags = [] }: Tagged): boolean {
+function hasAllTagsOf({ tags: all = [] }: Tagged, { tags = [] }: Tagged): boolean {
   return tags.every((tag) => all.includes(tag));
 }
 
@@ -109,7 +132,7 @@ export async function requireSameTags(
   if (mismatch) throw mismatch;
 }
 
-/** The error for a task whose id belongs to the spec `existing`, unless it may join that task. */
+/** Why the call `task` may not join the stored task with its id; `undefined` if it may. */
 export async function clashWith(
   store: Reader,
   task: JoiningCall,

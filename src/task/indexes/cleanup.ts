@@ -1,14 +1,18 @@
 /**
  * Deletes the keys that a removed task leaves behind, such as its tag entries and streams.
- * compat(data): the commit that removes a task cannot delete them: they may not fit into it, and an
- * older version does not know them. So whoever writes such keys lists them in a *cleanup entry*,
- * `cleanup/{id}#{name}`. The remover or the Beat (`beat/cleaner.ts`) processes the entry later.
  *
- * Ids can be reused, so the name and the listed keys must be unique to one task. An entry is only
- * written while its task exists, so it is an *orphan* if the spec was absent at a later revision.
+ * compat(data): the commit that removes a task cannot delete these keys: they may be too many for
+ * one commit, and an older version does not know them. So whoever writes such keys also lists them
+ * in a *cleanup entry*, `cleanup/{id}#{name}`. After the task is removed, the process that removed
+ * it or the Beat (`beat/cleaner.ts`) deletes the listed keys, and then the entry.
  *
- * Every deletion is guarded by the entry, which is deleted last. So any number of processes may
- * clean up at once, and after a crash the Beat does the rest.
+ * An entry whose task is gone is an *orphan*. A task exists as long as its *spec*, the record of
+ * what was enqueued. An entry is only written while its task exists, so it is an orphan if the spec
+ * was absent at a later revision. Ids can be reused, so the entry's name and the listed keys must
+ * be unique to one task.
+ *
+ * Every deletion applies only if the entry is unchanged, and the entry is deleted last. So any
+ * number of processes may clean up at once, and after a crash the Beat does the rest.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -39,7 +43,7 @@ import { encodeRecord } from "../records/records.ts";
 
 /** What to delete once a task is gone. */
 export interface CleanupRecord {
-  /** At most 31. */
+  /** At most 31, so that one transaction can delete them together with the entry. */
   readonly keys?: readonly string[];
   /** All keys that begin with this. */
   readonly prefix?: string;
@@ -49,7 +53,8 @@ const TASKS_AT_ONCE = 96;
 /** Few, because a store may return the tasks' records with their keys, and these may be large. */
 const SPECS_AT_ONCE = 25;
 
-const KINDS = {
+/** Validators for the types of fields that `CLEANUP` names. There, `?` marks an optional field. */
+const FIELD_TYPES = {
   key: isKey,
   keys: (value: unknown) => isListOf(value, isKey) && (value as string[]).length < PART_OPS_MAX,
 };
@@ -58,9 +63,9 @@ const decodeCleanup: Decoder<CleanupRecord> = decoder<
   { key: string; keys: readonly string[] },
   typeof CLEANUP,
   CleanupRecord
->(KINDS, CLEANUP);
+>(FIELD_TYPES, CLEANUP);
 
-/** Adds an entry for a task. */
+/** The write that adds a cleanup entry for a task. */
 export function cleanupWrite(id: string, name: string, record: CleanupRecord): Write {
   return put(cleanupKey(id, name), encodeRecord(record));
 }
@@ -80,8 +85,9 @@ export async function cleanUpAfter(
 }
 
 /**
- * Reads the entries of sorted ranges, and maybe some between them. Tasks that are removed together
- * mostly have adjacent ids, so this tries one read, and then reads the remaining ranges one by one.
+ * Reads the cleanup entries in these sorted ranges, and maybe some between them. Tasks that are
+ * removed together mostly have adjacent ids, so this first tries one read that spans all ranges. If
+ * that hits its limit, it reads the remaining ranges separately.
  */
 async function readEntries(source: RangeSource, ranges: readonly KeyRange[]): Promise<Entry[]> {
   const span = { start: ranges[0]?.start ?? "", end: ranges.at(-1)?.end ?? "" };
@@ -100,8 +106,9 @@ async function readEntries(source: RangeSource, ranges: readonly KeyRange[]): Pr
 }
 
 /**
- * Like {@link cleanUpAfter}, and also for their child tasks. Those go first, because a repeated
- * call would not find them.
+ * Like {@link cleanUpAfter}, but also for the child tasks, whose ids begin with `{id}/`. The
+ * children are cleaned up first, because a call that is repeated after a failure would not find
+ * them.
  */
 export async function cleanUpTrees(
   store: Store,
@@ -131,8 +138,9 @@ export async function cleanUpOrphans(store: Store, entries: readonly Entry[]): P
 }
 
 /**
- * The revisions at which these specs were created. It reads them in ranges, until a range has too
- * many other keys, and then one by one.
+ * The revision at which each of these spec keys was created; none for a key that is absent. It
+ * reads several keys with one range read, until a range contains too many other keys, and reads the
+ * rest one by one.
  */
 async function readCreateRevisions(store: Store, specs: ReadonlySet<string>) {
   const created = new Map<string, Revision | undefined>();
@@ -152,6 +160,10 @@ async function readCreateRevisions(store: Store, specs: ReadonlySet<string>) {
   return created;
 }
 
+/**
+ * Deletes the keys that these entries list, and the entries. A `Part` is one conditional
+ * transaction: its writes apply only if its guards hold.
+ */
 async function deleteListedKeys(store: Store, entries: readonly Entry[]): Promise<void> {
   const parts: Part[] = [];
   // Small pages, because a store may ignore `keysOnly`, and the values of a stream may be large.

@@ -1,4 +1,12 @@
-/** Entries by which the Beat checks a task at a given time, see `beat/deadlines.ts`. */
+/**
+ * Builds the writes for the deadline index. An entry `deadline/…/{time}/{id}` has no value, and
+ * makes the Beat look at that task once the time has passed (`beat/deadlines.ts`).
+ *
+ * A task has an entry for each of its deadlines: `expiresAt`, by which it must have started;
+ * `deadlineAt`, by which it must have ended; and the end of the grace period after a cancel. The
+ * first two are in its *spec*, the record of what was enqueued. The exact key also depends on the
+ * task's `TaskFormat`, which follows from the features that the task uses.
+ */
 
 import { del, put, type Write } from "../../store/part.ts";
 import { deadlineKeyAt } from "../keys/keyspace.ts";
@@ -14,10 +22,10 @@ export function deadlineWrites(spec: SpecRecord, format?: TaskFormat): Write[] {
   return [...times].map((at) => deadlineWrite(at, spec.id, format ?? formatOf(spec)));
 }
 
-type Records = readonly [spec: SpecRecord, state: StateRecord];
+type SpecAndState = readonly [spec: SpecRecord, state: StateRecord];
 
 /** The writes that replace the entries of a task whose deadlines or format change. */
-export function deadlinesMoved(from: Records, to: Records): Write[] {
+export function deadlinesMoved(from: SpecAndState, to: SpecAndState): Write[] {
   const old = deadlineWrites(from[0], formatOf(...from));
   const next = deadlineWrites(to[0], formatOf(...to));
   const stale = old.filter(({ key }) => !next.some((write) => write.key === key));
@@ -26,17 +34,20 @@ export function deadlinesMoved(from: Records, to: Records): Write[] {
 
 /** The entry that makes the Beat check a task when the time has passed. */
 export function deadlineWrite(at: number, id: string, format: TaskFormat): Write {
-  return put(format.deadlineKey(at, id), NOTHING);
+  return put(format.deadlineKey(at, id), EMPTY_VALUE);
 }
 
-/** Makes the Beat check the task of such an entry again. */
+/** Writes the entry with this key for another time, so that the Beat checks its task again then. */
 export function deadlineAgain(at: number, key: string): Write {
-  return put(deadlineKeyAt(at, key), NOTHING);
+  return put(deadlineKeyAt(at, key), EMPTY_VALUE);
 }
 
-const NOTHING = new Uint8Array();
+const EMPTY_VALUE = new Uint8Array();
 
-/** Deletes a task's entries. The Beat drops by itself those that it has postponed. */
+/**
+ * Deletes the entries at a task's own deadlines. Entries that the Beat has moved to a later time
+ * are not found here; the Beat deletes those itself.
+ */
 export function deadlineDeletes({ spec, state, cancel }: StoredTask): Write[] {
   const format = formatOf(spec, state);
   const times = [spec.expiresAt, spec.deadlineAt, cancel && cancel.at + cancel.graceMs];

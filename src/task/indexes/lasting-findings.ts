@@ -1,7 +1,13 @@
 /**
- * Failures that need a person, such as a failed undo, and stay findings until someone acts. The
- * commit that fails the task writes a record, and the one that retries or resolves it deletes that
- * record. Retention leaves it alone. It has no payload and no error message, so it needs no codec.
+ * Stores findings for failures that need a person, such as a failed undo. Each has its own record
+ * under `finding/`, which outlives the task's retention, so the finding stays until someone acts.
+ *
+ * The commit that fails the task writes the record ({@link findingWrites}). The commit that retries
+ * or resolves the task deletes it, and so does {@link dismissFindings}. The record has no payload
+ * and no error message, so it never needs to be encrypted.
+ *
+ * A *hook* is the task that runs another task's `onFailed`. An `IndexedTask` is either a task's
+ * whole spec (the record of what was enqueued) or a short extract of it; `isWhole` tells which.
  */
 
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -21,6 +27,7 @@ import { encodeRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
+/** The fields of the record and their types. `?` marks an optional field. */
 const FINDING = {
   code: "text",
   id: "id",
@@ -32,7 +39,7 @@ const FINDING = {
   tags: "texts?",
 } as const;
 
-/** `finding/{id}#{millis}` */
+/** The record at `finding/{id}#{millis}`. `at` and `{millis}` are the time of the failure. */
 export interface FindingRecord extends RecordOf<typeof FINDING> {
   readonly code:
     | "undo-failed"
@@ -49,27 +56,34 @@ export interface StoredFinding extends FindingRecord {
 
 const decodeFinding: Decoder<FindingRecord> = decoder(COMMON, FINDING);
 
+/** The finding that a task in this state causes; `undefined` for an ordinary failure, or none. */
 function codeOf(task: IndexedTask, state: StateRecord): FindingRecord["code"] | undefined {
   if (state.state !== "failed") return undefined;
   if (isUndoing(state)) return "undo-failed";
   if (isWhole(task) && task.hookOf) return "hook-failed";
   if (task.replace && state.error?.code === "REPLACED_TOO_LATE") return "replaced-too-late";
-  // The failure of a step is for its workflow to handle.
+  // An unknown outcome counts only for a top-level task. That of a step is left to its workflow.
   return !task.parent && isOutcomeUnknown(state.error) ? "outcome-unknown" : undefined;
 }
 
-/** Whether a task in this state may have a record. An encrypted error hides its causes. */
+/**
+ * Whether a task in this state may have a record. That is also assumed if its error is encrypted,
+ * because the causes of such an error cannot be examined.
+ */
 export function mayHaveFinding(task: IndexedTask, state: StateRecord): boolean {
   return state.state === "failed" && Boolean(state.error?.encoded ?? codeOf(task, state));
 }
 
-/** The writes for a task that moves from one state to another; none for most. */
+/** The writes that add or delete findings when a task changes its state; usually none. */
 export function findingWrites(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   if (from.state === to.state) return [];
   const writes = failureWrites(task, from, to);
   return isFinal(to.state) ? [...writes, ...missingHookDeletes(task)] : writes;
 }
 
+/**
+ * Deletes the record when a task leaves the failed state, and writes it when the task enters it.
+ */
 function failureWrites(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   const { id, name, parent } = task;
   if (mayHaveFinding(task, from)) return [del(findingKey(id, from.at))];
@@ -86,7 +100,10 @@ export function missingHookKey(hook: string): string {
   return findingKey(hook, 0);
 }
 
-/** Records that runs have stopped waiting for a hook; see `broker/retry/missing-hooks.ts`. */
+/**
+ * Writes the finding `hook-missing` for a hook that no worker has the code for. It also records
+ * that new runs of the failed task no longer wait for the hook (`broker/retry/missing-hooks.ts`).
+ */
 export function missingHookWrite({ spec, state }: StoredTask, at: number): Write {
   const { id, name, tags } = spec;
   const { queue } = positionOf(spec, state);
@@ -98,7 +115,7 @@ export function missingHookDeletes(task: IndexedTask): Write[] {
   return isWhole(task) && task.hookOf ? [del(missingHookKey(task.id))] : [];
 }
 
-/** The findings in these entries that are `wanted` and still apply. */
+/** Decodes these entries, and returns the findings that pass `wanted` and still apply. */
 export async function findingsIn(
   store: Store,
   entries: readonly Entry[],
@@ -108,6 +125,7 @@ export async function findingsIn(
     const record = readOr(entry, decodeFinding);
     if (!record || !wanted(record)) return [];
     const task = await readOutline(store, record.id);
+    // The task was removed, or its id now belongs to a newer task. The finding remains.
     if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
     if (record.code === "hook-missing") {
       return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
@@ -120,11 +138,11 @@ export async function findingsIn(
 }
 
 /** Deletes the findings of a task, or with `"steps"` those of its steps. Returns their number. */
-export async function dismissFindings(store: Store, id: string, of?: "steps"): Promise<number> {
+export async function dismissFindings(store: Store, id: string, scope?: "steps"): Promise<number> {
   let count = 0;
-  for await (const { entries } of pagesOf(store, findingRange(of ? `${id}/` : `${id}#`))) {
+  for await (const { entries } of pagesOf(store, findingRange(scope ? `${id}/` : `${id}#`))) {
     const parts = entries
-      .filter((entry) => !of || readOr(entry, decodeFinding)?.root === id)
+      .filter((entry) => !scope || readOr(entry, decodeFinding)?.root === id)
       .map(({ key, modRevision }) => ({
         guards: [keyUnchanged(key, modRevision)],
         writes: [del(key)],

@@ -1,6 +1,16 @@
 /**
- * Keys of tasks that wait for an agent: `call/{callee}/{order}/{id}`, in the order of ready keys.
- * The callee is the agent's name, or a digest of labels if any agent with these will do.
+ * Builds and parses the keys about calls from tasks to agents. In the order of a call's life:
+ *
+ * - `expected/{agent}/{order}/{id}`: the task is pending or was just taken, and will call this
+ *   agent.
+ * - `call/{callee}/{order}/{id}`: the task waits because its agent is away or full. The keys of one
+ *   callee form its *waitlist*.
+ * - `accepted/{agent}/{id}`: the agent has accepted the call.
+ * - `restart/{agent}/{id}`: the call ends its agent on purpose, as a reboot does.
+ *
+ * The *callee* is the agent's name, or a digest of labels if any agent with these labels will do.
+ * `{order}` sorts tasks as a queue does: by priority, then by age, and with an `x` in front for
+ * idle tasks, so that they come last.
  */
 
 import { createHash } from "node:crypto";
@@ -9,7 +19,7 @@ import { PREFIX } from "./families.ts";
 import type { AgentChoice } from "./names.ts";
 import { levelOf, type ReadyPosition } from "./ready-keys.ts";
 
-/** Prefix of a digest of labels; no name contains it. */
+/** The first character of a callee that is a digest of labels. No agent's name contains it. */
 const LABELS_MARKER = "@";
 const DIGEST_LENGTH = 22;
 
@@ -21,7 +31,10 @@ export function calleeOf(choice: AgentChoice): string {
   return `${LABELS_MARKER}${digest.slice(0, DIGEST_LENGTH)}`;
 }
 
-/** `call/{callee}/{order}{marker}/{id}`; see `TaskFormat.callKey`. */
+/**
+ * The key of a task in a waitlist: `call/{callee}/{order}{marker}/{id}`. `marker` is empty or one
+ * character, and depends on the features that the task uses; see `TaskFormat.callKey`.
+ */
 export function callKey(
   choice: AgentChoice,
   at: ReadyPosition,
@@ -36,7 +49,9 @@ export function callOrder(at: ReadyPosition): string {
   return `${levelOf(at)}${at.sequence}`;
 }
 
-/** Tasks that wait for a callee, in the order in which they resume, with or without idle ones. */
+/**
+ * The waitlist of a callee. Idle tasks, whose order begins with `x`, are included only if `idle`.
+ */
 export function callRange(callee: string, idle: boolean): KeyRange {
   const { start, end } = prefixRange(`${PREFIX.call}${callee}/`);
   return { start, end: idle ? end : `${start}x` };
@@ -63,7 +78,7 @@ export function restartKey(agent: string, id: string): string {
   return `${PREFIX.restart}${agent}/${id}`;
 }
 
-/** All tasks that stopped an agent, or any. */
+/** The `restart/` keys of one agent, or of all agents. */
 export function restartsRange(agent?: string): KeyRange {
   return prefixRange(agent === undefined ? PREFIX.restart : restartKey(agent, ""));
 }
@@ -103,4 +118,7 @@ export interface WaitingCall {
   readonly id: string;
 }
 
+/**
+ * Captures the callee, the order and the id. The optional character after the order is the marker.
+ */
 const CALL_KEY = /^(?:call|expected)\/([^/]+)\/(x?\d[0-9A-Z]{26})[^/]?\/(.+)$/;

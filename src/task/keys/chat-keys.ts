@@ -1,4 +1,7 @@
-/** The keys of the chats' locks. */
+/**
+ * Builds the keys of the lock that lets only one request at a time start a turn of an AI chat. Each
+ * request writes a key of its own, and the oldest key holds the lock. `tag` identifies the chat.
+ */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 

@@ -1,6 +1,10 @@
 /**
- * The keys of claims: `{kind}/{name}/{key}`, with the name of the task and the key that the caller
- * gave. Neither a kind nor a name contains a `/`, so a claim's key has one meaning.
+ * Builds and parses the store keys behind the options `unique`, `throttle` and `debounce`.
+ *
+ * A task with one of these options holds a *claim*: an entry at `{kind}/{name}/{key}`, with the
+ * task's name and the key that the user gave, as in `unique/mail.send/user-7`. Neither a kind nor a
+ * name contains a `/`, so the store key can be parsed even if the user's key does. The parameter
+ * `claim` below is always such a whole store key.
  */
 
 import { PREFIX } from "./families.ts";
@@ -18,12 +22,18 @@ export function claimKey(kind: ClaimKind, name: string, key: string): string {
   return `${PREFIX[kind]}${name}/${key}`;
 }
 
-/** `replaced/{name}/{key}#{id}`: an earlier holder of a `unique` key may have done its work. */
+/**
+ * `replaced/{name}/{key}#{id}`: marks that task `id` held this `unique` claim until
+ * `unique.replace` cancelled it, and may still have done its work.
+ */
 export function replacedKey(claim: string, id: string): string {
   return `${PREFIX.replaced}${claim.slice(PREFIX.unique.length)}#${id}`;
 }
 
-/** `replaced/{name}/{key}#`: a copy of the claim's entry, while that lists earlier holders. */
+/**
+ * `replaced/{name}/{key}#`: a backup of the claim's entry while that lists replaced tasks. It is
+ * needed because a task without `replace` deletes the entry when it ends.
+ */
 export function claimCopyKey(claim: string): string {
   return replacedKey(claim, "");
 }
@@ -39,8 +49,8 @@ export function parseClaimKey(
 }
 
 /**
- * `deadline/{minute}/{milliseconds}/#{claim}`: a claim to check when the time has passed. No id
- * contains `#`, so these entries cannot be taken for those of tasks.
+ * `deadline/{minute}/{milliseconds}/#{claim}`: makes the Beat check the claim after that time. No
+ * id contains `#`, so these entries cannot be mistaken for the deadlines of tasks.
  */
 export function claimDeadlineKey(at: number, claim: string): string {
   return deadlineKey(at, `#${claim}`);
@@ -54,7 +64,11 @@ export function parseClaimDeadlineKey(key: string): { at: number; claim: string 
   return { at: parsed.at, claim };
 }
 
-/** The prefix of all zombie markers. No limit has the name `!`. */
+/**
+ * The prefix of all zombie markers. A *zombie* is a handler that still runs after its attempt has
+ * ended; its marker makes a task with `unique.replace` wait for it. The markers are stored among
+ * the permits of limits, where they cannot collide, because no limit is named `!`.
+ */
 export const ZOMBIE_MARKERS: string = `${PREFIX.permit}!/`;
 
 /** `permit/!/{name}/{key}#~`: the prefix of the zombie markers of a claim. */

@@ -1,4 +1,7 @@
-/** The keys of the cleanup index; see `task/indexes/cleanup.ts`. */
+/**
+ * Builds and parses the keys of cleanup entries. Such an entry lists other keys of a task, which
+ * are to be deleted after the task has been removed (`task/indexes/cleanup.ts`).
+ */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
@@ -7,12 +10,15 @@ export function cleanupKey(id: string, name: string): string {
   return `${PREFIX.cleanup}${id}#${name}`;
 }
 
-/** The entries of one id, or all. */
+/** The cleanup entries of one task id, or of all tasks. */
 export function cleanupRange(id?: string): KeyRange {
   return prefixRange(id === undefined ? PREFIX.cleanup : cleanupKey(id, ""));
 }
 
-/** The entries of the tasks below one, and of others whose ids begin in the same way. */
+/**
+ * The cleanup entries of a task's descendants, whose ids begin with `{id}/`. The range also
+ * includes unrelated tasks whose ids happen to begin that way.
+ */
 export function cleanupBelowRange(id: string): KeyRange {
   return prefixRange(`${PREFIX.cleanup}${id}/`);
 }

@@ -1,8 +1,13 @@
-/** The keys of what workers and Beats publish of their definitions. */
+/**
+ * Builds the keys under which workers and Beats publish what their code defines, so that processes
+ * without that code can read it.
+ */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
-/** `definition/{name}`: what a producer must know of a task type. */
+/**
+ * `definition/{name}`: the options of a task type that a producer must pass if it calls by name.
+ */
 export function definitionKey(name: string): string {
   return `${PREFIX.definition}${name}`;
 }
@@ -15,13 +20,13 @@ export function declaringBeatKey(id: string): string {
   return `${PREFIX.beat}declares/${id}`;
 }
 
-/** The same for all Beats. */
+/** The `beat/declares/` keys of all Beats. */
 export const DECLARING_BEATS_RANGE: KeyRange = prefixRange(declaringBeatKey(""));
 
-/** `sql-call/{name}`: what a recent call from SQL lacked of that definition. */
+/** `sql-call/{name}`: the options of this task type that a recent enqueue from SQL did not pass. */
 export function sqlCallKey(name: string): string {
   return `${PREFIX["sql-call"]}${name}`;
 }
 
-/** The same for all task types. */
+/** The `sql-call/` keys of all task types. */
 export const SQL_CALLS_RANGE: KeyRange = prefixRange(sqlCallKey(""));

@@ -1,4 +1,7 @@
-/** Keys for diagnosis, which no queue or task depends on. */
+/**
+ * Builds the keys behind `etask doctor`, findings and alerts. No queue or task depends on them. A
+ * key that is "on a lease" is deleted by the store when its writer stops renewing that lease.
+ */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
@@ -15,18 +18,26 @@ export function selftestKey(nonce: string): string {
 /** The keys of all selftests. */
 export const SELFTEST_RANGE: KeyRange = prefixRange(PREFIX.selftest);
 
-/** `beat/alerts/{digest}/{role}`: who posts to a webhook, and what was posted. */
+/**
+ * `beat/alerts/{digest}/{role}`: names the process that posts alerts to a webhook, or its standby
+ * (`deputy`), and records what was posted. The digest identifies the webhook.
+ */
 export function alertsKey(digest: string, role: "poster" | "deputy"): string {
   return `${PREFIX.beat}alerts/${digest}/${role}`;
 }
 
-/** Exists while the store does not let the leading Beat compact its history. */
+/**
+ * Exists while the leading Beat may not compact the store's history, that is, drop old revisions.
+ */
 export const COMPACTION_KEY: string = `${PREFIX.beat}compaction`;
 
-/** On etcd: whether the Beat spares the history of other programs; see `shared-history.ts`. */
+/**
+ * Only on etcd, which other programs may share: says whether the Beat must preserve the history of
+ * their keys when it compacts; see `shared-history.ts`.
+ */
 export const HISTORY_KEY: string = `${PREFIX.beat}history`;
 
-/** On a lease: a Beat that recently did not lead, because its clock seems to be ahead. */
+/** On a lease: names a Beat that recently did not become leader, because its clock seems ahead. */
 export const DOUBT_KEY: string = `${PREFIX.beat}doubt`;
 
 /** `finding/{id}#{millis}`: the task failed at that time, in a way that needs a person. */
@@ -34,7 +45,7 @@ export function findingKey(id: string, at: number): string {
   return `${PREFIX.finding}${id}#${Math.floor(at)}`;
 }
 
-/** The findings whose keys continue with `prefix`. */
+/** The findings whose keys begin with `finding/{prefix}`. */
 export function findingRange(prefix = ""): KeyRange {
   return prefixRange(`${PREFIX.finding}${prefix}`);
 }

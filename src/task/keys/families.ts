@@ -1,49 +1,64 @@
 /**
- * The table of key families. A family is the first segment of its keys, and its row says which
- * fields hold user data and what removes the keys. Key builders take their prefixes from here, the
- * codec its fields, and `removal/` the families that it must delete.
+ * The table of all kinds of keys that etask stores. A *family* is the first segment of a key:
+ * `task/42#spec` belongs to the family `task`. A family's row says which fields of its records hold
+ * user data, and what removes its keys.
  *
- * After a change, describe the keys in `contributing/keyspace.md` and run
- * `npx vitest run docs/keyspace -u`.
+ * Three parts of etask read the table. Key builders take their prefixes from it, the codec finds
+ * the fields to encrypt, and `removal/` finds the families that it must delete with a task.
+ *
+ * `contributing/keyspace.md` explains what each family stores. After a change, describe the keys
+ * there and run `npx vitest run docs/keyspace -u`.
  */
 import type { ShapeName } from "./user-shapes.ts";
 
-/** What removes the keys of a family. The first five belong to a task, and go with it. */
+/**
+ * What removes the keys of a family. With the first five, the keys belong to a task and are removed
+ * with it. `removeTree` is the function that removes a workflow with all tasks below it.
+ */
 export type Remover =
   /** The commit that removes the task; see `removal/remove-part.ts`. */
   | "task"
   /** The commit that changes the task's state, or removes the task. */
   | "state"
-  /** `removeTree`, before the task: many keys `{id}#…` for each task of the tree. */
+  /** `removeTree`, before it removes the task. Each task may have many such keys, `{id}#…`. */
   | "tree"
-  /** `removeTree`, at the latest: one key `{id}` for each workflow of the tree. */
+  /** `removeTree`, unless the key is gone by then. Each workflow has at most one, `{id}`. */
   | "mark"
-  /** An entry of the cleanup index, after the task; see `indexes/cleanup.ts`. */
+  /** The cleanup after the task's removal, from a list of keys; see `indexes/cleanup.ts`. */
   | "cleanup"
-  /** The process that handles the key, once it has done so. */
+  /** The process that acts on the key, once it has done so. */
   | "handler"
   /** The Beat, once the key is too old or no longer true. */
   | "beat"
+  /** The store, when the lease of the process that wrote the key ends. */
   | "lease"
-  /** A call or command for this purpose. */
+  /** An operator's call or command, such as removing a schedule. */
   | "operator"
+  /** The key is never removed, only overwritten. */
   | "nothing";
 
-/** Records of a family that hold user data. */
+/** A rule that says where some records of a family hold user data. */
 export interface UserData {
-  /** Only keys with this after the `#`, or with anything below it if it ends with `/`. */
+  /**
+   * Restricts the rule to keys that have exactly this text after their `#`. If it ends with `/`, it
+   * matches as a prefix. Default: all keys of the family.
+   */
   readonly part?: string;
+  /** The name of the list of fields with user data, in `user-shapes.ts`. */
   readonly fields: ShapeName;
-  /** The segment of the key at which the task's id begins, unless the record names its task. */
+  /**
+   * How many slashes precede the task's id in the key. The codec needs the task's name and tags,
+   * and looks them up by that id. Absent if the record itself has them.
+   */
   readonly idAt?: number;
 }
 
 /** A row of the table. */
 export interface Family {
-  /** The first that matches a key applies. A codec leaves everything else plain. */
+  /** The first rule that matches a key applies. A codec leaves everything else unencoded. */
   readonly userData: "none" | readonly UserData[];
   readonly removedBy: Remover;
-  /** The family's name is its only key. */
+  /** The family has only one key, which is its name without a slash. */
   readonly isSingle?: true;
 }
 
@@ -138,7 +153,7 @@ const TABLE = {
 /** The name of a family. */
 export type FamilyName = keyof typeof TABLE;
 
-/** The families of one remover. A `Record` of these compiles only if it handles them all. */
+/** The names of the families with this remover. A `Record` over them must handle them all. */
 export type RemovedBy<By extends Remover> = {
   [Name in FamilyName]: (typeof TABLE)[Name]["removedBy"] extends By ? Name : never;
 }[FamilyName];

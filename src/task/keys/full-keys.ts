@@ -1,4 +1,8 @@
-/** Keys by which workers tell each other that they have no free slot. */
+/**
+ * Builds the keys of *busy flags*, by which a worker tells the others that it has no free slot. The
+ * flags are grouped by a digest of the worker's queues, so that one range holds the flags of all
+ * workers that serve the same queues.
+ */
 import { digestOf } from "../../base/values/digest.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
@@ -9,7 +13,7 @@ export function fullRange(queues?: readonly string[]): KeyRange {
   return prefixRange(`${PREFIX.full}${digestOf(queues.toSorted()).slice(0, 8)}/`);
 }
 
-/** `full/{digest of its queues}/{worker}`: on the worker's lease. */
+/** `full/{digest of its queues}/{worker}`: a worker's busy flag. It is deleted with its lease. */
 export function fullKey(worker: string, queues: readonly string[]): string {
   return `${fullRange(queues).start}${worker}`;
 }

@@ -1,10 +1,13 @@
 /**
- * Converts keys given by users, such as an e-mail address or a name with spaces, to keys of the
- * store.
+ * Encodes the keys that users give to limits, `unique` and similar options, so that they can be
+ * part of a key in the store. A user's key can be any text, such as an e-mail address or a name
+ * with spaces. compat(data): the stored form uses only the characters of a task id, so that older
+ * versions accept it. There are three forms:
  *
- * A valid id is stored unchanged. compat(data): any other text is encoded in the characters of an
- * id, so that older versions accept it, and decoded where a key is shown. If that is too long, the
- * beginning of the text is kept, with a digest of the whole.
+ * - A text that is a valid id is stored unchanged.
+ * - Any other text becomes `text:{base64url of the text}`.
+ * - If that is too long, it becomes `text:{base64url of its beginning}:{digest of the
+ *   whole}`. Such a key is shown to people as `{beginning}…#{digest}`.
  */
 import { createHash } from "node:crypto";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -18,7 +21,8 @@ export const KEY_TEXT_LENGTH_MAX = 2_000;
 
 const TEXT_PREFIX = "text:";
 const DIGEST_LENGTH = 22;
-const CUT = new RegExp(`^(.+)…#([A-Za-z0-9_-]{${DIGEST_LENGTH}})$`, "su");
+/** Matches a shortened key as it is shown, and captures its beginning and its digest. */
+const SHORTENED_KEY = new RegExp(`^(.+)…#([A-Za-z0-9_-]{${DIGEST_LENGTH}})$`, "su");
 
 /** Whether users can give this as a key. */
 export function isKeyText(given: unknown): given is string {
@@ -26,7 +30,7 @@ export function isKeyText(given: unknown): given is string {
 }
 
 /**
- * A key as it is stored, in at most `lengthMax` characters.
+ * Encodes a user's key in at most `lengthMax` characters. `option` names it in the error message.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when it is not text, or too long.
  */
@@ -41,13 +45,15 @@ export function storedKey(
         (typeof given === "number" ? " Convert the number to a string." : ""),
     );
   }
+  // An id that looks like an encoded key must be encoded too, or it would be decoded when shown.
   if (isId(given) && given.length <= lengthMax && keyText(given) === given) return given;
   // Accepts a long key in the form in which it is shown, so that it can be copied from a list.
-  const [, beginning = "", digest] = CUT.exec(given) ?? [];
+  const [, beginning = "", digest] = SHORTENED_KEY.exec(given) ?? [];
   const copied = `${TEXT_PREFIX}${encode(beginning)}:${digest}`;
   if (digest !== undefined && copied.length <= lengthMax) return copied;
   const whole = `${TEXT_PREFIX}${encode(given)}`;
   if (whole.length <= lengthMax) return whole;
+  // What fits beside the prefix, the colon and the digest. Base64 needs 4 characters for 3 bytes.
   const bytesMax = Math.floor(((lengthMax - TEXT_PREFIX.length - DIGEST_LENGTH - 1) * 3) / 4);
   const hash = createHash("sha256").update(given).digest("base64url").slice(0, DIGEST_LENGTH);
   return `${TEXT_PREFIX}${encode(firstBytes(given, bytesMax))}:${hash}`;
@@ -67,7 +73,7 @@ export function keyText(stored: string | undefined): string | undefined {
 
 /** The digest of the whole text in a stored key that was shortened. */
 export function keyDigest(stored: string): string | undefined {
-  return CUT.exec(keyText(stored))?.[2];
+  return SHORTENED_KEY.exec(keyText(stored))?.[2];
 }
 
 function encode(text: string): string {

@@ -1,36 +1,49 @@
+/**
+ * Builds and parses the main keys that etask writes: those of tasks, of the indexes by time, and of
+ * workers, agents, queues and schedules. The `*-keys.ts` files beside this one have the others.
+ * `contributing/keyspace.md` describes all keys, and `families.ts` declares their prefixes.
+ *
+ * The store is an ordered key-value store, so an index is a range of keys. Indexes by time have
+ * keys such as `due/{minute}/{milliseconds}/{id}`, with numbers of fixed width that sort as text.
+ *
+ * compat(data): in these indexes, the id of a task that uses newer features, such as steps or
+ * limits, is preceded by one character, a *marker*, which hides it from older versions
+ * (`apart.ts`). The parsers here strip the marker.
+ */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { MARKERS } from "../apart.ts";
 import { type FamilyName, PREFIX } from "./families.ts";
 
 /**
- * The keys that etask writes, under the namespace of its store. `contributing/keyspace.md`
- * describes them, and `families.ts` declares their prefixes. This file and those beside it whose
- * names end in `-keys` build and parse keys.
- *
- * A task's keys end in `#spec`, `#state`, `#progress`, `#cancel` or `#attempt-{slot}`. No id
- * contains `#`, so the keys of one task are adjacent, even if other ids begin with its id.
+ * The records of a task, each under its own key `task/{id}#{suffix}`: what was enqueued (`spec`),
+ * where the task is now (`state`), its progress, and a pending cancel. Earlier attempts are under
+ * `#attempt-{slot}`. No id contains `#`, so the keys of one task are adjacent, even if other ids
+ * begin with its id.
  */
 export type TaskKeySuffix = "spec" | "state" | "progress" | "cancel";
 
 /** Number of earlier attempts of a task that are recorded besides the current one. */
 export const ATTEMPTS_KEPT = 20;
 
-/** Most runs that a schedule remembers while they have not ended, unless they may overlap. */
+/** Most unfinished runs that a schedule keeps track of, unless its runs may overlap. */
 export const OPEN_RUNS_MAX = 100;
 
 /** More keys than a task can have, as the limit for reads of a whole task. */
 export const TASK_KEYS_MAX: number = ATTEMPTS_KEPT + 10;
 
-/** Holds the version of the layout. */
+/** Holds the version of the store's data format, its *layout*. */
 export const META_KEY: string = PREFIX.meta;
 
-/** The last known loss of writes in a failover or restore. */
+/** Records the last time that the store lost writes in a failover or restore. */
 export const RESTORED_KEY: string = PREFIX.restored;
 
-/** The random name of the store in the rows of transactional steps. */
+/** Holds a random id of the store, which `ctx.transaction` puts into its rows in PostgreSQL. */
 export const IDENTITY_KEY: string = PREFIX.identity;
 
-/** The result in the row of an erased step. It is no JSON, so no release reads a value from it. */
+/**
+ * Replaces the result in such a row when its step is erased. It is not valid JSON, so no release
+ * can mistake it for a result.
+ */
 export const ERASED_RESULT = "erased";
 
 /** `task/{id}#{part}` */
@@ -62,7 +75,7 @@ export function taskRange(id: string): KeyRange {
   return prefixRange(`${PREFIX.task}${id}#`);
 }
 
-/** The spec and the state of one task, which are its only parts that begin with an "s". */
+/** The spec and the state of one task, which are its only keys whose suffix begins with "s". */
 export function specAndStateRange(id: string): KeyRange {
   return prefixRange(`${PREFIX.task}${id}#s`);
 }
@@ -137,16 +150,18 @@ export function parseDeadlineKey(key: string): { at: number; id: string } | unde
   return parseTimedKey("deadline", key);
 }
 
-/** The key of the same entry for another time. */
+/** Given the key of a deadline, the key for the same task at another time. */
 export function deadlineKeyAt(at: number, key: string): string {
   return deadlineKey(at, key.split("/").slice(3).join("/"));
 }
 
 /**
- * Indexes for diagnosis: `retry/…` by the time of a task's next attempt after a failed one, and
- * `expired/…` by the time of its end. `paused/…` has those retries that a starting worker wakes.
- * compat(data): older versions and the sweeper leave entries behind, which the Beat removes after
- * an hour.
+ * Three indexes by time, from which findings are computed. `retry` lists tasks by the time of their
+ * next attempt after a failure, and `expired` lists expired tasks by the time of their end.
+ * `paused` repeats the `retry` entries of paused workflows, which a starting worker wakes.
+ *
+ * compat(data): older versions, and the removal of tasks after their retention, leave entries
+ * behind. The Beat deletes those after an hour.
  */
 export type TroubleIndex = "retry" | "paused" | "expired";
 
@@ -160,7 +175,10 @@ export function troubleRange(index: TroubleIndex, from: number, until: number): 
   return { start: timedRange(index, from).end, end: timedRange(index, until).end };
 }
 
-/** All retries. A `PageReader` that begins at the year 1970 would need 18 reads to find none. */
+/**
+ * The whole `retry` index. Use it instead of a range from time 0, in which a `PageReader` would
+ * need 18 reads to find that there is no entry.
+ */
 export const RETRY_RANGE: KeyRange = prefixRange(PREFIX.retry);
 
 /** All paused workflows. */
@@ -173,32 +191,37 @@ export function parseTroubleKey(key: string): { at: number; id: string } | undef
   );
 }
 
-/** Whether an entry ordered by time may be one of a task with steps, or with mail. */
+/** Whether the key of an index by time has a marker, so that its task may have steps or signals. */
 export function mayHaveSteps(key: string): boolean {
-  return MARKED.test(key);
+  return HAS_MARKER.test(key);
 }
 
-/** Any marker, as a pattern. */
+/** A regular expression's character class that matches any marker. */
 const MARKER = `[${MARKERS.replace("-", "\\-")}]`;
-const MARKED = new RegExp(`/${MARKER}`);
+const HAS_MARKER = new RegExp(`/${MARKER}`);
 
 function timedKey(family: FamilyName, at: number, id: string): string {
   return `${PREFIX[family]}${minuteOf(at)}/${millis(at)}/${id}`;
 }
 
+/** The entries of an index by time, from its beginning up to and including `now`. */
 function timedRange(family: FamilyName, now: number): KeyRange {
   return { start: PREFIX[family], end: `${PREFIX[family]}${minuteOf(now)}/${millis(now + 1)}/` };
 }
 
 function parseTimedKey(family: FamilyName, key: string): { at: number; id: string } | undefined {
   const prefix = PREFIX[family];
-  const match = key.startsWith(prefix) && TIMED_REST.exec(key.slice(prefix.length));
+  const match = key.startsWith(prefix) && TIME_AND_ID.exec(key.slice(prefix.length));
   return match ? { at: Number(match[1]), id: match[2] as string } : undefined;
 }
 
-const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/${MARKER}?(.+)$`);
+/** Matches `{minute}/{milliseconds}/{id}`, and captures the milliseconds and the id. */
+const TIME_AND_ID = new RegExp(`^\\d{12}/(\\d{13})/${MARKER}?(.+)$`);
 
-/** `hand/{worker}/{batch}`: an in-flight list, the tasks that a worker took in one commit. */
+/**
+ * `hand/{worker}/{batch}`: an *in-flight list*, which names the tasks that a worker took in one
+ * commit, so that they can be requeued if it dies. `batch` numbers the worker's commits.
+ */
 export function inFlightKey(worker: string, batch: number): string {
   return `${PREFIX.hand}${worker}/${String(batch).padStart(8, "0")}`;
 }
@@ -214,7 +237,7 @@ export function workerOfInFlightKey(key: string): string | undefined {
   return parts.length === 3 && parts[0] === "hand" ? parts[1] : undefined;
 }
 
-/** The number in the key of a batch; `undefined` for other keys. */
+/** The batch number in the key of an in-flight list; `undefined` for other keys. */
 export function batchOfInFlightKey(key: string): number | undefined {
   const number = /\/(\d+)$/.exec(key)?.[1];
   return number === undefined ? undefined : Number(number);
@@ -266,8 +289,8 @@ export const AWAY_RANGE: KeyRange = prefixRange(PREFIX.away);
 export const AGENTS_RANGE: KeyRange = prefixRange(PREFIX.agent);
 
 /**
- * `expire/{minute}/{id}`: an ended task to sweep from that minute on. With `#` and a name instead
- * of an id, it stands for several tasks, which its value lists.
+ * `expire/{minute}/{id}`: an ended task whose retention is over in that minute, so that the Beat
+ * removes it. With `#` and a name instead of an id, the entry's value lists several tasks.
  */
 export function expireKey(expireAt: number, id: string): string {
   return `${PREFIX.expire}${minuteOf(expireAt)}/${id}`;
@@ -283,7 +306,10 @@ export function expireBetween(fromMs: number, toMs: number): KeyRange {
   return { start: expireRange(fromMs).end, end: expireRange(toMs).end };
 }
 
-/** The ranges of a minute that hold tasks with steps, or all others. */
+/**
+ * Splits the `expire/` entries of one minute. With `withSteps`, returns the range of the ids that
+ * have a marker; otherwise the two ranges before and after it.
+ */
 export function expireOf(minuteMs: number, withSteps: boolean): KeyRange[] {
   const { start, end } = expireBetween(minuteMs, minuteMs + 60_000);
   const marked = {
@@ -314,7 +340,7 @@ export function idOfExpireKey(key: string): string | undefined {
 
 const EXPIRE_ID = new RegExp(`^expire/\\d{12}/${MARKER}?(.+)$`);
 
-/** `failed/{queue}/{milliseconds}/{id}`: a dead letter, by the time of its failure. */
+/** `failed/{queue}/{milliseconds}/{id}`: lists a failed task (a dead letter) by its time. */
 export function failedKey(queue: string, at: number, id: string): string {
   return `${PREFIX.failed}${queue}/${millis(at)}/${id}`;
 }
@@ -333,7 +359,10 @@ export function parseFailedKey(key: string): { queue: string; at: number; id: st
 
 const FAILED_KEY = /^failed\/([^/]+)\/(\d{13})\/(.+)$/;
 
-/** `signal/{worker}/{id}`: a notification for the worker about a task that it runs. */
+/**
+ * `signal/{worker}/{id}`: tells a worker about a task that it runs, such as that it was cancelled.
+ * These keys are unrelated to the signals of workflows.
+ */
 export function signalKey(worker: string, id: string): string {
   return `${PREFIX.signal}${worker}/${id}`;
 }
@@ -378,7 +407,10 @@ export const SCAN_KEY: string = `${PREFIX.beat}scan`;
 /** Exists while no new task is accepted, because the store is nearly full. */
 export const ADMISSION_KEY: string = `${PREFIX.beat}admission`;
 
-/** `refused/{sequence}`: the spec of a task from a committed transaction whose id was taken. */
+/**
+ * `refused/{sequence}`: holds the spec of a task that was enqueued in a user's transaction, if its
+ * id turned out to be taken after the commit.
+ */
 export function refusedDepositKey(sequence: string): string {
   return `${PREFIX.refused}${sequence}`;
 }
@@ -394,7 +426,7 @@ export function heartbeatKey(prefix: string): string {
   return `${prefix}~`;
 }
 
-/** The records of a prefix's range, without its {@link heartbeatKey}, which sorts after them. */
+/** The range of a prefix without its {@link heartbeatKey}, which sorts after all records. */
 export function beforeHeartbeat({ start }: KeyRange): KeyRange {
   return { start, end: heartbeatKey(start) };
 }

@@ -1,3 +1,8 @@
+/**
+ * The rules for task ids, for the names of tasks, queues and workers, and for priorities and the
+ * labels of agents. Most of these become part of keys in the store, so their characters and lengths
+ * are restricted. `isX` tests a value, and `requireX` returns it or throws an error for the user.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, requireText, shown } from "../../base/values/options.ts";
 
@@ -19,7 +24,7 @@ export const PRIORITY_MAX = 9;
 export const DEFAULT_PRIORITY = 5;
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9._:@/-]*$/;
-/** Names are fields of records. `__proto__` is not allowed, because JSON readers refuse it. */
+/** Names are used as property names in stored JSON, whose readers refuse `__proto__`. */
 const NAME = /^(?!__proto__$)[A-Za-z0-9_][A-Za-z0-9_.-]*$/;
 
 /** Whether `id` may be a task's id. */
@@ -30,7 +35,8 @@ export function isId(id: unknown): id is string {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `id` may be a task's id. */
 export function requireId(id: unknown): string {
   if (isId(id)) return id;
-  const advice = typeof id === "number" ? " Convert the number to a string." : only("id", id);
+  const advice =
+    typeof id === "number" ? " Convert the number to a string." : wholeObjectHint("id", id);
   throw new InvalidOptionsError(
     `id must be 1 to ${ID_LENGTH_MAX} characters (ASCII letters, digits and . _ : @ / -), ` +
       `start with a letter or digit and not end with "/"; got ${shown(id)}.${advice}`,
@@ -86,12 +92,12 @@ function requireName(what: string, name: unknown, lengthMax: number): string {
   if (isName(name, lengthMax)) return name;
   throw new InvalidOptionsError(
     `${what} must be 1 to ${lengthMax} characters (ASCII letters, digits and _ . -) and start ` +
-      `with a letter, digit or _; got ${shown(name)}.${only("name", name)}`,
+      `with a letter, digit or _; got ${shown(name)}.${wholeObjectHint("name", name)}`,
   );
 }
 
 /** A hint for callers who passed a whole object in place of its id or name. */
-function only(member: "id" | "name", given: unknown): string {
+function wholeObjectHint(member: "id" | "name", given: unknown): string {
   const isWhole = typeof given === "object" && typeof Object(given)[member] === "string";
   return isWhole ? ` Pass only its ${member}.` : "";
 }

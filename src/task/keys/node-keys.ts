@@ -1,4 +1,7 @@
-/** Keys about nodes, which outlast the restarts of their agents. */
+/**
+ * Builds the keys about nodes. A node is the machine on which an agent runs, and has the agent's
+ * name. Unlike the agent's registration, these keys remain when the agent stops or restarts.
+ */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
@@ -26,7 +29,10 @@ export function unreachableKey(name: string): string {
 /** All agents that are unreachable. */
 export const UNREACHABLE_RANGE: KeyRange = prefixRange(unreachableKey(""));
 
-/** `forgotten/{name}`: tasks that are older than this key were meant for a node that is gone. */
+/**
+ * `forgotten/{name}`: an operator has removed the node and its tasks, with `etask agents forget`. A
+ * worker cancels any task that is older than this key and turns out to be for that node.
+ */
 export function forgottenNodeKey(name: string): string {
   return `${PREFIX.forgotten}${name}`;
 }

@@ -1,4 +1,17 @@
-/** Keys of the ready index, where tasks wait for a worker. With limits, see `limit-keys.ts`. */
+/**
+ * Builds and parses the keys of the *ready index*, which lists the pending tasks of each queue:
+ * `ready/{queue}/{shard}/{9 - priority}{sequence}`. Workers take tasks in the order of these keys.
+ *
+ * - The *shard* is a hash of the task's id. It splits a queue, so that workers can divide it.
+ * - The priority is inverted, so that 9 sorts first. Idle tasks (`when: "idle"`) have an `x` before
+ *   it, and so come after all others.
+ * - The *sequence* is a ULID, so tasks of equal priority sort by age.
+ *
+ * Ordinary tasks use the shards 0 to 7. compat(data): tasks with features that older versions must
+ * not touch, such as steps, use further groups of eight shards, such as 80 to 87. Each group
+ * belongs to one *compatibility level* (`apart.ts`). Tasks with limits wait in *subqueues* instead
+ * of shards; see `limit-keys.ts`.
+ */
 import { decodeTime, encodeTime } from "ulid";
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
@@ -6,7 +19,7 @@ import { LEVELS } from "../apart.ts";
 import { PREFIX } from "./families.ts";
 import { PRIORITY_MAX } from "./names.ts";
 
-/** Shards of a queue's ready index; a task's shard follows from its id. */
+/** The number of shards of a queue in each compatibility level. */
 export const QUEUE_SHARDS = 8;
 
 /** The shards of all compatibility levels; see `apart.ts`. */
@@ -14,6 +27,7 @@ const ALL_SHARDS: readonly number[] = LEVELS.flatMap((level) =>
   Array.from({ length: QUEUE_SHARDS }, (_, shard) => level.shard + shard),
 );
 
+/** The shards above the first compatibility level, which few queues use. */
 const RARE_SHARDS = ALL_SHARDS.filter(isRareShard);
 
 /** The position of a waiting task in its queue. */
@@ -22,13 +36,13 @@ export interface ReadyPosition {
   readonly priority: number;
   /** 26 characters that sort by the time of enqueueing. */
   readonly sequence: string;
-  /** It waits for a host that has headroom, behind all tasks that are not idle. */
+  /** The task waits for a host with spare capacity, behind all tasks that are not idle. */
   readonly idle?: true;
 }
 
 /** Length of a sequence, which is a ULID. */
 export const SEQUENCE_LENGTH = 26;
-/** Length of the time in it. */
+/** The length of the timestamp at the start of a sequence. */
 const TIME_LENGTH = 10;
 
 /** Whether a text may be a sequence. */
@@ -38,10 +52,7 @@ export function isSequence(text: unknown): text is string {
 
 const SEQUENCE = /^[0-9A-Z]{26}$/;
 
-/**
- * `ready/{queue}/{shard}/{9 - priority}{sequence}`, with an `x` before the digit for idle tasks:
- * tasks are taken in the order of their keys, and idle tasks come after all others.
- */
+/** The ready key of an ordinary task, in the shard that follows from its id. */
 export function readyKey(id: string, at: ReadyPosition): string {
   return readyKeyIn(shardOf(id), at);
 }
@@ -51,14 +62,14 @@ export function readyKeyIn(shard: number, at: ReadyPosition): string {
   return `${shardPrefix(at.queue, shard)}${levelOf(at)}${at.sequence}`;
 }
 
-/** The urgency of a task as text that sorts: `{9 - priority}`, with idle tasks after all others. */
+/** The priority as it is written in a key, such as `4` or `x4`. It is no compatibility level. */
 export function levelOf({ idle, priority }: ReadyPosition): string {
   return `${idle ? IDLE_MARKER : ""}${PRIORITY_MAX - priority}`;
 }
 
 const IDLE_MARKER = "x";
 
-/** The prefix of a shard's idle tasks. */
+/** The prefix of a shard's idle tasks, given the prefix of the shard. */
 export function idlePrefix(shard: string): string {
   return `${shard}${IDLE_MARKER}`;
 }
@@ -80,12 +91,15 @@ export function shardsOf(
   return ALL_SHARDS.map((shard) => ({ shard, prefix: shardPrefix(queue, shard) }));
 }
 
-/** The first shard of the same compatibility level. The same workers follow all its shards. */
+/**
+ * The first shard of the same compatibility level, such as 80 for 83. The same workers watch all
+ * shards of a level.
+ */
 export function firstShardLike(shard: number): number {
   return shard - (shard % 10);
 }
 
-/** Whether a shard is one that few queues use, see {@link rareRange}. */
+/** Whether a shard is above the first compatibility level, which means that few queues use it. */
 export function isRareShard(shard: number): boolean {
   return firstShardLike(shard) > 0;
 }
@@ -111,7 +125,7 @@ export function isIdleOrder(order: string): boolean {
   return order.startsWith(IDLE_MARKER);
 }
 
-/** The urgency in a {@link readyOrder}: idle or not, priority. */
+/** The part of a {@link readyOrder} that {@link levelOf} has written, such as `4` or `x4`. */
 export function readyLevel(order: string): string {
   return order.slice(0, isIdleOrder(order) ? 2 : 1);
 }
@@ -128,7 +142,10 @@ export function parseReadyKey(key: string): ReadyPosition | undefined {
   return match[2] ? { ...position, idle: true } : position;
 }
 
-/** Matches keys in a shard and in a subqueue of tasks with the same limits, see `limit-keys.ts`. */
+/**
+ * Captures the queue, the idle marker, the inverted priority and the sequence. The middle of the
+ * key is either a shard's number or a subqueue, `9/{names}/{bucket}/{keys}`.
+ */
 const READY_KEY = /^ready\/([^/]+)\/(?:\d+|9\/[^/]+\/\d\d\/[^/]*)\/(x?)(\d)([0-9A-Z]{26})$/;
 
 /** The shard of a task: {@link hash} of its id, modulo {@link QUEUE_SHARDS}. */
@@ -136,7 +153,7 @@ export function shardOf(id: string): number {
   return hash(id) % QUEUE_SHARDS;
 }
 
-/** {@link shardOf} for ids that begin with `start`, as a function of their rest. */
+/** Returns {@link shardOf} for many ids that begin with `start`, which is hashed only once. */
 export function shardsAfter(start: string): (rest: string) => number {
   const before = hash(start);
   return (rest) => hash(rest, before) % QUEUE_SHARDS;
@@ -148,8 +165,9 @@ export function sequenceTime(sequence: string): number {
 }
 
 /**
- * Builds a sequence that queues a task next to its owner, such as a step next to its workflow. The
- * time comes from `earlier`. The rest comes from `own`, which keeps the ready key unique.
+ * Builds a sequence that queues a task next to another one, such as a step next to its workflow.
+ * The timestamp comes from `earlier`, the other task's sequence. The random rest comes from `own`,
+ * which keeps the ready key unique.
  */
 export function sequenceWithin(earlier: string, own: string): string {
   return `${earlier.slice(0, TIME_LENGTH)}${own.slice(TIME_LENGTH)}`;

@@ -1,4 +1,9 @@
-/** The keys of requests from transactions; see `StoreRequests` in `store/inbox.ts`. */
+/**
+ * Builds and parses the keys of *requests*. A request is a call, such as a cancel, that a user has
+ * made inside a PostgreSQL transaction. After the commit it waits at `request/{position}#{id}`
+ * until a process carries it out. The position is `{revision}.{number}.{transaction}`, which keeps
+ * requests in order. See `StoreRequests` in `store/inbox.ts`.
+ */
 import { REQUEST_PREFIX, REQUESTED_PREFIX } from "../../store/inbox.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
@@ -6,18 +11,18 @@ import { PREFIX } from "./families.ts";
 /** All waiting requests, in order. */
 export const REQUESTS_RANGE: KeyRange = prefixRange(REQUEST_PREFIX);
 
-/** Held by the process that carries out requests. */
+/** Names the one process that currently carries out requests. It is on that process's lease. */
 export const REQUEST_LEADER_KEY: string = `${PREFIX.beat}requests`;
 
 /** How far the work on old requests has got; see `broker/requests/progress.ts`. */
 export const REQUEST_PROGRESS_KEY: string = `${PREFIX.beat}requests-progress`;
 
-/** One key for each waiting request that would create the task with this id. */
+/** An index by task id, with one key for each waiting request that would create this task. */
 export function requestedRange(id: string): KeyRange {
   return prefixRange(`${REQUESTED_PREFIX}${id}#`);
 }
 
-/** What the key of a request says; `marker` is its key in {@link requestedRange}. */
+/** Parses the key of a request. `marker` is the request's key in {@link requestedRange}. */
 export function parseRequestKey(
   key: string,
 ): Record<"position" | "transaction" | "marker", string> {
@@ -29,7 +34,10 @@ export function parseRequestKey(
   };
 }
 
-/** `joined/{id}`: the id of the task that the request with this id has joined. */
+/**
+ * `joined/{id}`: the request that would have created task `id` found an existing task to share, as
+ * with `unique`. The value has the id of that task.
+ */
 export function joinedKey(id: string): string {
   return `${PREFIX.joined}${id}`;
 }

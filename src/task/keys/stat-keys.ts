@@ -1,9 +1,14 @@
-/** The keys of statistics, per worker and minute, and per hour for all workers. */
+/**
+ * Builds and parses the keys of statistics. Each worker writes one record per minute, and the Beat
+ * adds these up to one record per hour for all workers. Times in keys are UTC digits, such as
+ * `202611241406`, so that keys sort by time. A third kind of key records when a new release of the
+ * user's code first ran.
+ */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
-/** The period that the Beat adds minutes up to. */
+/** An hour in milliseconds. */
 export const HOUR_MS: number = 60 * MINUTE_MS;
 /** How long the statistics of a minute are kept. */
 export const MINUTES_KEPT_MS: number = 3 * HOUR_MS;
@@ -12,7 +17,7 @@ export const HOURS_KEPT_MS: number = 30 * 24 * HOUR_MS;
 
 /** `stat/{minute}/{worker}`: the statistics of a worker in that minute of UTC. */
 export function minuteStatKey(at: number, worker: string): string {
-  return `${PREFIX.stat}${digits(at, 12)}/${worker}`;
+  return `${PREFIX.stat}${utcDigits(at, 12)}/${worker}`;
 }
 
 /** The minute in a key of {@link minuteStatKey}, as text. */
@@ -37,19 +42,19 @@ export function minuteStatRange(fromMs: number, toMs: number): KeyRange {
   // A minute that began before `fromMs` is left out, because it is not whole.
   const [start, end] = [fromMs, toMs].map((ms) => Math.ceil(ms / MINUTE_MS) * MINUTE_MS);
   return {
-    start: `${PREFIX.stat}${digits(start as number, 12)}/`,
-    end: `${PREFIX.stat}${digits(end as number, 12)}/`,
+    start: `${PREFIX.stat}${utcDigits(start as number, 12)}/`,
+    end: `${PREFIX.stat}${utcDigits(end as number, 12)}/`,
   };
 }
 
 /** `stat/hour/{hour}`: the statistics of all workers in that hour of UTC. */
 export function hourStatKey(at: number): string {
-  return `${HOURS}${digits(at, 10)}`;
+  return `${HOURS_PREFIX}${utcDigits(at, 10)}`;
 }
 
 /** All hours that began before `ms`. */
 export function hourStatsBefore(ms: number): KeyRange {
-  return { start: prefixRange(HOURS).start, end: hourStatKey(ms) };
+  return { start: prefixRange(HOURS_PREFIX).start, end: hourStatKey(ms) };
 }
 
 /** The hours that overlap [`fromMs`, `toMs`). */
@@ -60,20 +65,24 @@ export function hourStatRange(fromMs: number, toMs: number): KeyRange {
 /** The time at which the minute or the hour of a key begins. */
 export function timeOfStatKey(key: string): number {
   return timeOfMinute(
-    key.startsWith(HOURS) ? `${key.slice(HOURS.length)}00` : minuteOfStatKey(key),
+    key.startsWith(HOURS_PREFIX) ? `${key.slice(HOURS_PREFIX.length)}00` : minuteOfStatKey(key),
   );
 }
 
-const HOURS = `${PREFIX.stat}hour/`;
+const HOURS_PREFIX = `${PREFIX.stat}hour/`;
 
 /** The first `length` digits of the time in UTC as `YYYYMMDDHHMM`. */
-function digits(ms: number, length: number): string {
+function utcDigits(ms: number, length: number): string {
   return new Date(ms).toISOString().replace(/\D/g, "").slice(0, length);
 }
 
+/** The highest time with 13 digits. Subtracting a time from it reverses the order of keys. */
 const MILLIS_MAX = 9_999_999_999_999;
 
-/** `stat/release/{inverted millis}/{worker}`: a change of the release; the newest comes first. */
+/**
+ * `stat/release/{inverted millis}/{worker}`: this worker was the first to run a new release of the
+ * user's code. The newest key comes first.
+ */
 export function releaseKey(at: number, worker: string): string {
   return `${PREFIX.stat}release/${String(MILLIS_MAX - Math.max(0, Math.floor(at))).padStart(13, "0")}/${worker}`;
 }

@@ -1,4 +1,17 @@
-/** The keys of a task's step records, signals and inputs. */
+/**
+ * Builds and parses the keys in which a workflow keeps its state. There are three groups:
+ *
+ * - `step/{id}#{name}` has the record of each step.
+ * - `mail/{id}#…`, the workflow's *mail*, has its unread signals at `{signal}/{sequence}`. It also
+ *   has other records, such as those of races, whose suffix begins with `/`. No signal has an empty
+ *   name, so the two never collide.
+ * - `removing/{id}`, `over/{id}` and `bell/{id}` are flags, each explained below.
+ *
+ * compat(data): those other records are stored as mail because older versions delete all mail when
+ * they remove a task, and otherwise ignore these keys.
+ *
+ * The tasks *below* a workflow are its child tasks at any depth. Their ids begin with `{id}/`.
+ */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
@@ -13,8 +26,8 @@ export function stepRange(id: string): KeyRange {
 }
 
 /**
- * The step records of a task and all tasks below it. Those of other tasks whose ids begin in the
- * same way may be among them.
+ * The step records of a task and all tasks below it. The range may also include those of unrelated
+ * tasks whose ids begin with `id`.
  */
 export function stepsBelowRange(id: string): KeyRange {
   return { start: `${PREFIX.step}${id}#`, end: prefixRange(`${PREFIX.step}${id}/`).end };
@@ -37,7 +50,7 @@ export function mailRange(id: string, signal?: string): KeyRange {
   );
 }
 
-/** The signals of a task, without the inputs that are stored beside them, see {@link inputsKey}. */
+/** Only the signals of a task. The other mail begins with `/`, which sorts just before `0`. */
 export function signalsRange(id: string): KeyRange {
   return { start: `${PREFIX.mail}${id}#0`, end: mailRange(id).end };
 }
@@ -53,42 +66,46 @@ export function ownerInKey(key: string): string {
 }
 
 /**
- * `mail/{id}#/{step}/{first}`: inputs of a `ctx.map`, from this index on, that have no task yet.
- * compat(data): they are stored among the task's signals, none of which has an empty name, because
- * older versions also remove everything there when they remove the task.
+ * `mail/{id}#/{step}/{first}`: a block of the inputs of a `ctx.map` that have no child task yet,
+ * beginning at the index `first`. compat(data): stored as mail, so that older versions remove it.
  */
 export function inputsKey(id: string, step: string, first: number): string {
   return `${inputsRange(id, step).start}${String(first).padStart(5, "0")}`;
 }
 
-/** All inputs of such a step that have no task yet. */
+/**
+ * The range `mail/{id}#/{step}/`: all stored inputs of a `ctx.map`. The functions below reuse it
+ * for other records, with names that no step can have, such as `~race`.
+ */
 export function inputsRange(id: string, step: string): KeyRange {
   return prefixRange(`${PREFIX.mail}${id}#/${step}/`);
 }
 
 /**
- * `mail/{id}#//{index}`: the result of one input of a chunk, if they are too large together. These
- * are stored among the signals for the same reason as {@link inputsKey}; no step has an empty name.
+ * `mail/{id}#//{index}`: the result for one input of a chunk, which is a child task that handles
+ * several inputs of a `ctx.map`. It is used if the chunk's results are too large for one record.
  */
 export function itemKey(id: string, index: number): string {
   return inputsKey(id, "", index);
 }
 
-/** All such results of a chunk. */
+/** All keys of {@link itemKey} of a chunk. */
 export function itemsRange(id: string): KeyRange {
   return inputsRange(id, "");
 }
 
 /**
- * `mail/{id}#/~race/{key}`: the record of a race. compat(data): older versions would take it for a
- * step if it were under `step/`, and they remove it with the task's signals, like
- * {@link inputsKey}.
+ * `mail/{id}#/~race/{key}`: the record of a `ctx.race`. compat(data): older versions would mistake
+ * it for a step if it were under `step/`.
  */
 export function raceKey(id: string, key: string): string {
   return `${racesRange(id).start}${key}`;
 }
 
-/** `mail/{id}#/~no-undo/mark`: see `steps/no-undo-marker.ts`. Removed like {@link raceKey}. */
+/**
+ * `mail/{id}#/~no-undo/mark`: the workflow was cancelled with `undo: false`, so no undo starts
+ * below it; see `steps/no-undo-marker.ts`.
+ */
 export function noUndoKey(id: string): string {
   return `${inputsRange(id, "~no-undo").start}mark`;
 }
@@ -99,47 +116,54 @@ export function racesRange(id: string): KeyRange {
 }
 
 /**
- * Part of the key of each race, as the engine knows it, and of no step's key. The records of undos,
- * answers and `ctx.since` have it too, and are stored among the races.
+ * Within a workflow's history, each record has a short key, such as the name of its step. The short
+ * key of a race contains this character, and that of a step never does. The records of undos, of
+ * answers to signals and of `ctx.since` contain it too, and so are stored among the races.
  */
 export const RACE_MARKER = "!";
 
-/** Whether such a key is that of a race. */
+/** Whether the short key of a record contains {@link RACE_MARKER}. */
 export function isRaceKey(key: string): boolean {
   return key.includes(RACE_MARKER);
 }
 
-/** The key in the store of any record of a history. */
+/** The key in the store for the record with this short key. */
 export function recordKey(id: string, key: string): string {
   return isRaceKey(key) ? raceKey(id, key) : stepKey(id, key);
 }
 
-/** `mail/{id}#/~sent/{digest}`: a signal with this name and id was accepted, and its answer. */
+/**
+ * `mail/{id}#/~sent/{digest}`: records that a signal with this name and id was accepted, so that a
+ * repetition has no effect. It also holds the workflow's answer.
+ */
 export function sentKey(id: string, digest: string): string {
   return `${sentRange(id).start}${digest}`;
 }
 
-/** All such records of a task. */
+/** All keys of {@link sentKey} of a task. */
 export function sentRange(id: string): KeyRange {
   return inputsRange(id, "~sent");
 }
 
-/** `mail/{id}#/~once/{sequence}`: a signal without an id was accepted. */
+/**
+ * `mail/{id}#/~once/{sequence}`: records that a signal without an id was accepted, so that its
+ * commit does not apply twice if it is sent again.
+ */
 export function receiptKey(id: string, sequence: string): string {
   return `${receiptsRange(id).start}${sequence}`;
 }
 
-/** All such records of a task. */
+/** All keys of {@link receiptKey} of a task. */
 export function receiptsRange(id: string): KeyRange {
   return inputsRange(id, "~once");
 }
 
-/** A key of a task that is never written. */
+/** A key of a task that is never written. A commit that only tests conditions can delete it. */
 export function unusedKey(id: string): string {
   return receiptKey(id, "none");
 }
 
-/** The index of the first input under such a key. */
+/** The index at the end of a key of {@link inputsKey} or {@link itemKey}. */
 export function indexInKey(key: string): number {
   return Number(key.slice(key.lastIndexOf("/") + 1));
 }
@@ -153,8 +177,9 @@ export function removingKey(id: string): string {
 }
 
 /**
- * `over/{id}`: written when a task ends while some of its steps may still be active. While it
- * exists, no task below that one is taken, at any depth. The Beat cancels them and then removes it.
+ * `over/{id}`: written when a workflow ends while some of its child tasks may still be active.
+ * While the key exists, workers take no task below that workflow. The Beat cancels those tasks, and
+ * then deletes the key.
  */
 export function overKey(id: string): string {
   return `${PREFIX.over}${id}`;
@@ -163,12 +188,15 @@ export function overKey(id: string): string {
 /** All ended tasks with steps that may have to be cancelled. */
 export const OVER_RANGE: KeyRange = prefixRange(PREFIX.over);
 
-/** The id in such a key. */
+/** The workflow's id in a key of {@link overKey}. */
 export function idOfOverKey(key: string): string {
   return key.slice(PREFIX.over.length);
 }
 
-/** `bell/{id}`: tells a running workflow of a change that it must read before it sleeps. */
+/**
+ * `bell/{id}`: written when a running workflow gets a new result or signal, which it must read
+ * before it goes to sleep.
+ */
 export function bellKey(id: string): string {
   return `${PREFIX.bell}${id}`;
 }

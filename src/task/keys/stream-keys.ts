@@ -1,20 +1,37 @@
-/** The keys of streams; see `task/steps/stream-records.ts`. */
+/**
+ * Builds and parses the keys of streams, the live output of tasks (`task/steps/stream-records.ts`).
+ *
+ * All keys of a task's streams begin with `stream/{id}#{created}/`, called `prefix` below. After it
+ * comes one of:
+ *
+ * - `!`: the *head*, one record about all streams of the task.
+ * - `!{part}`: the record of a *part*, the chunks that one piece of work, such as a try of a step,
+ *   has written. If the work is repeated, its part is *reset*, and readers drop these chunks.
+ * - `{name}/{offset}.{part}`: an *entry* of a stream, which is a batch of chunks or a reset.
+ *
+ * An *offset* orders the events (chunks and resets) of a stream. It consists of a revision and a
+ * counter, both in base 36 with a fixed width, so that offsets sort as text.
+ */
 import { digestOf } from "../../base/values/digest.ts";
 import { type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { PREFIX } from "./families.ts";
 
-/** The stream that lists the child tasks with `streams: true`. No user's stream has this name. */
+/**
+ * The name of an internal stream that lists the child tasks which were started with
+ * `streams: true`, so that readers can follow their streams too. No user's stream can have this
+ * name.
+ */
 export const LINKS = "~shown";
 
-/** The streams of all tasks that have had an id, or of all tasks. */
+/** The streams of every task that has ever had this id, or without an id those of all tasks. */
 export function streamsRange(id?: string): KeyRange {
   return prefixRange(id === undefined ? PREFIX.stream : `${PREFIX.stream}${id}#`);
 }
 
 /**
- * The smallest range with the streams of a task and of all below it. Between the two lie the tasks
- * whose ids continue this one with a character that sorts before "/", such as "-".
+ * The smallest range with the streams of a task and of its descendants, `{id}/…`. It also includes
+ * unrelated tasks whose ids continue `id` with a character that sorts before "/", such as "-".
  */
 export function streamsTreeRange(id: string): KeyRange {
   return { start: streamsRange(id).start, end: prefixEnd(`${PREFIX.stream}${id}/`) };
@@ -30,61 +47,67 @@ export function taskOfStreamKey(key: string): string {
   return key.slice(PREFIX.stream.length, key.indexOf("#"));
 }
 
-/** `…/!`: the head of a task's streams. A part's record has this key, followed by its id. */
+/** The key of the head. Append the id of a part to get the key of that part's record. */
 export function streamHeadKey(prefix: string): string {
   return `${prefix}!`;
 }
 
-/** `…/{name}/{offset}.{part}`: a batch that ends at this offset, or the reset of the part. */
+/** The key of an entry. For a batch, `offset` is where the batch ends. */
 export function streamEntryKey(prefix: string, name: string, offset: string, part: string): string {
   return `${prefix}${name}/${offset}.${part}`;
 }
 
-/** The fields of such a key; `stream` is the start of its {@link streamEntriesRange}. */
+/** Parses the key of an entry. `stream` is its prefix up to and including `{name}/`. */
 export function parseStreamEntryKey(key: string): { stream: string; offset: string; part: string } {
   const start = key.lastIndexOf("/") + 1;
   const [offset = "", part = ""] = key.slice(start).split(".");
   return { stream: key.slice(0, start), offset, part };
 }
 
-/** The entries of one stream: all, or those after an offset, up to and including another. */
+/**
+ * The entries of one stream after the offset `after`, up to and including the offset `last`; by
+ * default all. A "/" is appended to each bound because it sorts just after the "." in a key.
+ */
 export function streamEntriesRange(prefix: string, name: string, after = "", last = "~"): KeyRange {
   return { start: `${prefix}${name}/${after && `${after}/`}`, end: `${prefix}${name}/${last}/` };
 }
 
 const REVISION_DIGITS = 11;
 const COUNT_DIGITS = 8;
-/** More events than an attempt writes. */
-const ATTEMPT_EVENTS = 2 ** 26;
+/** An upper bound on the number of events that one attempt writes. */
+const ATTEMPT_EVENTS_MAX = 2 ** 26;
 
 /**
- * The position of an event in its stream, as text that sorts. `revision` is that of the task's
- * state under which it was written, so an attempt need not find out where the last one stopped.
+ * Builds an offset. `revision` is that of the task's state record while the event is written. A
+ * later attempt has a higher revision, so it need not find out where the previous one stopped.
  */
 export function streamOffset(revision: Revision, count: number): string {
   return revisionText(revision) + count.toString(36).padStart(COUNT_DIGITS, "0");
 }
 
 /**
- * The count at which an attempt begins. After a restore, another attempt may run under the same
- * revision, and must not repeat the offsets that readers have got from the lost one.
+ * The value at which an attempt starts its counter: a pseudo-random number, derived from its worker
+ * and the time at which it took the task. After a restore from a backup, another attempt may run
+ * under the same revision, and must not repeat the offsets that readers got from the lost one.
  */
 export function startOfAttempt(worker: string | undefined, takenAt: number | undefined): number {
-  return ATTEMPT_EVENTS + Number.parseInt(digestOf([worker, takenAt]).slice(0, 10), 16);
+  return ATTEMPT_EVENTS_MAX + Number.parseInt(digestOf([worker, takenAt]).slice(0, 10), 16);
 }
 
 /** Whether an offset was counted from a {@link startOfAttempt}, not from 0. */
 export function hasOwnStart(offset: string): boolean {
-  return countOf(offset) >= ATTEMPT_EVENTS;
+  return countOf(offset) >= ATTEMPT_EVENTS_MAX;
 }
 
-/** Whether one attempt has counted both offsets. */
+/**
+ * Whether two offsets come from one attempt: their revisions are equal, and their counters close.
+ */
 export function isOfSameAttempt(one: string, other: string): boolean {
-  const isNear = Math.abs(countOf(one) - countOf(other)) < ATTEMPT_EVENTS;
+  const isNear = Math.abs(countOf(one) - countOf(other)) < ATTEMPT_EVENTS_MAX;
   return isNear && revisionOfOffset(one) === revisionOfOffset(other);
 }
 
-/** The revision under which an offset was counted. */
+/** The revision in an offset. */
 export function revisionOfOffset(offset: string): Revision {
   return Number.parseInt(offset.slice(0, REVISION_DIGITS), 36);
 }

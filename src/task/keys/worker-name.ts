@@ -1,6 +1,7 @@
 /**
- * A named worker has its name in its id, as in `media-1.4f5c0d2be1a87c36`. So every record with the
- * id also shows the name: logs, attempts, `why`, and the records of lost workers.
+ * Builds and parses the ids of workers. An id is 16 random hexadecimal digits, after the worker's
+ * name if the user has given it one, as in `media-1.4f5c0d2be1a87c36`. So everything that records
+ * the id also shows the name: logs, attempts, `etask tasks why`, and the records of lost workers.
  */
 
 const NAMED = /^(.+)\.[0-9a-f]{16}$/;

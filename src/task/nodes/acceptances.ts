@@ -1,19 +1,36 @@
 /**
- * The record that an agent has accepted a task's call: `accepted/{agent}/{id}`. It keeps a method
- * from running twice when a worker, an agent or the connection between them is lost.
+ * Reads and writes the record that an agent has accepted a task's call: `accepted/{agent}/{id}`.
+ * The record keeps a method from running twice when a worker, an agent or the connection between
+ * them is lost.
  *
- * The agent writes the record before the method begins. That commit applies only while the attempt
- * still holds the task and the attempt's worker is alive. A worker that gives the task back guards
- * its commit by the record as it last read it, and a rescuer lists the records only after the
- * worker is gone. So either the agent is refused and does not begin, or whoever would requeue the
- * task sees the record. While the record has no `end`, the task keeps its permits.
+ * The normal case is:
  *
- * Normally the commit of the attempt's outcome deletes the record. If that commit does not come at
- * once, the agent stores in `end` how the method ended, for the next worker to read. If the agent
- * is gone, a worker or the Beat stores that the call is lost; a result that arrives later replaces
- * that.
+ * 1. A worker takes the task, and *offers* the call to the agent.
+ * 2. The agent writes the record ({@link acceptCall}), and only then begins the method.
+ * 3. The worker gets the result, and the commit of the attempt's outcome deletes the record.
  *
+ * If that last commit does not come at once, the agent stores how the method ended in the record's
+ * `end` ({@link storeEnd}), for the next worker to read. If the agent is gone, a worker or the Beat
+ * stores that the call is lost ({@link judgeCall}); a result that arrives later replaces that.
+ * While the record has no `end`, the task still counts against its limits.
+ *
+ * The agent's write applies only while the attempt still holds the task and its worker is alive. A
+ * worker that requeues the task does so only if the record is as it last read it. A process that
+ * rescues a dead worker's tasks lists the records only after that worker is gone. So either the
+ * agent is refused and does not begin, or whoever would requeue the task sees the record.
  * `test/system/protocols` checks this protocol state by state.
+ *
+ * The record identifies its call by these fields:
+ *
+ * - `call`: a digest of the method and its input.
+ * - `edition`: one run of the task. It changes with a manual retry, `again()` or a reused id.
+ * - `fence`: the revision at which the attempt took the task.
+ * - `outcomes`: numbers the attempts of that run. An attempt whose worker was lost does not count.
+ * - `incarnation`: one run of the agent. It changes when the agent restarts.
+ *
+ * A `Part` is one conditional transaction: its writes apply only if all its guards hold. Otherwise
+ * the store returns the keys in `otherwise`. Its `witness` is a key whose value shows, after a lost
+ * response, whether the transaction was applied.
  */
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -46,7 +63,7 @@ import { encodeRecord } from "../records/records.ts";
 
 export type { AcceptanceRecord, CallLoss, LogTail, MethodEnd } from "../records/member-records.ts";
 
-/** A record with its agent and its task, as of the revision of its last write. */
+/** A decoded record, with its agent, its task's id, and the revision of its last write. */
 export interface Acceptance {
   readonly agent: string;
   readonly id: string;
@@ -59,17 +76,20 @@ export interface Offerer {
   readonly worker: string;
   /** The revision of the task's state. */
   readonly revision: Revision;
-  /** The task's position in the waitlist of the agent. */
+  /** The task's sort key among the tasks that wait for the agent. */
   readonly order: string;
-  /** The task has `whileDrained`. */
+  /** The task has the option `whileDrained`, so a drained node may accept it. */
   readonly whileDrained?: boolean;
-  /** The method runs already, and the attempt only takes it over. */
+  /** The method is already running for an earlier attempt, and this attempt only takes it over. */
   readonly isTakeover?: boolean;
   /** Whether the call still needs a record: it has not expired, and was not told to stop. */
   readonly isWanted: () => boolean;
 }
 
-/** Tells the calls of one task apart. `repeat`: how often its attempt has made this one before. */
+/**
+ * The digest that identifies a call among those of its task. `repeat` is how often the attempt has
+ * made an identical call before.
+ */
 export function callDigest(method: string, input: Uint8Array, repeat = 0): string {
   const digest = createHash("sha256").update(`${method}\n`).update(input).digest("base64url");
   return repeat === 0 ? digest : `${digest}.${repeat}`;
@@ -80,14 +100,20 @@ export function isUnderWay({ record }: Acceptance): boolean {
   return record.end === undefined;
 }
 
-/** Whether the call has restarted its node, which is overdue and has not been forgotten. */
+/**
+ * Whether the call has shut its node down, as by a reboot, and the agent has not come back in time.
+ * That ends when an operator gives the node up with `etask agents forget`.
+ */
 export function isDown({ record: { end } }: Acceptance): boolean {
   return end?.is === "lost" && end.code === "AGENT_NOT_BACK" && !end.forgotten;
 }
 
-/** Whether this run of the task (`editionOf`) has made the call, and its method may have begun. */
-export function hasBegunIn({ edition: own, end }: AcceptanceRecord, edition: string): boolean {
-  return own === edition && !(end?.is === "stopped" && end.notBegun);
+/** Whether this edition of the task has made the call, and its method may have begun. */
+export function hasBegunIn(
+  { edition: recordEdition, end }: AcceptanceRecord,
+  edition: string,
+): boolean {
+  return recordEdition === edition && !(end?.is === "stopped" && end.notBegun);
 }
 
 /** Whether this edition of a task has made the call, or has inherited it by a manual retry. */
@@ -139,7 +165,7 @@ export async function listAcceptances(
   return entries.flatMap((entry) => acceptanceIn(entry) ?? []);
 }
 
-/** Holds while a record is as it was read; revision 0: while there is none. */
+/** A guard that holds while the record is unchanged; with revision 0, while there is no record. */
 export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "record">): Guard {
   return keyUnchanged(acceptanceKey(agent, id), revision);
 }
@@ -159,20 +185,22 @@ export async function acceptCall(
 ): Promise<Acceptance | undefined> {
   const key = acceptanceKey(agent, id);
   const { isWanted } = offerer;
-  const wanted = [
+  const preconditions = [
     keyUnchanged(taskKey(id, "state"), offerer.revision),
     keyPresent(workerKey(offerer.worker)),
     keyAbsent(taskKey(id, "cancel")),
     ...(offerer.whileDrained ? [] : [keyAbsent(drainKey(agent))]),
-    // A node without a registered agent may be forgotten, and then nothing would free its permits.
+    // An operator may remove a node without a registered agent, and then nothing would ever free
+    // the task's permits of its limits. So a new call requires the registration.
     ...(offerer.isTakeover ? [] : [keyPresent(agentKey(agent))]),
   ];
   // The first commit assumes that there is no record. A later one replaces the record that was
   // found.
-  for (let seen = 0; ; ) {
-    const guards = [...wanted, keyUnchanged(key, seen)];
+  for (let expectedRevision = 0; ; ) {
+    const guards = [...preconditions, keyUnchanged(key, expectedRevision)];
     const writes = [
       put(key, encodeRecord(record)),
+      // The task is no longer on its way to this agent.
       del(expectedKey({ callee: agent, order: offerer.order, id })),
     ];
     const part = { guards, writes, otherwise: [key], witness: key };
@@ -181,14 +209,16 @@ export async function acceptCall(
     const { applied, revision, reads } = result;
     if (applied) return { agent, id, record, revision };
     const before = acceptanceIn(reads[0]);
-    // The commit was sent twice. The first one wrote the record, and a manual retry has changed it.
+    // The commit was sent twice after a lost response. The first copy wrote the record, but a
+    // manual retry has changed it since, so the witness did not match.
     if (result.resent && before && isUnderWay(before) && isSameOffer(before.record, record)) {
       return before;
     }
-    const found = reads[0]?.modRevision ?? 0;
-    // If the record is as expected, one of the guards in `wanted` has refused the commit.
-    if (found === seen || (before && decides(before.record, record))) return undefined;
-    seen = found;
+    const foundRevision = reads[0]?.modRevision ?? 0;
+    // If the record is as expected, one of the `preconditions` has refused the commit.
+    if (foundRevision === expectedRevision || (before && decides(before.record, record)))
+      return undefined;
+    expectedRevision = foundRevision;
   }
 }
 
@@ -197,7 +227,10 @@ function isSameOffer(one: Acceptance["record"], other: Acceptance["record"]): bo
   return isOfSameAttempt && one.call === other.call;
 }
 
-/** Stores how a method has ended, unless its record is gone or is that of another call. */
+/**
+ * Stores in the record how its method has ended, and retries after conflicts and outages. It does
+ * nothing if the record is gone, belongs to another call, or already has an end other than `lost`.
+ */
 export async function storeEnd(
   store: Store,
   runtime: Runtime,
@@ -284,7 +317,7 @@ export async function restartDeadline(
   return by;
 }
 
-/** Records the end of a call, if its record is as it was read. */
+/** The transaction that stores the end of a call, if its record is still as it was read. */
 export function callEndPart(
   accepted: Acceptance,
   end: MethodEnd,

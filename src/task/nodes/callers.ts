@@ -1,4 +1,7 @@
-/** How an agent finds out whether a caller is a worker of its own store, and holds its task. */
+/**
+ * Lets an agent verify an incoming call: it checks in its own store that the caller is the worker
+ * that currently runs the task.
+ */
 import { del, keyAbsent, keyPresent } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { acceptanceKey } from "../keys/call-keys.ts";
@@ -7,16 +10,21 @@ import { readOr } from "../read/task-reader.ts";
 import { decodeState } from "../records/decode.ts";
 import { NOBODY } from "./nodes.ts";
 
-/** An attempt as its call describes it. Only a call that is to be recorded names its worker. */
+/** What a call says about the attempt that makes it. */
 interface Caller {
+  /** The id of the task. */
   readonly task: string;
+  /** The revision at which the attempt took the task. */
   readonly fence: Revision;
+  /** The id of the worker. It is sent only with calls that the agent is to record in the store. */
   readonly worker?: string;
 }
 
 /**
- * The revision of the task's state if that shows the caller as its holder, otherwise 0. Needs no
- * other permissions than recording a call.
+ * Returns the revision of the task's state record if the task is running for this caller, and
+ * otherwise 0. For a caller that names no worker, it is enough that the task is running and its
+ * state is at least as new as `fence`. The agent needs no permissions beyond those for recording a
+ * call.
  *
  * @throws what the store throws.
  */
@@ -26,7 +34,8 @@ export async function confirmCaller(
   { task, fence, worker }: Caller,
 ): Promise<Revision> {
   const key = taskKey(task, "state");
-  // This commit is always refused, and returns the state. A read could be stale.
+  // A plain read could be stale, so the state is read through a commit. Its guards contradict each
+  // other, so the dummy write never applies, and the store returns the key in `otherwise`.
   const guards = [keyPresent(key), keyAbsent(key)];
   const writes = [del(acceptanceKey(agent, NOBODY))];
   const [answer] = await store.commit([{ guards, writes, otherwise: [key] }]);

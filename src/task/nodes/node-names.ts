@@ -1,4 +1,4 @@
-/** How lists and trees name the nodes of tasks. */
+/** Formats the names of nodes for the lists and trees in which tasks are shown. */
 import type { TaskView } from "../read/view.ts";
 import { labelsText } from "./node-selector.ts";
 
@@ -11,37 +11,41 @@ export function awaitedNodeText({ waitsForNode }: TaskView): string | undefined 
   return labelsText(waitsForNode.labels) || "any node";
 }
 
-/** What is needed of a task with its steps. */
-interface Branch {
+/**
+ * A task with its steps, as a tree. For each step, `counts` says how many child tasks are in each
+ * state, and `tasks` has those that were loaded, which may be only some of them.
+ */
+interface TaskTree {
   readonly task: TaskView;
   readonly steps: readonly {
     readonly counts: Readonly<Record<string, number | undefined>> | undefined;
-    readonly tasks: readonly Branch[];
+    readonly tasks: readonly TaskTree[];
   }[];
 }
 
 /**
- * The first nodes of a task and of the steps below it, with `…` if there may be more. Each name
- * passes through `redact` with the task that has recorded it.
+ * Lists the first nodes of a task and its descendants, as in "node-1, node-2, node-3, …". The `…`
+ * means that there may be more. `redact` can hide or change the node of each task.
  */
 export function nodesText(
-  root: Branch,
+  root: TaskTree,
   redact: (task: TaskView) => TaskView = (task) => task,
 ): string | undefined {
   const names = new Set<string>();
-  const branches = [root];
-  let isWhole = true;
-  for (const { task, steps } of branches) {
+  const toVisit = [root];
+  let areAllLoaded = true;
+  // A breadth-first search: the loop also visits the children that it appends.
+  for (const { task, steps } of toVisit) {
     const node = task.node && redact(task).node;
     if (node) names.add(node);
     if (names.size > NAMED_MAX) break;
     for (const { counts = {}, tasks } of steps) {
-      const all = Object.values(counts).reduce<number>((sum, count = 0) => sum + count, 0);
-      isWhole &&= all === tasks.length;
-      branches.push(...tasks);
+      const childCount = Object.values(counts).reduce<number>((sum, count = 0) => sum + count, 0);
+      areAllLoaded &&= childCount === tasks.length;
+      toVisit.push(...tasks);
     }
   }
   if (names.size === 0) return undefined;
-  const more = isWhole && names.size <= NAMED_MAX ? [] : ["…"];
+  const more = areAllLoaded && names.size <= NAMED_MAX ? [] : ["…"];
   return [...[...names].slice(0, NAMED_MAX), ...more].join(", ");
 }

@@ -1,8 +1,13 @@
 /**
- * Which nodes may run a task that chooses by labels, and the waitlists in which such tasks wait.
+ * An `rpcTask` can choose its agent by labels instead of by name. A {@link NodeSelector} has these
+ * labels and the other conditions that a node must meet. This file tests nodes against a selector,
+ * converts a selector to and from its stored form, and lists the selectors that tasks wait with.
  *
- * Tasks with the same selector share a waitlist under `call/`. compat(data): a selector is stored
- * as labels, whose further names begin with `@`, so that it has the keys that 0.4.0 has stored.
+ * While no node can take them, tasks with the same selector wait in one *waitlist*, the keys
+ * `call/{callee}/…`, where the callee is a digest of the selector.
+ *
+ * compat(data): a selector is stored as one set of labels, in which the other conditions have names
+ * that begin with `@`. That gives it the same keys as in 0.4.0.
  */
 import { afterKey } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
@@ -12,33 +17,34 @@ import { decodeCall } from "../records/decode.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/** An agent keeps slots for earlier tasks only while it has fewer free slots than this. */
+/** An agent with fewer free slots than this reserves them for the tasks that are first in order. */
 export const CONTESTED_SLOTS = 32;
 
 /** The conditions that a node must meet. */
 export interface NodeSelector {
   readonly labels: Labels;
+  /** The node's agent must offer this method. */
   readonly method?: string | undefined;
-  /** Whether it must use TLS, or must not. */
+  /** Whether the agent must use TLS (true), or must not (false). */
   readonly tls?: boolean | undefined;
-  /** The node that may still run an earlier call of the task. */
+  /** Only this node qualifies, because it may still be running an earlier call of the task. */
   readonly only?: string | undefined;
-  /** The node that runs an earlier call. No node will do until that has ended. */
+  /** This node runs an earlier call of the task, and no node qualifies until that has ended. */
   readonly after?: string | undefined;
-  /** Nodes on which the task has failed. */
+  /** These nodes do not qualify, because the task has failed on them. */
   readonly except?: readonly string[] | undefined;
-  /** The node may be drained. */
+  /** Whether a drained node qualifies too. */
   readonly whileDrained?: boolean | undefined;
 }
 
-/** What is known of a node. A fact that is unknown meets every condition. */
+/** What is known of a node. If `methods` or `tls` is unknown, the condition on it counts as met. */
 export interface NodeFacts {
   readonly labels: Labels;
   readonly methods?: readonly string[] | undefined;
   readonly tls?: boolean;
 }
 
-/** Whether a node meets all conditions, drained or not. */
+/** Whether a node meets all conditions. The caller must check whether the node is drained. */
 export function selects(selector: NodeSelector, name: string, node: NodeFacts): boolean {
   const { labels, method, tls, only = name, except, after } = selector;
   return (
@@ -85,16 +91,20 @@ export interface LabelWaitlist {
   readonly selector: NodeSelector;
 }
 
-const PAGE = 32;
+const PAGE_SIZE = 32;
 
-/** All waitlists, and the number of reads that it took: at most one for each, and one more. */
+/**
+ * Lists the waitlists of all selectors. After the last waitlist in a page, it skips the rest of
+ * that waitlist's tasks. So it needs at most one read per waitlist, plus one; `reads` says how
+ * many.
+ */
 export async function readLabelWaitlists(
   store: Store,
 ): Promise<{ waitlists: LabelWaitlist[]; reads: number }> {
   const waitlists = new Map<string, LabelWaitlist>();
   let { start, end } = LABEL_CALLS_RANGE;
   for (let reads = 1; ; reads += 1) {
-    const { entries, more } = await store.range({ start, end }, { limit: PAGE });
+    const { entries, more } = await store.range({ start, end }, { limit: PAGE_SIZE });
     for (const entry of entries) {
       const { callee = "" } = parseCallKey(entry.key) ?? {};
       const labels = callee && !waitlists.has(callee) && readOr(entry, decodeCall)?.labels;

@@ -1,4 +1,12 @@
-/** The records about nodes that agents and workers share; the keys are in `node-keys.ts`. */
+/**
+ * Reads and writes what the store knows about nodes, the machines on which agents run. Agents and
+ * workers both use these functions. There are four kinds of records:
+ *
+ * - `node/{name}`: the agent writes it when it registers, and it stays until `etask agents forget`.
+ * - `away/{name}`: the Beat writes it when an agent has gone.
+ * - `drain/{name}`: an operator has drained the node, so it gets no new calls.
+ * - `unreachable/{name}`: a worker could not connect to the agent.
+ */
 import { hostname } from "node:os";
 import { isEtaskError } from "../../base/errors.ts";
 import { follow } from "../../coordination/follower.ts";
@@ -17,20 +25,28 @@ import type { NodeRecord, UnreachableRecord } from "../records/member-records.ts
 import { encodeRecord } from "../records/records.ts";
 import type { NodeFacts } from "./node-selector.ts";
 
-/** A placeholder in keys that must never exist. No id or name begins with it. */
+/**
+ * A placeholder for an id or a name, to build keys that never exist. No real one begins with it.
+ */
 export const NOBODY = "~";
 const RESTARTS_KEPT = 10;
 
-/** A stored record of a node. */
+/** The result of {@link enrolNode}. */
 export interface Enrolment {
-  /** The agent's registration repeats it, so that a concurrent `forget` cannot lose the node. */
+  /**
+   * The write of the node's record. The agent repeats it in the commit of its registration, in case
+   * `etask agents forget` has deleted the record in between.
+   */
   readonly write: Write;
 }
 
 /**
- * Records that a node exists. The commit also tests the agent's permissions, by touching each kind
- * of key that it needs to record calls. Returns `undefined` if the store denies that. `isStart` is
- * false if the agent only registers again, after it has lost its lease.
+ * Writes the record of a node, before its agent registers. `isStart` is false if the agent only
+ * registers again after it has lost its lease.
+ *
+ * The commit also tests the agent's permissions in the store. It reads or deletes a placeholder key
+ * of each kind that the agent needs in order to record calls. Returns `undefined` if the store
+ * denies that.
  */
 export async function enrolNode(
   store: Store,
@@ -38,16 +54,16 @@ export async function enrolNode(
   record: NodeRecord,
   isStart: boolean,
 ): Promise<Enrolment | undefined> {
-  const reads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
-  const others = [
+  const probedReads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
+  const probedWrites = [
     del(acceptanceKey(name, NOBODY)),
     del(expectedKey({ callee: name, order: "", id: NOBODY })),
   ];
   try {
     const restarts = await restartsOf(store, name, isStart ? [record.at] : []);
     const write = put(nodeKey(name), encodeRecord({ ...record, restarts }));
-    const writes = [write, ...others];
-    const part = { guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] };
+    const writes = [write, ...probedWrites];
+    const part = { guards: probedReads.map(keyAbsent), writes, otherwise: [drainKey(name)] };
     const [result] = await store.commit([part]);
     return result && { write };
   } catch (error) {
@@ -56,7 +72,11 @@ export async function enrolNode(
   }
 }
 
-/** The recorded restarts of an agent, with this start unless it is the first or was announced. */
+/**
+ * The times of an agent's last unexpected restarts. `start` holds the time of this start, or is
+ * empty. That time is added unless this is the agent's first start, or a task has announced the
+ * restart, as a reboot does.
+ */
 async function restartsOf(store: Store, name: string, start: readonly number[]) {
   const entry = await store.get(nodeKey(name));
   if (!entry) return undefined;
@@ -65,7 +85,7 @@ async function restartsOf(store: Store, name: string, start: readonly number[]) 
   return isAnnounced ? before : [...before, ...start].slice(-RESTARTS_KEPT);
 }
 
-/** What the nodes had when their agents last ran, also those that are off. */
+/** The labels and methods of all known nodes as of their agents' last run, even if they are off. */
 export async function readKnownNodes(store: Store): Promise<Map<string, NodeFacts>> {
   const [away, known] = await Promise.all([
     readNamed(store, AWAY_RANGE, decodeAway),
@@ -73,7 +93,8 @@ export async function readKnownNodes(store: Store): Promise<Map<string, NodeFact
   ]);
   const nodes = new Map<string, NodeFacts>(known);
   for (const [name, { labels = {}, methods }] of away) {
-    // compat(api): only the Beat records the methods of an older or foreign agent.
+    // Prefer the node's own record. compat(api): an older or foreign agent does not record its
+    // methods, so only the Beat's `away/` record has them.
     if (!known.get(name)?.methods && (methods || !known.has(name))) {
       nodes.set(name, { labels, methods });
     }
@@ -91,7 +112,10 @@ export async function readDrainedNodes(store: Store): Promise<Set<string>> {
   return new Set((await readNamed(store, DRAINS_RANGE, decodeDrain)).keys());
 }
 
-/** Whether a task has `whileDrained`. `since`: the revision in a worker's call, if any. */
+/**
+ * Whether a task has the option `whileDrained`. `since` is the revision that came with the worker's
+ * call, if any; the task is read as of that revision or later.
+ */
 export async function runsWhileDrained(
   store: Store,
   id: string,
@@ -117,7 +141,7 @@ export function followDrain(
   return follow(store, keyRange(drainKey(name)), sink, signal);
 }
 
-/** Records that this worker cannot reach an agent. The Beat deletes that unless it is repeated. */
+/** Records that this worker cannot reach an agent. The Beat deletes the record unless it recurs. */
 export async function noteUnreachable(
   store: Store,
   name: string,

@@ -1,6 +1,15 @@
 /**
- * After a restore from a backup, an agent may run a call whose record (`acceptances.ts`) the store
- * has lost. The agent compares the call with its task, and writes the record again if it is needed.
+ * Repairs the records of an agent's calls after the store was restored from a backup.
+ *
+ * An agent stores a record for each call that it accepts, which keeps the method from being started
+ * twice (`acceptances.ts`). A restore may lose that record while the agent still runs the call or
+ * has its result. For each call that it remembers, the agent therefore asks {@link readStanding}
+ * whether the restored task still needs the call's outcome. If so, the call is *due*, and
+ * {@link recordAgain} writes the record again.
+ *
+ * A call belongs to one *edition* of its task, which changes with a manual retry, `again()` or a
+ * reused id. Within an edition, `outcomes` numbers the attempts, not counting those of lost
+ * workers.
  */
 import { keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -13,7 +22,7 @@ import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 import type { Acceptance, AcceptanceRecord } from "./acceptances.ts";
 
-/** What the agent knows of a call. The rest of its record follows from the task. */
+/** What the agent remembers of a call. The other fields of its record are taken from the task. */
 export type KnownCall = Omit<AcceptanceRecord, "fence" | "begun">;
 
 /** The store has the task, but not the outcome of the attempt that made the call. */
@@ -26,8 +35,12 @@ interface DueCall {
 }
 
 /**
+ * How a call relates to its restored task.
+ *
+ * - `due`: the task still needs the call's outcome.
  * - `settled`: the store has the outcome of the call's attempt.
- * - `missing`: the store lacks this run of the task, which a workflow or schedule may create again.
+ * - `missing`: the store lacks this edition of the task. A workflow or schedule may create it
+ *   again.
  */
 export type Standing = DueCall | { readonly is: "settled" | "missing" };
 
@@ -37,15 +50,19 @@ export async function readStanding(store: Store, id: string, call: KnownCall): P
   if (!task) return { is: "missing" };
   const state = currentState(task.spec, task.state);
   if (editionOf(task.spec, state) !== call.edition) return { is: "missing" };
+  // `outcomesOf` numbers a running attempt. For a task that waits, count the one that comes next.
   const outcomes = outcomesOf(state) + (state.state === "running" ? 0 : 1);
   if (isFinal(state.state) || outcomes > call.outcomes) return { is: "settled" };
   return { is: "due", state, stateRevision, outcomes };
 }
 
 /**
- * Writes a lost record again, for the attempt that is due. `undefined` if the task has changed, or
- * if it waits while the method runs: an open record would claim permits that the task does not
- * have, so that is left to the attempt which takes the call over.
+ * Writes a lost record again, for the attempt that runs or comes next. Returns `undefined` if the
+ * task has changed meanwhile, or a record exists.
+ *
+ * It also writes nothing if the method is still running while the task waits in the store. A record
+ * without an `end` implies that the task holds the permits of its limits, which a waiting task does
+ * not. That record is left to the attempt which takes the call over.
  */
 export async function recordAgain(
   store: Store,

@@ -1,6 +1,7 @@
 /**
- * Finds the calls that any agent has accepted for a task. The records are keyed by node, so this
- * lists all of them. Concurrent searches of one process share a listing.
+ * Finds the calls that any agent has accepted for one task. Their records are keyed by agent first
+ * (`accepted/{agent}/{id}`), so this has to list all of them. To save reads, concurrent searches in
+ * one process share a listing.
  */
 
 import { shared } from "../../base/async/shared.ts";
@@ -10,12 +11,13 @@ import type { Entry, Store } from "../../store/store.ts";
 import { acceptancesRange, parseAcceptanceKey } from "../keys/call-keys.ts";
 import { type Acceptance, acceptanceIn } from "./acceptances.ts";
 
-/** The records by task. */
+/** All records, grouped by the id of their task. */
 type Listing = ReadonlyMap<string, readonly Entry[]>;
 
+/** For each store, a function whose callers share a listing that starts after their calls. */
 const searches = new WeakMap<Store, () => Promise<Listing>>();
 
-/** The records of a task, as of this call. */
+/** The records of the calls that agents have accepted for this task. Never an outdated listing. */
 export async function searchAcceptances(store: Store, id: string): Promise<Acceptance[]> {
   const search = searches.get(store) ?? shared(() => list(store));
   searches.set(store, search);

@@ -1,4 +1,12 @@
-/** Caches each store's layout version (`records/meta.ts`), as this process has last read it. */
+/**
+ * Remembers each store's `meta` record as this process has last read it, so that code which creates
+ * tasks can check it without a read. `meta.schema` is the *layout*, the version of the store's data
+ * format (`records/meta.ts`).
+ *
+ * The layout decides whether the tasks that etask itself creates, such as steps and scheduled runs,
+ * get a *seed*. A seed is a reproducible value from which the task's idempotency keys are derived,
+ * so that they stay the same if the task is created again after a restore (`steps/seeds.ts`).
+ */
 import { originOf } from "../../store/passing-store.ts";
 import type { Store } from "../../store/store.ts";
 import { SEED_LAYOUT } from "../records/meta.ts";
@@ -6,15 +14,15 @@ import type { MetaRecord } from "../records/records.ts";
 
 const known = new WeakMap<Store, MetaRecord>();
 
-/** Records `meta` for every view of a store. */
+/** Remembers `meta` for a store. `originOf` unwraps the store, so all its wrappers share it. */
 export function noteLayout(store: Store, meta: MetaRecord): void {
   known.set(originOf(store), meta);
 }
 
 /**
- * The store's random salt, if the tasks that etask creates there get seeds (`steps/seeds.ts`).
- * Workers and Beats watch the layout. A task that is created before they notice an upgrade has no
- * seed, like those from before it.
+ * The store's random salt for seeds; `undefined` if its layout has no seeds. Workers and Beats
+ * watch the layout. A task that they create before they notice an upgrade has no seed, like the
+ * tasks from before the upgrade.
  */
 export function saltOf(store: Store): string | undefined {
   const meta = known.get(originOf(store));

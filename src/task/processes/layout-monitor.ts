@@ -1,9 +1,14 @@
 /**
- * Notices when the store's layout version (`records/meta.ts`) is raised while this process runs,
- * perhaps beyond what this release can read, or when the store has moved.
+ * Notices when this process may no longer write tasks to its store. The key `meta` holds the
+ * store's *layout*, the version of its data format (`records/meta.ts`). While this process runs, an
+ * operator may raise the layout beyond what this release understands, or move the data to another
+ * store with `etask store copy`. In both cases the monitor sets its `error`, for good.
  *
- * It watches the layout only while a worker, Beat or agent listens. A producer checks as part of an
- * enqueue, so an idle one sends nothing to the store.
+ * There are two ways to find out:
+ *
+ * - Workers, Beats and agents call `onNewer`, which watches the key.
+ * - A producer checks as part of an enqueue, if the last check is more than 10 s old (`extras`,
+ *   `checked`, `checking`). So an idle producer sends nothing to the store.
  */
 
 import { pause, type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -38,6 +43,7 @@ export class LayoutMonitor {
   revision: Revision = 0;
   readonly #store: Store;
   readonly #runtime: Runtime;
+  /** The callbacks of `onNewer`. The key is watched while there are any. */
   readonly #listeners = new Set<() => void>();
   #checkedAt = Number.NEGATIVE_INFINITY;
   #watching: AbortController | undefined;
@@ -52,7 +58,10 @@ export class LayoutMonitor {
     return this.#runtime.clock.monotonic() - this.#checkedAt >= LAYOUT_VALID_MS;
   }
 
-  /** The first check; see {@link ensureLayout}. */
+  /**
+   * The first check, which creates `meta` in an empty store. It throws if the layout is unknown, or
+   * too old for one of the features in `needs`.
+   */
   async open(needs: readonly LayoutNeed[] = []): Promise<void> {
     this.update(await ensureLayout(this.#store, this.#runtime.clock, needs));
   }
@@ -63,8 +72,11 @@ export class LayoutMonitor {
   }
 
   /**
-   * For the part that creates a task: a guard if the last check is stale, so that an enqueue waits
-   * for no additional read.
+   * Returns what to add to the commit that creates a task. If the last check is stale, that is a
+   * condition that `meta` is unchanged, so that the enqueue needs no additional read.
+   *
+   * `settle` is then called with the commit's outcome. If `meta` has changed but the layout is
+   * still usable, it returns `"drop"`, which sends the commit again without the condition.
    *
    * @throws SchemaVersionError (`SCHEMA_VERSION`) once the layout is newer; so does the commit.
    */
@@ -87,7 +99,11 @@ export class LayoutMonitor {
     return this.isStale ? this.refresh().then(() => this.checked(act)) : act();
   }
 
-  /** An inbox that refuses deposits once the layout is newer, as their transaction sees it. */
+  /**
+   * Wraps the inbox, through which calls inside a user's PostgreSQL transaction write to the store.
+   * The wrapper refuses these writes once the layout is newer. If the last check is stale, it reads
+   * `meta` within that transaction.
+   */
   checking(inbox: StoreInbox): StoreInbox {
     return {
       requests: inbox.requests,
@@ -95,7 +111,8 @@ export class LayoutMonitor {
       pending: (key, tx) => inbox.pending(key, tx),
       put: async (tx, deposits) => {
         const [meta] = this.isStale ? await inbox.read(tx, [META_KEY]) : [];
-        // A transaction sees no revisions. If this one is outdated, a later guard corrects it.
+        // A read in a user's transaction has no revision, so keep the known one. If that is
+        // outdated, the condition from `extras` fails later and corrects it.
         if (meta) this.update({ value: meta.value, modRevision: this.revision });
         if (this.error) throw this.error;
         return inbox.put(tx, deposits);
@@ -108,7 +125,10 @@ export class LayoutMonitor {
     this.#checkedAt = this.#runtime.clock.monotonic();
   }
 
-  /** Records `meta` as it was just read. A missing or damaged record stops nothing. */
+  /**
+   * Takes `meta` as it was just read, and sets `error` if its layout is too new. A missing record
+   * is ignored, and a damaged one is only reported.
+   */
   update(entry: Pick<Entry, "value" | "modRevision"> | undefined): void {
     if (this.error) return;
     this.revision = entry?.modRevision ?? 0;
@@ -135,6 +155,7 @@ export class LayoutMonitor {
     };
   }
 
+  /** Watches `meta`, and also polls it. `runLoop` restarts either loop after an error. */
   #watch(): void {
     this.#watching = new AbortController();
     const { signal } = this.#watching;

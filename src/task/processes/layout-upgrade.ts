@@ -1,4 +1,11 @@
-/** Raises the layout of a store that is in use, for `etask store upgrade`. */
+/**
+ * Implements `etask store upgrade`, which raises the *layout* of a store that is in use. The layout
+ * is the version of the store's data format, in the key `meta`.
+ *
+ * A process refuses a layout that is newer than it knows. So the upgrade first reads the records of
+ * all workers, the leading Beat and all nodes, each of which states the newest layout that it
+ * reads. It changes nothing if any of them would be locked out.
+ */
 import { listAll } from "../../coordination/follower.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import { type KeyRange, keyRange } from "../../store/range.ts";
@@ -52,6 +59,7 @@ export async function upgradeLayout(
   if (dryRun || from === LAYOUT_MAX || older.length > 0) return plan;
   const guards = [keyUnchanged(META_KEY, entry.modRevision)];
   const writes = [put(META_KEY, encodeLayout(LAYOUT_MAX, meta))];
+  // If the response is lost, the value of the `witness` key shows whether the commit was applied.
   const [result] = await store.commit([{ guards, writes, witness: META_KEY }]);
   if (result?.applied) return { ...plan, changed: true };
   throw new StoreBusyError("Another process has just changed the layout. Run the command again.");
@@ -59,7 +67,8 @@ export async function upgradeLayout(
 
 async function olderProcesses(store: Store): Promise<OlderProcess[]> {
   const list = async (range: KeyRange) => (await listAll(store, range)).entries;
-  // A node that is off counts too. Of a node's records, the later ones here are more reliable.
+  // A node that is switched off counts too. A node may have a record in each of these ranges. The
+  // map keeps the last one, so the ranges are ordered from least to most reliable.
   const records = await Promise.all([AWAY_RANGE, NODES_RANGE, AGENTS_RANGE].map(list));
   const nodes = new Map(records.flat().map((entry) => [nameOfKey(entry.key), entry]));
   return [

@@ -1,6 +1,10 @@
 /**
- * Records that the store has lost writes in a restore or failover (`store/epochs.ts`). There is one
- * record. A further loss widens its period, unless it was dismissed, so that no review is missed.
+ * Keeps the record that the store has lost writes, in a restore from a backup or in a failover
+ * (`store/epochs.ts`). The record gives the period of the lost writes. It is reported as a finding
+ * for a week or until an operator dismisses it, so that someone reviews the affected tasks.
+ *
+ * There is only one record, at the key `restored`. If another loss happens while the finding is
+ * open, the period is widened to cover both, so that the review misses neither.
  */
 import { fieldsIn } from "../../base/values/json.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
@@ -16,14 +20,18 @@ import { encodeRecord } from "../records/records.ts";
 /** The id under which the finding is dismissed. */
 export const LOSS_FINDING_ID = "store:restored";
 
-/** The author of the pauses for a review, by which they are told from those of people. */
+/** The `by` of queue pauses that wait for the review of a loss, as opposed to pauses by people. */
 export const REVIEW_AUTHOR = "etask store restored";
 
 /** For how long a loss is a finding, unless it is dismissed. */
 const OPEN_MS = 7 * 86_400_000;
 
+/** The fields of the record and their types. `?` marks an optional field. */
 const LOSS = {
-  /** All earlier writes have survived. Absent or 0 if unknown; another process may still know. */
+  /**
+   * The start of the loss: all writes before this time have survived. Absent or 0 if unknown;
+   * another process may still fill it in.
+   */
   from: "number?",
   /** When the loss was noticed. */
   at: "number",
@@ -33,7 +41,7 @@ const LOSS = {
   dismissed: "number?",
 } as const;
 
-/** `restored` */
+/** The record at the key `restored`. */
 export interface LossRecord extends RecordOf<typeof LOSS> {}
 
 const decodeLoss: Decoder<LossRecord> = decoder(COMMON, LOSS);
@@ -55,20 +63,23 @@ export function isOpenLoss({ at, dismissed }: LossRecord, now: number): boolean 
   return dismissed === undefined && now < at + OPEN_MS;
 }
 
-/** The command that leads to the end of a queue's pause, without skipping a review. */
+/**
+ * The command to suggest for resuming a queue. If it was paused for a review, that is the review.
+ */
 export function resumeCommand(queue: string, pausedBy: string | undefined): string {
   return pausedBy === REVIEW_AUTHOR ? "etask store review" : `etask queues resume ${queue}`;
 }
 
-/** The time in the last heartbeat of a Beat. */
+/** The time of the last heartbeat that the leading Beat has written to the store. */
 export async function lastHeartbeatAt(store: Store): Promise<number | undefined> {
   const { at } = fieldsIn((await store.get(heartbeatKey(PREFIX.task)))?.value);
   return typeof at === "number" ? at : undefined;
 }
 
 /**
- * Records a loss, and returns the record. One that was written after `recordedAfter` is taken to be
- * another process's record of the same loss.
+ * Records a loss, and returns the resulting record. Several processes may notice the same loss. So
+ * a stored record whose `at` is later than `recordedAfter` is taken to describe this loss, and only
+ * gets its `from` filled in, if it lacks one.
  */
 export async function recordLoss(
   store: Store,
@@ -83,10 +94,11 @@ export async function recordLoss(
   return record ?? loss;
 }
 
-/** The record for a loss, given the one that is stored. */
+/** Merges a new loss with the stored record: widens an open one, and replaces any other. */
 export function lossAfter(stored: LossRecord | undefined, loss: LossRecord): LossRecord {
   if (!stored) return loss;
-  // The stored record has survived this loss or describes it. Either way, its `from` is valid.
+  // The stored record has either survived this loss or describes it. Either way, writes before its
+  // `from` are safe, so that time can stand in for an unknown start.
   const from = loss.from ?? stored.from ?? 0;
   if (!isOpenLoss(stored, loss.at)) return { ...loss, from };
   return {
@@ -96,7 +108,10 @@ export function lossAfter(stored: LossRecord | undefined, loss: LossRecord): Los
   };
 }
 
-/** Ends the finding. The record stays, for rescuers and for processes that notice the loss late. */
+/**
+ * Dismisses the finding, and returns whether that changed anything. The record stays, for processes
+ * that requeue the tasks of lost workers, and for those that notice the loss late.
+ */
 export async function dismissLoss(store: Store): Promise<boolean> {
   let changed = false;
   await changeLoss(store, (stored, revision) => {
@@ -107,6 +122,10 @@ export async function dismissLoss(store: Store): Promise<boolean> {
   return changed;
 }
 
+/**
+ * Updates the record by compare-and-swap, and retries after a conflict. `change` returns `stored`
+ * to leave it as it is.
+ */
 function changeLoss(
   store: Store,
   change: (stored: LossRecord | undefined, revision: Revision) => LossRecord | undefined,

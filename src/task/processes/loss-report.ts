@@ -1,10 +1,12 @@
 /**
- * Tells the operator when this process finds that its store has lost writes: by an event, and if
- * the loss is proven, by the record behind the finding (`loss-record.ts`).
+ * Tells the operator when this process finds that its store may have lost writes, as after a
+ * restore from a backup or a failover. The store's connection detects that, and reports it through
+ * `store.epochs`; an *epoch* is a period without lost writes.
  *
- * The span of the loss begins at the last heartbeat that has survived. But a process may notice the
- * loss late, when another Beat has led since. So a heartbeat counts only if it is no newer than the
- * last answer that this process had before the loss.
+ * - If the loss is proven, this stores the record behind the finding (`loss-record.ts`), and
+ *   publishes `etask:store:lost-writes`.
+ * - If it could be neither proven nor ruled out, this publishes `etask:store:unproven`.
+ * - In both cases it asks the Beat to search all tasks for damage.
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
@@ -24,10 +26,16 @@ const CLOSE_MS_MAX = 2_000;
 /** Apps and agents may share a connection. The first to hear of a loss reports it. */
 const REPORTED = processWide("reported losses", () => new WeakSet<Loss>());
 
-/** For each app or agent on a connection: a test of whether it runs handlers now. */
-const USERS = processWide("users of epochs", () => new WeakMap<Epochs, Set<() => boolean>>());
+/** For each connection, one function per app or agent that says whether it is running handlers. */
+const HANDLER_CHECKS = processWide(
+  "users of epochs",
+  () => new WeakMap<Epochs, Set<() => boolean>>(),
+);
 
-/** Reports each loss of writes until the result is called. Await that before closing the store. */
+/**
+ * Starts to report losses. Returns a function that stops that, and waits briefly for reports that
+ * are under way. Await it before closing the store.
+ */
 export function reportLosses(
   store: Store,
   runtime: Runtime,
@@ -35,31 +43,38 @@ export function reportLosses(
 ): () => Promise<void> | undefined {
   const { epochs } = store;
   if (!epochs) return () => undefined;
-  const users = USERS.get(epochs) ?? new Set();
-  USERS.set(epochs, users.add(hasHandlers));
-  const ending = new AbortController();
+  const handlerChecks = HANDLER_CHECKS.get(epochs) ?? new Set();
+  HANDLER_CHECKS.set(epochs, handlerChecks.add(hasHandlers));
+  const stopping = new AbortController();
   let reports: Promise<unknown> | undefined;
   const unsubscribe = epochs.onLoss((loss) => {
     if (REPORTED.has(loss)) return;
     REPORTED.add(loss);
     const isProven = loss.verdict === "lost";
     if (!isProven) {
-      publish("etask:store:unproven", { hasHandlers: [...users].some((runs) => runs()) });
+      publish("etask:store:unproven", { hasHandlers: [...handlerChecks].some((runs) => runs()) });
     }
+    // `outside` keeps this work out of the async context of the call that happened to notice.
     reports = Promise.all([
       reports,
-      isProven && outside(() => report(store, runtime, loss, ending.signal)),
-      outside(() => requestScan(store, runtime, ending.signal)),
+      isProven && outside(() => report(store, runtime, loss, stopping.signal)),
+      outside(() => requestScan(store, runtime, stopping.signal)),
     ]);
   });
   return () => {
     unsubscribe();
-    users.delete(hasHandlers);
-    ending.abort();
+    handlerChecks.delete(hasHandlers);
+    stopping.abort();
     return reports && within(reports, { ms: CLOSE_MS_MAX, clock: runtime.clock }).then(() => {});
   };
 }
 
+/**
+ * Records a proven loss, and publishes it. The lost period begins at the Beat's last heartbeat that
+ * has survived. But this process may notice the loss late, when a Beat has written new heartbeats.
+ * So a heartbeat counts only if it is no newer than `lastAnswerAt`, the store's last response to
+ * this process before the loss.
+ */
 async function report(
   store: Store,
   runtime: Runtime,
@@ -73,12 +88,15 @@ async function report(
     loss = await untilAnswered(() => recordLoss(store, loss, lastAnswerAt), runtime, signal);
     publish("etask:store:lost-writes", spanOf(loss));
   } catch (error) {
-    // For example, the role of an agent may not use these keys.
+    // Publish the loss even without a record. For example, an agent may not be allowed these keys.
     publish("etask:store:lost-writes", { ...spanOf(loss), error });
   }
 }
 
-/** See `beat/damage-scan.ts`. If this process may not write the key, it is left to the others. */
+/**
+ * Asks the Beat to search all tasks for damage (`beat/damage-scan.ts`). If this process may not
+ * write the key, it leaves that to the other processes.
+ */
 async function requestScan(store: Store, runtime: Runtime, signal: AbortSignal): Promise<void> {
   const request = () => store.commit([{ guards: [], writes: [put(SCAN_KEY, new Uint8Array())] }]);
   await untilAnswered(request, runtime, signal).catch(() => {});

@@ -1,6 +1,10 @@
 /**
- * Status keys of a worker. They are stored among its in-flight lists (`hand/`), so the process that
- * rescues the tasks of a dead worker reads and deletes them too.
+ * Builds the keys in which a worker leaves notes about its status, mostly for the process that
+ * requeues its tasks if it dies.
+ *
+ * A worker *takes* tasks in a commit that also writes an *in-flight list* of them, at
+ * `hand/{worker}/{number}`. The status keys are stored under the same prefix and in the same
+ * format, so whoever reads and deletes a dead worker's lists also handles its status keys.
  */
 import { PREFIX } from "../keys/families.ts";
 import type { InFlightRecord } from "../records/records.ts";
@@ -14,24 +18,28 @@ export function stoppingKey(worker: string): string {
 }
 
 /**
- * `hand/{worker}/refused`: rewritten when a take was refused for lack of a permit, or because a
- * task above had ended. Such takes are guarded by this key's revision. Otherwise a delayed copy of
- * a refused take could apply once the reason for the refusal is gone.
+ * `hand/{worker}/refused`: rewritten after the store has refused a take, because a limit was
+ * exhausted or the task's workflow had ended. Such takes apply only if this key is unchanged. So a
+ * delayed duplicate of the refused request cannot apply later, when the reason is gone.
  */
 export function refusedKey(worker: string): string {
   return `${PREFIX.hand}${worker}/refused`;
 }
 
-/** `hand/{worker}/permits`: the worker may hold permits that belong to no task. */
+/**
+ * `hand/{worker}/permits`: the worker may hold permits of limits that it has reserved for itself
+ * rather than for one task. They must be freed if it dies.
+ */
 export function lentKey(worker: string): string {
   return `${PREFIX.hand}${worker}/permits`;
 }
 
 /**
- * `hand/{worker}/stray`: the worker's process crashed by an unhandled error. It lists the task that
- * caused it, unless that belonged to another worker of the process. compat(data): it sorts last and
- * reads like an in-flight list, so versions that do not know it take that task for the one that was
- * started last.
+ * `hand/{worker}/stray`: the worker's process crashed by an unhandled error. The value lists the
+ * task that caused the crash, unless that task belonged to another worker of the process.
+ *
+ * compat(data): versions that do not know this key read it as an in-flight list. It sorts last, so
+ * they treat that task as the one that was started last, and therefore suspect it.
  */
 export function strayKey(worker: string): string {
   return `${PREFIX.hand}${worker}/stray`;
@@ -42,5 +50,5 @@ export function exitedKey(worker: string): string {
   return `${PREFIX.hand}${worker}/exited`;
 }
 
-/** The value of the other keys: an in-flight list without tasks. */
+/** The value of a status key that names no task: an empty in-flight list. */
 export const NO_TASKS: InFlightRecord = { queues: {} };
