@@ -149,7 +149,11 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask",
     edits: [
       { file: FORGOTTEN, find: "const SENT_KEPT = 1_000;", replace: "const SENT_KEPT = 0;" },
-      { file: FORGOTTEN, find: "const SENT_ROUNDS = 64;", replace: "const SENT_ROUNDS = 1;" },
+      {
+        file: FORGOTTEN,
+        find: "const PRUNE_EVERY_ROUNDS = 64;",
+        replace: "const PRUNE_EVERY_ROUNDS = 1;",
+      },
     ],
     caughtBy: ["R10"],
     when: "No fault: a received signal is sent again after a retry with another input.",

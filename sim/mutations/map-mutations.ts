@@ -44,13 +44,13 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/map/map-inputs.ts",
-        find: "const TOGETHER_BYTES = 600_000;",
-        replace: "const TOGETHER_BYTES = 100;",
+        find: "const COMMIT_BYTES_MAX = 600_000;",
+        replace: "const COMMIT_BYTES_MAX = 100;",
       },
       {
         file: "src/worker/steps/map/map-inputs.ts",
-        find: "await step.save(factsOf(), pageWrites());",
-        replace: "await step.save(factsOf(of), pageWrites());",
+        find: "await step.save(recordFields(), pageWrites());",
+        replace: "await step.save(recordFields(total), pageWrites());",
       },
     ],
     caughtBy: ["W13"],

@@ -1,9 +1,14 @@
 /**
- * Warns of a schema that gives each replay of a workflow another input, as with a random default.
+ * Warns if a workflow's input schema is not deterministic, as with a default that is random or the
+ * current time. The stored input is validated anew for every replay, so such a schema gives each
+ * replay another input.
  *
- * The stored input is validated when the workflow first uses a step, and again when an attempt
- * ends, so that a default of the current time differs too. The handler's own input is not compared,
- * because the handler may change it. Only digests are kept, and no attempt waits for the check.
+ * The check validates the stored input twice: when the workflow first uses a step, and when an
+ * attempt ends. Time passes in between, so a default of the current time differs too. If the
+ * results differ, the first differing field is reported, once per type of task.
+ *
+ * The object that the handler got is not compared, because the handler may change it. Only digests
+ * are kept, and no attempt waits for the check.
  */
 import { createHash } from "node:crypto";
 import { remember } from "../../base/collections/remember.ts";
@@ -19,13 +24,16 @@ import type { SpecRecord } from "../../task/records/records.ts";
 const PER_TYPE_MAX = 5;
 /** Most attempts of one workflow that are checked. */
 const COMPARISONS_MAX = 3;
+/** The most workflows that are remembered, and the most fields that are compared of each input. */
 const SAMPLES_MAX = 1_000;
 const FIELDS_MAX = 1_000;
+/** The longest path of a field that the warning shows. */
 const FIELD_LENGTH_MAX = 200;
 
 /** The digests of a value's fields, by path. */
 type Fields = ReadonlyMap<string, string>;
 
+/** The first validation of one workflow's input. */
 interface Sample {
   /** The digest of the stored input, which `again()`, an edit or a retry may replace. */
   readonly stored: string;
@@ -72,7 +80,10 @@ export class InputCheck {
   }
 }
 
-/** `undefined` if the schema refuses the input, which the next replay reports. */
+/**
+ * Validates the stored input, outside of the task's async context, and digests the result. Resolves
+ * to `undefined` if the schema refuses the input, which the next replay reports anyway.
+ */
 function validatedFields(task: RegisteredTask, spec: SpecRecord): Promise<Fields | undefined> {
   const validate = async () => fieldsOf(await parseWith(task.input, "input", copyJson(spec.input)));
   return outside(validate).catch(() => undefined);
@@ -82,7 +93,10 @@ function firstDifference(one: Fields, other: Fields): string | undefined {
   return [...one.keys(), ...other.keys()].find((path) => one.get(path) !== other.get(path));
 }
 
-/** Breadth first, so that a long list hides no field beside it. The bound also ends cycles. */
+/**
+ * Digests each field by its path, such as `input.items.0`. Goes breadth first, so that a long list
+ * does not use up {@link FIELDS_MAX} before its siblings are seen. That bound also ends cycles.
+ */
 function fieldsOf(input: unknown): Fields {
   const fields = new Map<string, string>();
   const queue: [path: string, value: unknown][] = [["input", input]];

@@ -1,4 +1,10 @@
-/** A stop signal such as SIGTERM may cause a handler's error. That must not fail its task. */
+/**
+ * Keeps a stop signal such as SIGTERM from failing a task for good.
+ *
+ * The signal may itself make a handler throw, for example by ending a child program that the
+ * handler uses. If that happens in the task's last allowed attempt, the task is requeued instead of
+ * failed. A crash of the worker would not have used up the attempt either.
+ */
 
 import type { Interruption } from "../../base/process/interruption.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -9,8 +15,8 @@ export function isExhausted(outcome: Outcome): boolean {
 }
 
 /**
- * Gives the task back in place of such a failure, if the worker is stopping for a signal. A crash
- * would not have used the attempt either.
+ * Turns a failure for lack of attempts into `released`, which requeues the task, if the worker is
+ * stopping for a signal. Otherwise the outcome stands, without its temporary field `exhausted`.
  */
 export async function unlessInterrupted(
   interruption: Pick<Interruption, "covers">,

@@ -1,7 +1,9 @@
 /**
- * Keeps an undo or a hook from starting below a task that was cancelled without undos
- * (`broker/moves/terminate.ts`). Nothing else stops them, so their workers look for that task's
- * marker.
+ * Keeps an undo or an `onFailed` hook from starting below a task that was cancelled without undos.
+ *
+ * An ordinary cancel stops neither undos nor hooks. A cancel without undos therefore leaves a
+ * "marker" key at the cancelled task. Before a worker starts an undo or a hook, it looks for that
+ * marker at each ancestor.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -15,13 +17,19 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 
-/** The ids of the ancestors that may have a marker. For a hook, those of its failed task. */
+/**
+ * The ids of a task's ancestors, any of which may have a marker: "a" and "a/b" for the child
+ * "a/b/c". For a hook, these are the ancestors of the task whose failure it handles.
+ */
 export function possibleMarkers({ id, parent, hookOf }: SpecRecord): string[] {
   const names = (hookOf?.id ?? (parent ? id : "")).split("/");
   return names.slice(1).map((_, index) => names.slice(0, index + 1).join("/"));
 }
 
-/** Applies the markers of a task's ancestors. Resolves to whether the attempt has lost it. */
+/**
+ * Ends the tasks below every ancestor that has a marker, which includes this task. Resolves to true
+ * if the attempt no longer holds its task afterwards. Retries while the store is unavailable.
+ */
 export function isTerminated(
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
   attempt: Attempt,

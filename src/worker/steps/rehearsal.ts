@@ -1,21 +1,32 @@
-/** How `testApp` makes a worker replay handlers more often than it would in production. */
+/**
+ * The hooks through which `testApp` makes a worker replay workflow handlers more often than it
+ * would in production. A replay calls the handler again from its start, with the recorded results
+ * of its steps. Forcing replays, and comparing them, reveals handlers that are not deterministic. A
+ * worker in production has no `Rehearsal`.
+ */
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { CallTrace } from "./replay-check.ts";
 
 /** The key of a {@link Rehearsal} among the options of a worker. */
 export const REHEARSAL: unique symbol = Symbol("etask.rehearsal");
 
-/** What a worker asks a test about a handler that has requested `steps` steps. */
+/** What a worker asks of a test. `steps` is the number of steps that a handler has requested. */
 export interface Rehearsal {
-  /** Isolated tasks are loaded at their first attempt: a test runs few tasks of a whole app. */
+  /** Load isolated tasks only at their first attempt, since a test runs few of an app's tasks. */
   readonly loadsLazily?: boolean;
-  /** The last call of each unfinished workflow, by its id. Absent: calls are not compared. */
+  /**
+   * What the last call of each unfinished workflow requested, by id. If absent, nothing is
+   * compared.
+   */
   readonly traces?: Map<string, CallTrace>;
   /** Fails the test. */
   fail(error: unknown): void;
-  /** Whether to replay it before its next event; it had `before` steps at its last replay. */
+  /**
+   * Whether to replay the handler before its next step ends. `before` is `steps` at the last
+   * replay.
+   */
   replays(steps: number, before: number): boolean;
-  /** How long it stays awake while nothing changes, at least. */
+  /** The least time for which an idle handler stays in memory before its task goes to sleep. */
   awakeMs(steps: number): number;
   /** Starts to observe one call of a handler. */
   observe(call: HandlerCall): ObservedCall;
@@ -24,7 +35,7 @@ export interface Rehearsal {
 /** One call of a handler. */
 export interface HandlerCall {
   readonly spec: SpecRecord;
-  /** The same for a call and its replays. */
+  /** Identifies the run: a call and its replays have the same key. */
   readonly runKey: string;
   /** An earlier call has used steps. */
   readonly isReplay: boolean;
@@ -32,8 +43,10 @@ export interface HandlerCall {
 
 /** One call of a handler whose own I/O is observed. */
 export interface ObservedCall {
+  /** Calls the handler, and tracks the I/O that it starts. */
   around<Out>(handler: () => Out): Out;
   /** Whether its code outside of steps waits for a timer, a file, a program or the network. */
   readonly doesIo: boolean;
+  /** Stops observing. */
   end(): void;
 }

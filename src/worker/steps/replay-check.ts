@@ -1,6 +1,9 @@
 /**
- * In tests: compares a call of a handler with the call before it. After the same events, both must
- * have requested the same steps, and given their tasks the same inputs.
+ * Finds workflow handlers that are not deterministic. It runs only under `testApp`.
+ *
+ * A `CallTrace` lists the steps that one call of a handler requests. When the handler is replayed,
+ * the new trace is compared with the previous one. After the same number of events (ends of steps),
+ * both calls must have requested the same steps, and given their child tasks the same inputs.
  */
 import { isDeepStrictEqual } from "node:util";
 import { shortened } from "../../base/text/printable.ts";
@@ -14,9 +17,11 @@ const SHOWN_LENGTH_MAX = 200;
 
 interface Request {
   readonly step: Step;
-  /** How many events the handler had received. */
+  /** How many events the handler had received when it requested the step. */
   readonly delivered: number;
-  /** A copy; `undefined` if it is not JSON, such as a promise or an iterator. */
+  /**
+   * A copy of the step's input; `undefined` if it is not JSON, such as a promise or an iterator.
+   */
   readonly input: { readonly value: unknown } | undefined;
 }
 
@@ -32,8 +37,10 @@ export class CallTrace {
   /** Notes a request. */
   add(step: Step, input: unknown): void {
     const { call, history } = this.#flow;
-    // A replay need not read the source of a map again.
+    // Skip steps that a map's iterable requests, because a replay need not read that iterable
+    // again.
     if (call) return;
+    // For a map (kind `tasks`), compare only its inputs, not its options.
     const given = step.facts.kind === "tasks" ? Object(input).inputs : input;
     this.#requests.set(step.key, { step, delivered: history.delivered, input: copyOf(given) });
   }
@@ -56,11 +63,11 @@ export class CallTrace {
     const losers = losersIn(history);
     for (const [key, { step, delivered, input }] of earlier.#requests) {
       if (step.isLost || losers.has(key)) continue;
-      const again = this.#requests.get(key);
-      if (!again && delivered <= history.delivered)
+      const replayed = this.#requests.get(key);
+      if (!replayed && delivered <= history.delivered)
         yield `no longer requested the step ${step.name}`;
-      if (!input || !again?.input || isDeepStrictEqual(input, again.input)) continue;
-      const [now, before] = [textOf(again.input), textOf(input)];
+      if (!input || !replayed?.input || isDeepStrictEqual(input, replayed.input)) continue;
+      const [now, before] = [textOf(replayed.input), textOf(input)];
       yield `gave the step ${step.name} the input ${now} instead of ${before}`;
     }
     for (const [key, { step, delivered }] of this.#requests) {
@@ -70,7 +77,10 @@ export class CallTrace {
   }
 }
 
-/** The same for a call and its replays. Another attempt, round or retry may take another path. */
+/**
+ * A key that is the same for a call and its replays. It changes with a new attempt, with `again()`
+ * and with a manual retry, after which the handler may rightly take another path.
+ */
 export function runOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">): string {
   return [spec.createdAt, spec.round, attempt.state.generation, attempt.state.attempt].join();
 }

@@ -1,12 +1,14 @@
 /**
- * Tells handlers that are awake when one of their steps may have ended.
+ * Tells a workflow's handler that waits in memory when one of its child tasks may have ended, or a
+ * signal may have come. The handler `listen`s to store keys, such as those of its children's
+ * states.
  *
- * The end of a step that runs in this worker is noticed at once. For steps elsewhere, and for
- * signals and failures, the handler watches their keys once it has waited for
- * {@link WATCH_AFTER_MS}. This is only a hint to read again: nothing is lost if it never comes,
- * because a task falls asleep only if its steps are as it read them.
+ * If a child runs in this worker, its end is reported at once through `wrote`. For children
+ * elsewhere, and for signals and failures, the keys are watched in the store once the handler has
+ * waited for {@link WATCH_AFTER_MS}. A notification is only a hint to read again. Nothing is lost
+ * if it never comes, because a workflow goes to sleep only if its steps are as it last read them.
  *
- * The success of a step here needs no read at all: the state that was stored is kept for a while.
+ * The success of a child in this worker needs no read at all, because its stored state is cached.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -17,12 +19,16 @@ import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 
-/** Most steps here end sooner, and need no watch. */
+/**
+ * The delay before keys are watched. Most children in this worker end sooner, and need no watch.
+ */
 const WATCH_AFTER_MS = 10;
-/** With more keys, watches begin later: they cost most when the worker is busy. */
+/**
+ * Above this many keys, the delay grows in proportion: watches cost most when the worker is busy.
+ */
 const KEYS_FEW = 10;
 
-/** A handler stays in memory while it waits, so a lost event should be noticed soon. */
+/** How often a watch checks for a lost event. That is soon, as the handler occupies memory. */
 const CHECK = { everyMs: () => 5_000 };
 
 const MISSED_MAX = 1_000;
@@ -32,6 +38,7 @@ const SUCCESSES_MAX = { count: 1_000, bytesEach: 4_096 };
 export class StepNotifier {
   readonly #store: Store;
   readonly #runtime: Runtime;
+  /** The callback for each key that a handler listens to. */
   readonly #listening = new Map<string, () => void>();
   /** The last keys written here while nobody listened: a step may end before its handler waits. */
   readonly #missed = new Map<string, true>();
@@ -45,7 +52,10 @@ export class StepNotifier {
     this.#runtime = runtime;
   }
 
-  /** Keeps the state of a step that succeeds, before the caller learns of `recorded`. */
+  /**
+   * Called while this worker stores a child's success under `key`. Caches the stored state when
+   * `recorded` resolves, before the caller's own `await` of it continues.
+   */
   succeeds(key: string, recorded: Promise<Ended | undefined>): void {
     const keep = (ended?: Ended) => {
       this.#recording.delete(key);
@@ -71,7 +81,8 @@ export class StepNotifier {
 
   /**
    * Calls `onChange` when one of the keys has changed, until the returned function is called.
-   * Watches them from revision `after`; without one, only what happens in this worker is heard.
+   * Watches the store from revision `after`. Without `after`, only this worker's writes are
+   * reported.
    */
   listen(keys: readonly string[], after: Revision | undefined, onChange: () => void): () => void {
     if (keys.length === 0) return () => {};
@@ -100,7 +111,7 @@ export class StepNotifier {
     onChange: () => void,
     signal: AbortSignal,
   ): Promise<void> {
-    // After a failure, such as lost history, the key is read again too.
+    // If the watch fails, as after lost history, report a change too, so that the key is read.
     const wait = { after, signal, check: CHECK };
     await untilKeys(this.#store, [keyRange(key)], wait, firstChange).catch(() => {});
     await this.#recording.get(key);

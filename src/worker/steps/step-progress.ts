@@ -1,15 +1,16 @@
 /**
- * Progress of a task as shown by its steps, for handlers that do not report it themselves.
+ * Derives a workflow's progress from its steps, for handlers that do not report progress
+ * themselves.
  *
- * It is the share of steps that have ended, where each task of `ctx.map` counts as one. Except for
- * a canvas, it is unknown what the handler will still ask for. So when more steps appear, the
- * figure stays until the share has caught up: it never goes back, and it never reaches 100 percent.
- * Unless a map collects its failures, only its tasks that have succeeded count.
+ * The percentage is the share of steps that have ended, where each child of a `ctx.map` counts as
+ * one. Unless a map collects its failures, only its successful children count. The steps that a
+ * handler will still request are unknown, except in a canvas (a fixed chain or group of tasks). So
+ * when more steps appear, the percentage stays until the share has caught up. It never goes back,
+ * and never reaches 100.
  *
- * While the handler is awake, a higher figure is written at most once in {@link PERIOD_MS}. When
- * the task goes to sleep, the figure is saved with its state, along with the percentage that each
- * child task is worth. From then on, the workers that finish the children update it
- * (`run/steps-ended.ts`).
+ * While the handler is in memory, a higher percentage is written at most once in {@link PERIOD_MS}.
+ * When the task goes to sleep, the percentage is saved with its state, along with what each child
+ * is worth. From then on, the workers that finish the children update it (`run/steps-ended.ts`).
  */
 
 import { CANVAS } from "../../base/values/canvas-names.ts";
@@ -28,30 +29,33 @@ const PERIOD_MS = 1_000;
 export class StepProgress {
   readonly #deps: StepsWorker;
   readonly #run: StepsRun;
-  #readAt: number;
+  #measuredAt: number;
   /** An earlier attempt may have stored a figure that has not been read yet. */
   #mayHaveStored: boolean;
-  /** The handler reports its progress itself, or its steps do not show it. */
+  /** Nothing is reported, because the handler reports progress itself, or the task is a chunk. */
   #isSilent: boolean;
   #percent = 0;
-  /** The stored figure. */
+  /** The percentage that was last stored. */
   #reported = 0;
 
   constructor(deps: StepsWorker, run: StepsRun) {
     this.#deps = deps;
     this.#run = run;
-    this.#readAt = deps.runtime.clock.monotonic();
+    this.#measuredAt = deps.runtime.clock.monotonic();
     this.#mayHaveStored = run.attempt.ready.attempt !== undefined;
-    // The handler asks for the same steps again for each input.
+    // A chunk calls its handler for several inputs, so the steps of one call say nothing.
     this.#isSilent = run.spec?.chunk === true;
   }
 
-  /** Called while the handler continues. Returns when to call this again if nothing happens. */
+  /**
+   * Called whenever the handler waits in memory. Reports a higher percentage if the period is over.
+   * Returns the milliseconds after which to call this again if nothing else happens.
+   */
   async awake(steps: Iterable<Step>): Promise<number> {
     if (this.#isSilent) return Number.POSITIVE_INFINITY;
-    const leftMs = this.#readAt + PERIOD_MS - this.#deps.runtime.clock.monotonic();
+    const leftMs = this.#measuredAt + PERIOD_MS - this.#deps.runtime.clock.monotonic();
     if (leftMs > 0) return leftMs;
-    this.#readAt += PERIOD_MS - leftMs;
+    this.#measuredAt += PERIOD_MS - leftMs;
     await this.#update(steps);
     if (!this.#isSilent && this.#percent > this.#reported) this.#report(true);
     return Number.POSITIVE_INFINITY;
@@ -65,6 +69,10 @@ export class StepProgress {
     return left > 0 && Number.isFinite(left) ? { share: (100 - this.#percent) / left } : {};
   }
 
+  /**
+   * Reports the percentage: now if `goesOn`, else with the outcome. Returns false if the handler
+   * reports its own.
+   */
   #report(goesOn: boolean): boolean {
     this.#reported = this.#percent;
     this.#isSilent = !this.#run.stepsAt(this.#percent, goesOn);
@@ -94,8 +102,9 @@ export class StepProgress {
   }
 }
 
-/** The sum over all steps, with those that a canvas will still ask for. */
+/** Counts all steps and the ended ones. For a canvas, adds the steps that it will still request. */
 function tallyOf(steps: Iterable<Step>, spec: SpecRecord | undefined) {
+  // `lists` counts the maps, `tasks` the other steps, and `longest` is the size of the largest map.
   const sum = { known: 0, ended: 0, tasks: 0, lists: 0, longest: 1 };
   for (const { work, kind, hasEnded } of steps) {
     const tally = work.tally?.() ?? { known: 1, ended: hasEnded ? 1 : 0 };
@@ -106,7 +115,7 @@ function tallyOf(steps: Iterable<Step>, spec: SpecRecord | undefined) {
   }
   if (spec?.name !== CANVAS) return sum;
   const { tasks, lists } = partsOf((spec.input as CanvasInput).plan);
-  // A list is usually made from another one, so it is assumed to be as long.
+  // A later map usually runs over the results of an earlier one, so it is assumed to be as long.
   const ahead = tasks - sum.tasks + (lists - sum.lists) * sum.longest;
   return { known: sum.known + ahead, ended: sum.ended };
 }

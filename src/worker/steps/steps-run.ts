@@ -1,4 +1,8 @@
-/** What `attempt-steps.ts` needs of an attempt and of its worker. */
+/**
+ * The interfaces through which the code for workflow steps (`attempt-steps.ts`) uses a worker: the
+ * running attempt, the worker's shared services, and the settings for that attempt. They keep the
+ * steps from depending on the worker's classes.
+ */
 
 import type { MicrotaskRun } from "../../base/async/microtasks.ts";
 import type { Interruption } from "../../base/process/interruption.ts";
@@ -28,56 +32,86 @@ import type { InputCheck } from "./input-check.ts";
 import type { Rehearsal } from "./rehearsal.ts";
 import type { StepNotifier } from "./step-notifier.ts";
 
-/** The attempt whose handler requests steps; see `run/attempt-run.ts`. */
+/** The attempt whose handler requests steps. `run/attempt-run.ts` implements it. */
 export interface StepsRun {
   readonly attempt: Attempt;
+  /** What was enqueued: the task's name, input and options. */
   readonly spec: SpecRecord | undefined;
   readonly task: RegisteredTask | undefined;
   readonly output: {
     readonly progress: {
+      /** Writes progress that is not stored yet through `commit`, if there is any. */
       flush(commit: (write: Write) => Promise<unknown>): Promise<void> | undefined;
     };
   };
   readonly signal: AbortSignal;
   readonly aborted: AbortReason | undefined;
   readonly cancelRequest: CancelRecord | undefined;
+  /** When the handler was called, by the monotonic clock. */
   readonly handlerCalledAt: number;
+  /** The handler has just been called, and has not awaited anything yet. */
   readonly isCalling: boolean;
+  /** The run of microtasks in which the handler was called. Once it is over, I/O may have run. */
   readonly calledIn: MicrotaskRun | undefined;
   readonly slot: SlotHandle | undefined;
   readonly timeout: TimeoutRecord | undefined;
   readonly streams: HostStreams | undefined;
+  /** Returns the attempt's streams, and creates them at the first use. */
   usesStreams(prefix: string): HostStreams;
+  /** Takes back the output that the children of the selected steps gave the workflow's readers. */
   forgetShown(isMeant: (step: string) => boolean): Promise<void>;
+  /** Notes that the task's state is being rewritten. Resolves when `attempt` is up to date. */
   tracksWrite(done: Promise<Attempt | undefined>): Promise<void>;
+  /**
+   * After a write under `attempt` was refused: true if the task is lost, false if this attempt has
+   * only rewritten its state meanwhile.
+   */
   lostBy(attempt: Attempt): Promise<boolean>;
+  /**
+   * Reports progress that is derived from the steps: now if `goesOn`, else with the outcome.
+   * Returns false if the handler reports its progress itself.
+   */
   stepsAt(percent: number, goesOn: boolean): boolean;
+  /** Shows users what the handler waits for in memory; `undefined` when it continues. */
   waits(wait: AwakeWait | undefined): void;
+  /** Ends the attempt with this outcome, and abandons the handler. */
   leave(outcome: Outcome): void;
+  /** Reports that the store has refused a write of `what`, so the attempt has lost its task. */
   lose(what: string): void;
+  /** Called before the handler receives the result of a step. */
   delivers(): void;
+  /** Restarts the task's time limits when the handler runs its own code, or stops them. */
   runs(ownCode: boolean): void;
+  /** Called when a step's function has exceeded the task's time limit. */
   timedOut(): void;
 }
 
 /** The worker of that attempt. */
 export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly store: EncodedStore;
+  /** The worker's id. */
   readonly worker: string;
   readonly coder: Coder;
   /** Aborts when the worker has lost its lease. */
   readonly leaseLost: AbortSignal;
+  /** Tells whether a stop signal such as SIGTERM may have caused an error. */
   readonly interruption: Pick<Interruption, "covers">;
+  /** `ended` aborts when the store has lost writes, as in a restore. */
   readonly epoch: { readonly ended: AbortSignal };
+  /** Tracks the in-flight lists, from which this worker's tasks are rescued if it is lost. */
   readonly takenBatches: TakenBatches;
+  /** The handlers that wait in memory without a slot. */
   readonly awake: AwakeHandlers;
   readonly inputCheck: InputCheck;
+  /** Tells waiting handlers that a child may have ended. */
   readonly notifier: StepNotifier;
+  /** Lets a child that ends in this worker use its parent's state without a read. */
   readonly parents: Pick<Parents, "runsHere">;
   readonly settings: Pick<QueueSettings, "of">;
   readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;
+  /** Set only under `testApp`, which forces extra replays. */
   readonly rehearsal: Rehearsal | undefined;
-  /** Takes tasks that start here. */
+  /** Returns the means to create a child and take it for this worker in the same commit. */
   next(): Pick<NextTaker, "commit">;
 }
 
@@ -89,9 +123,12 @@ export interface StepsOptions {
   readonly awakeTimeoutMs: number;
   /** The task or its app has `replay: "strict"`. */
   readonly isStrict: boolean;
-  /** A position in the queue for the next task that it starts. */
+  /** Returns the position in its queue for the next child task. */
   nextSequence(): string;
-  /** The outcome after `tries` failures, by the policy of a step or else that of the task. */
+  /**
+   * Decides the outcome for the error `end` after `tries` failures, by `retry` or the task's
+   * policy.
+   */
   verdict(end: unknown, tries: number, retry: RetryRecord | undefined, isUndo?: boolean): Outcome;
   /** Wakes the task, whose next call of the handler is to stay awake for `awakeMs`. */
   wake(awakeMs: number): void;

@@ -128,7 +128,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 2,
     bug: "a deadline starts anew in a replay",
-    edits: [edit(WAIT, "keeps ? record.until : dueOf();", "dueOf();")],
+    edits: [edit(WAIT, "keepsDeadline ? record.until : dueOf();", "dueOf();")],
     shownBy: { mode: "stop", seeds: [1, 7, 20] },
   },
   {
@@ -263,7 +263,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     rule: 9,
     bug: "a worker that stops lets an awake handler sleep",
     edits: [
-      edit(NEXT_ACTION, "const releases = run.isStopping || ", "const releases = "),
+      edit(NEXT_ACTION, "const mustRequeue = run.isStopping || ", "const mustRequeue = "),
       edit(LOOP, " || this.#flow.host.isStopping)", ")"),
       // Otherwise the worker would wake it again, as one that has just gone to sleep.
       edit(

@@ -1,7 +1,16 @@
 /**
- * Warns when changed code has skipped recorded work without pausing its workflow (rule 16). Only
- * the handler's end shows that the work is never requested. The code may have left the history many
- * attempts earlier, so the step that it took instead is found from the records.
+ * Warns when changed code has skipped a workflow's recorded work, and the workflow was not paused
+ * for it (rule 16). For example, a deploy renames the step "charge" to "pay", so an order that was
+ * already charged runs "pay" too. "Work" means a step with effects: a function, a child task or a
+ * map.
+ *
+ * Only the end of the handler proves that it never requests the recorded step, so the check runs
+ * then. The code may have taken the other path many attempts earlier. That is why the step that ran
+ * in place of the skipped one is inferred from the records.
+ *
+ * A record's `askedAfter` is the position of the last event that the handler had received when it
+ * requested the step. An `Approach` to such a position tells which recorded steps the handler has
+ * skipped on its way there. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { publish } from "../../../base/events/events.ts";
@@ -11,34 +20,40 @@ import { Approach } from "./divergence-approach.ts";
 import { isRepeated, isSamePosition, isWork, type RecordedStep } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 
-/** In place of a step's name, if the handler has returned where the history goes on. */
+/** Reported as the replacement of a skipped step if the handler has returned instead. */
 const RETURN = "return";
 
-/** Work that this call has requested, and how the handler got there. */
+/** Work that this call of the handler has requested, and the way by which it got there. */
 interface Requested {
   readonly step: Step;
   readonly approach: Approach;
 }
 
-/** Called at the handler's final end. Findings are stored with the attempt's outcome. */
+/**
+ * Called when the handler has returned or failed for good. Publishes one warning for each skipped
+ * step, and notes its replacement in `journal.passed`, which is stored with the attempt's outcome.
+ */
 export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed"): void {
   const { host, journal, history } = flow;
   if (history.records.size === 0 || host.spec.chunk || host.cancel) return;
   const passed = new Map(Object.entries(journal.passed.steps));
-  // A failure cuts off the branches that are doing I/O.
-  const all = [...flow.missing.work(), ...flow.missing.keptAfterRepeated()];
-  const missing = all.filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
+  // A failure may have cut off a branch that was doing I/O before its next step (`mayBeLate`). So
+  // such a step counts as skipped only if the handler has returned.
+  const unrequested = [...flow.missing.work(), ...flow.missing.keptAfterRepeated()];
+  const missing = unrequested.filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
   if (missing.length === 0) return;
   const requested = [...flow.steps.values()]
     .filter(({ key, facts }) => isWork(facts) && !isRepeated(flow, key))
     .map((step) => ({ step, approach: new Approach(flow, step.facts.askedAfter ?? START) }));
-  const toReturn = end === "returned" ? new Approach(flow, history.last) : undefined;
+  const approachToReturn = end === "returned" ? new Approach(flow, history.last) : undefined;
+  // The new steps that have already been named as the replacement of a skipped one.
   const paired = new Set<Step>();
   let hasFindings = false;
   for (const work of missing) {
+    // An earlier attempt has reported this step already.
     if (passed.get(work.key)?.instead !== undefined) continue;
-    const step = inPlaceOf(flow, work, requested, paired);
-    if (!step && !toReturn?.skips(work)) continue;
+    const step = findReplacement(flow, work, requested, paired);
+    if (!step && !approachToReturn?.skips(work)) continue;
     if (step) paired.add(step);
     const instead = step?.name ?? RETURN;
     passed.set(work.key, { ...passed.get(work.key), instead });
@@ -50,13 +65,19 @@ export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed
   if (hasFindings) journal.passed = { ...journal.passed, steps: Object.fromEntries(passed) };
 }
 
-/** The new step that the handler has requested instead of the skipped `work`, if any. */
-function inPlaceOf(
+/**
+ * Returns the new step that the handler has requested instead of the skipped `work`, if any. One of
+ * the new steps must skip the work, or stand at its position. The answer is then the first unpaired
+ * new step after the work's predecessor, so that several renamed steps are paired in order.
+ */
+function findReplacement(
   { history }: ReplayedWorkflow,
   work: RecordedStep,
   requested: readonly Requested[],
   paired: ReadonlySet<Step>,
 ): Step | undefined {
+  // A fence is the revision at which an attempt took the task. A step is newer than the work if it
+  // has no record, or if a later attempt than the work's has created its record.
   const fences = Array.from(history.records.values(), ({ record }) => record.fence);
   const nextAttempt = Math.min(...fences.filter((fence) => fence > work.created));
   const isNewer = ({ stored }: Step) => !stored || stored.created > nextAttempt;

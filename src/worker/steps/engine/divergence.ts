@@ -1,10 +1,22 @@
 /**
- * Rule 16: a replay diverges if it requests new work, or returns, at a point that its workflow had
- * passed, while work that was recorded after that point stays unrequested. In a strict replay,
- * sleeps and waits count like work.
+ * Detects that a workflow's code no longer fits its recorded history, so that the workflow can
+ * pause before it does harm. For example, a deploy inserts the step "reserve" before "charge", and
+ * a replay of an order that was already charged now requests "reserve".
  *
- * This file finds the divergences that pause a workflow. `next-action.ts` asks for them once the
- * history is replayed, and before anything is written or started.
+ * By rule 16, a replay diverges if it requests new work, or returns, at a point that the workflow
+ * had passed, while work that was recorded after that point stays unrequested. "Work" is a
+ * function, a child task or a map. With `replay: "strict"`, sleeps and waits count like work.
+ *
+ * The engine calls `findDivergence` once the history is replayed, before anything is written or
+ * started. These divergences pause a workflow:
+ * - in a strict replay, a skipped step, or a step whose kind has changed (say, from sleep to task);
+ * - a skipped step on a path that `ctx.since` has chosen, if this code lacks that `ctx.since`;
+ * - in the replay that collects the undos of a failed workflow, an undo that is out of reach.
+ *
+ * A "point" is a position in the history of events. A "marker" is the recorded answer of a
+ * `ctx.since`. A step's `facts` are the fields of its record. An `Approach` to a point tells which
+ * recorded steps the handler has skipped on its way there, and `mayLeaveOut` whether an operator
+ * has accepted that. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { shown } from "../../../base/values/options.ts";
@@ -42,38 +54,53 @@ const SAME_CODE =
   "If the code is unchanged, a condition depends on Date.now(), a flag or ctx.attempt: use " +
   "ctx.now() or the result of a step.";
 /** For this long after a pause has begun, replays are frequent and do not wait for I/O again. */
-const QUICK_TRIES_MS = 60_000;
+const QUICK_REPLAYS_MS = 60_000;
 
 /** A difference between the code and the history that pauses the workflow. */
 export interface Divergence {
   readonly error: ReplayDivergedError;
-  /** How long the handler may be idle, and still request the recorded work. */
+  /** How long to wait before pausing, since the handler may request the work after its own I/O. */
   readonly timeoutMs: number;
+  /** What is stored for the operator, who may accept the divergence. */
   readonly facts: DivergenceFacts;
-  /** An open wait. The divergence is real only if this wait has an unread signal. */
+  /**
+   * Set if the skipped step is an open wait whose timeout has passed. Leaving that out is a
+   * divergence only if a signal came in time, which the caller still has to read.
+   */
   readonly inDoubt?: RecordedStep;
 }
 
-/** The part of a workflow in which a divergence shows. */
+/** The members of a workflow that the checks for a divergence read. */
 export interface ReplayedWorkflow extends Engine {
+  /** The recorded steps that this call of the handler has not requested so far. */
   readonly missing: MissingRecords;
+  /** Finds markers that are true, but whose `ctx.since` this code has not called. */
   readonly markers: Pick<SinceMarkers, "hasUnasked" | "unaskedAt">;
+  /** `awaits(key)` is true if that step needs an undo that the handler has yet to register. */
   readonly undos: Engine["undos"] & { awaits(key: string): boolean };
-  /** Where the handler has returned, while that is being judged. */
+  /** The point at which the handler has returned. Set only while that return is being checked. */
   readonly returnedAt: Position | undefined;
-  /** In a strict replay: the first step whose record is of another kind. */
+  /** In a strict replay: the error for the first step whose record is of another kind. */
   readonly changedKind: ReplayDivergedError | undefined;
 }
 
-/** Something that the handler does for the first time, and that could not be taken back. */
+/**
+ * A new action of the handler that could not be taken back: it starts a step, decides a race, or
+ * returns. It is a divergence if the handler has skipped recorded work on its way there.
+ */
 interface Departure {
   readonly point: Position;
   /** The key of its step or race, or `HANDLER_END`. */
   readonly key: string;
+  /** The name of the step. Absent for a race or a return. */
   readonly step?: string;
 }
 
-/** The divergence that pauses this workflow, unless further events or I/O end it. */
+/**
+ * Returns the divergence that would pause the workflow now, if any. The caller asks again after
+ * each change, because a further event or the end of some I/O may make the handler request the
+ * work.
+ */
 export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   const { host, history, undos, markers } = flow;
   if (history.records.size === 0 || host.spec.chunk || undos.phase === "undo") return undefined;
@@ -98,7 +125,10 @@ export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   return undefined;
 }
 
-/** The name of a `ctx.since` that was true before this point, and that this code does not call. */
+/**
+ * Returns the name of a `ctx.since` that was recorded as true just before the skipped `work` or the
+ * `point`, and that this code does not call. The running code then lacks the path that it guards.
+ */
 function markerBefore(
   flow: ReplayedWorkflow,
   point: Position,
@@ -112,12 +142,17 @@ function markerBefore(
 /** The error for a step whose record is of another kind. */
 export function kindDiverged(step: Step, { record }: StoredStep): ReplayDivergedError {
   const { name, key, facts } = step;
+  // `of` names the step's task or signal. A record omits it if it equals the key.
   const [was, is] = [record, facts].map(({ kind, of = key }) => STEP_KIND_TEXTS[kind](of));
   const message = `The step ${shown(name)} was recorded as ${was} but is now ${is}. ${KEEP_KIND}`;
   return new ReplayDivergedError(message, name, name);
 }
 
-/** An interrupted step has only the record of its undo, which no map or wait can have. */
+/**
+ * Returns an error if the step is now a map or a wait, although it once began as a step with an
+ * undo. A step that was interrupted has no record of its own, only that of its undo. Maps and waits
+ * cannot have undos, so such a record shows that the kind has changed.
+ */
 export function begunAsOtherKind(step: Step): ReplayDivergedError | undefined {
   const { engine, name, key, facts } = step;
   const { kind, of = key } = facts;
@@ -129,34 +164,40 @@ export function begunAsOtherKind(step: Step): ReplayDivergedError | undefined {
   return new ReplayDivergedError(message, name, name);
 }
 
-/** Whether no record shows that a step has begun, and no manual retry explains that. */
+/** Whether a step is new: no record shows that it has begun, and no manual retry has reset it. */
 function isUnrecorded({ engine, key, kind }: Step): boolean {
   const { journal } = engine;
   if (kind === "race" || journal.get(key) || journal.get(attachedKey(key, "undo"))) return false;
   return !isRepeated(engine, key);
 }
 
+/** Lists the new actions that the handler is about to take. */
 function* departuresOf(flow: ReplayedWorkflow): Generator<Departure, void> {
   const { open, returnedAt } = flow;
   for (const step of open) {
     const { state, facts, name, key } = step;
     if (step.isLost) continue;
-    // The record of a race cancels and undoes its losers.
+    // Recording a race's winner cannot be taken back, because it cancels and undoes the losers.
     if (state.is === "decided" && step.work.decidedAt) {
       yield { point: step.work.decidedAt, key };
     }
     const isUnstarted = state.is === "new" || state.is === "ready" || state.is === "blocked";
-    // A dry run draws no token, so it does not get to the wait of a new callback.
+    // A callback is two steps: one draws its token, and one waits. A dry run starts nothing, so it
+    // never gets to the wait of a new callback. The first step stands in for that wait.
     const isCallback = flow.host.isDry && facts.of === CALLBACK_SEED;
-    const waits = (isWait(facts) || isCallback) && countsWaits(flow) && !step.work.isDueAtOnce;
-    if ((waits || (isUnstarted && isWork(facts))) && isUnrecorded(step)) {
+    const isCountedWait =
+      (isWait(facts) || isCallback) && countsWaits(flow) && !step.work.isDueAtOnce;
+    if ((isCountedWait || (isUnstarted && isWork(facts))) && isUnrecorded(step)) {
       yield { point: facts.askedAfter ?? START, key, step: name };
     }
   }
   if (returnedAt) yield { point: returnedAt, key: HANDLER_END };
 }
 
-/** No step starts in the replay for the undos, so a new one hides all that follow it. */
+/**
+ * Checks the replay that collects the undos. That replay starts no step, so the handler is stuck at
+ * any new step, and never registers the undos of the recorded steps after it.
+ */
 function blockedUndo(
   flow: ReplayedWorkflow,
   missing: readonly RecordedStep[],
@@ -186,7 +227,10 @@ function skippedUndo(
   return divergence(flow, work, { point: returnedAt, key: HANDLER_END });
 }
 
-/** A step of another kind registers no undo, and the handler may have caught its error. */
+/**
+ * In a strict replay for the undos, finds a step that needs its undo but has changed its kind. Such
+ * a step registers no undo. It rejects with an error, but the handler may have caught that.
+ */
 function undoOfChangedKind(flow: ReplayedWorkflow): ReplayDivergedError | undefined {
   const { host, undos, steps } = flow;
   if (!host.isStrict || !undos.phase) return undefined;
@@ -199,6 +243,7 @@ function undoOfChangedKind(flow: ReplayedWorkflow): ReplayDivergedError | undefi
   return undefined;
 }
 
+/** Builds the result for a `departure` that skips `work`, with the message for the user. */
 function divergence(flow: ReplayedWorkflow, work: RecordedStep, departure: Departure): Divergence {
   const { attempt, aborted, runtime, isStrict } = flow.host;
   const marker = markerBefore(flow, departure.point, work);
@@ -210,15 +255,16 @@ function divergence(flow: ReplayedWorkflow, work: RecordedStep, departure: Depar
         "not call. Start a worker whose code has that path.";
   const message = `The code ${departureText(path, flow.undos.phase !== undefined)}. ${advice}`;
   const { pausedAt = Number.NEGATIVE_INFINITY } = attempt.state;
-  const hasJustWaited = runtime.clock.now() - pausedAt < QUICK_TRIES_MS;
+  const hasJustWaited = runtime.clock.now() - pausedAt < QUICK_REPLAYS_MS;
   return {
     error: new ReplayDivergedError(message, departure.step, work.name),
-    timeoutMs: hasJustWaited || aborted ? 0 : timeoutFor(flow, work),
+    timeoutMs: hasJustWaited || aborted ? 0 : ioTimeoutFor(flow, work),
     facts: marker === undefined ? path : { is: "since", name: marker },
     ...(flow.missing.isInDoubt(work) && { inDoubt: work }),
   };
 }
 
+/** Describes the divergence for the operator: all skipped steps, and the undos that may be lost. */
 function factsOf(flow: ReplayedWorkflow, work: RecordedStep, departure: Departure): PathDivergence {
   const { journal, history, missing, undos } = flow;
   const approach = new Approach(flow, departure.point);
@@ -237,18 +283,25 @@ function factsOf(flow: ReplayedWorkflow, work: RecordedStep, departure: Departur
 }
 
 /**
- * After `await Promise.all([step, io])`, the next step is not late if the I/O ended first. In a
- * replay the step ends first. The I/O took no longer than the call that recorded this work had run.
+ * How long a replay waits for the handler's own I/O before it takes a recorded step for skipped.
+ *
+ * A record's `late` usually shows that I/O preceded the request, but not always. After
+ * `await Promise.all([step, io])`, the next step is recorded as not late if the I/O ended first,
+ * while in a replay the step ends first. So the I/O is bounded in another way: it took no longer
+ * than the call of the handler had been running when it requested the recorded step.
  */
-function timeoutFor({ history }: Engine, { record, askedAfter, created }: RecordedStep): number {
+function ioTimeoutFor({ history }: Engine, { record, askedAfter, created }: RecordedStep): number {
+  // The step was requested at the very start of the handler, so no I/O came before it.
   if (compare(askedAfter, START) === 0 && record.late === 0) return 0;
   const all = [...history.records.values()];
-  // A later call may have recorded the end of a wait.
+  // A record's `fence` identifies the attempt that wrote it last. A later attempt may have recorded
+  // the end of a wait, so for a wait take the last attempt before its record was created.
   const earlier = all.map((other) => other.record.fence).filter((fence) => fence < created);
   const requestedBy = isWait(record) ? Math.max(...earlier) : record.fence;
   const starts = all
     .filter((other) => other.record.fence === requestedBy)
-    // A wait may have begun days before that call.
+    // For a record that an earlier attempt created, use the time of its last write: a wait may have
+    // begun days before this attempt.
     .map(({ record: { since, at, fence }, created }) => (created > fence ? (since ?? at) : at));
   return timeoutForIo(Math.max(0, (record.since ?? record.at) - Math.min(...starts)));
 }

@@ -1,6 +1,15 @@
 /**
- * Rule 18: the option `formerly`. It only chooses the name under which a step is requested. Keys,
- * ids and records then follow from that name as for any step, so nothing about it is stored.
+ * Implements the option `formerly`, with which a deploy renames a step without running it again
+ * (rule 18). With `ctx.step("pay", pay, { formerly: ["charge"] })`, a workflow that has recorded
+ * "charge" goes on using that name, and a new workflow uses "pay".
+ *
+ * This file only chooses the name under which the step is requested. The step's key (its name in
+ * the store), ids and records then follow from that name as for any step, so nothing else is
+ * stored.
+ *
+ * A task's "generation" is 1 plus the number of its manual retries. A retry may "forget" a step,
+ * which discards its record so that the step runs again. The numbered rules are in
+ * `worker/steps/engine/README.md`.
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
@@ -42,23 +51,28 @@ export function requireFormerNames(name: string, given: unknown): readonly strin
 /** The steps with former names that one call of a handler has requested. */
 export class FormerNames {
   readonly #flow: Engine;
-  /** The present names of these steps, by the keys of all their names. */
-  readonly #owners = new Map<string, string>();
-  /** The keys that a race has recorded. A loser may have no record of its own. */
-  readonly #raced: ReadonlySet<string>;
-  /** The keys of the failures to which a recorded step has responded. */
-  readonly #handled: ReadonlySet<string>;
+  /** Maps the key of each present or former name to the present name of the step that has it. */
+  readonly #presentNameByKey = new Map<string, string>();
+  /** The keys that a race has recorded as losers. A loser may have no record of its own. */
+  readonly #raceLosers: ReadonlySet<string>;
+  /** The keys of the failed steps to which the handler has responded with another step. */
+  readonly #handledFailures: ReadonlySet<string>;
 
   constructor(flow: Engine) {
     const { records } = flow.history;
     this.#flow = flow;
-    this.#raced = new Set(
+    this.#raceLosers = new Set(
       racesIn(records).flatMap(({ lost, spared = [] }) => [...lost, ...spared]),
     );
-    this.#handled = new Set([...records.values()].flatMap(({ record }) => record.handles ?? []));
+    this.#handledFailures = new Set(
+      [...records.values()].flatMap(({ record }) => record.handles ?? []),
+    );
   }
 
-  /** Chooses the name under which a step is requested. */
+  /**
+   * Chooses the name under which a step is requested: one that this workflow has used, or else the
+   * present one. `nature` is the step's kind, with the name of its task or signal.
+   */
   choose(names: Names, nature: StepNature): { chosen: StepName; renaming: Renaming } {
     const used = names.filter(({ key }) => this.#wasUsed(key));
     const chosen = this.#chooseAmong(used, nature) ?? names[0];
@@ -68,10 +82,10 @@ export class FormerNames {
     return { chosen, renaming };
   }
 
-  /** The error if another step has one of these names, whatever the history has recorded. */
+  /** Returns an error if another step of this call has one of these names, present or former. */
   collision(names: Names): StepMisusedError | undefined {
     for (const { name, key } of names) {
-      const other = this.#owners.get(key) ?? this.#flow.steps.get(key)?.name;
+      const other = this.#presentNameByKey.get(key) ?? this.#flow.steps.get(key)?.name;
       if (other !== undefined) return nameTaken(name, other, names[0].name);
     }
     return undefined;
@@ -79,18 +93,23 @@ export class FormerNames {
 
   /** Reserves the names of a step that was accepted. */
   claim(names: Names): void {
-    for (const { key } of names) this.#owners.set(key, names[0].name);
+    for (const { key } of names) this.#presentNameByKey.set(key, names[0].name);
   }
 
   /** Whether this key has a record, and is a name of a requested step. */
   covers(key: string): boolean {
-    return this.#owners.has(key) && this.#recordOf(key) !== undefined;
+    return this.#presentNameByKey.has(key) && this.#recordOf(key) !== undefined;
   }
 
-  /** Several names are in use only if a release without `formerly` has repeated the step. */
+  /**
+   * Chooses among the names that the workflow has used. Usually there is at most one. There are
+   * several only if a deploy of the user's code without `formerly` has run the step again under its
+   * new name.
+   */
   #chooseAmong(used: readonly StepName[], nature: StepNature): StepName | undefined {
     const { records } = this.#flow.history;
-    // The caller refuses this one, so that no undo gets the result of another type of step.
+    // A name whose record is of another kind of step goes first. The caller then refuses the step,
+    // so that no undo gets the result of another kind of step.
     const mismatch = used.find((each) => {
       const stored = records.get(each.key);
       return stored && changed(each, stored, nature);
@@ -106,10 +125,14 @@ export class FormerNames {
   }
 
   #wasUsed(key: string): boolean {
-    return this.#recordOf(key) !== undefined || this.#raced.has(key) || this.#forgottenIn(key) > 0;
+    return (
+      this.#recordOf(key) !== undefined || this.#raceLosers.has(key) || this.#forgottenIn(key) > 0
+    );
   }
 
-  /** A function that was cut off has only the record of its undo. */
+  /**
+   * The record of a step, or else that of its undo, which is all that an interrupted function has.
+   */
   #recordOf(key: string): StoredStep | undefined {
     const { records } = this.#flow.history;
     return records.get(key) ?? records.get(attachedKey(key, "undo"));
@@ -121,13 +144,16 @@ export class FormerNames {
     return (Object.hasOwn(forgot, ownKey(key)) && forgot[ownKey(key)]) || 0;
   }
 
-  /** Whether a step has succeeded, has tasks that go on, or has a failure that was handled. */
+  /**
+   * Whether a step must not run again: it has succeeded, its tasks are still running, or the
+   * handler has responded to its failure.
+   */
   #hasLastingResult(key: string): boolean {
     const { history, journal } = this.#flow;
     const record = history.records.get(key)?.record;
     if (!record) return false;
     const task = journal.tasks.get(key);
-    if (record.error || task?.failed || task?.first) return this.#handled.has(key);
+    if (record.error || task?.failed || task?.first) return this.#handledFailures.has(key);
     return record.kind !== "function" || record.done === 1;
   }
 }

@@ -1,4 +1,12 @@
-/** Tracks a handler's position in the event history of its task. */
+/**
+ * Tracks how far one call of a workflow's handler has got in the workflow's history.
+ *
+ * The history is the ordered list of events: results of steps, ends of sleeps, signals, and winners
+ * of races. Each call of the handler starts at the beginning, and receives the recorded events
+ * again (a replay) before any new one. Events are delivered one at a time, by settling a step's
+ * promise. The "reaction" to an event is all that the handler then does before any timer or I/O can
+ * run.
+ */
 import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Revision } from "../../../store/store.ts";
@@ -8,13 +16,13 @@ import type { StepEvent } from "./step-state.ts";
 
 /** The events that a handler has received, and those that were recorded before it was called. */
 export class History {
-  /** The records from before this call, by key. */
+  /** The records of steps as they were when this call began, by the keys of the steps. */
   readonly records: ReadonlyMap<string, StoredStep>;
   /** When the handler was first called. */
   readonly began: number;
   /** The position of the last delivered event. */
   last: Position = START;
-  /** Events up to here are delivered as they were recorded. */
+  /** Events up to this position have a fixed order already, and are delivered as recorded. */
   end: Position = START;
   /** The highest revision at which a delivered event was stored. */
   revision: Revision = 0;
@@ -22,16 +30,20 @@ export class History {
   delivered = 0;
   /** True while the handler is reacting to the last event, before any timer or I/O can run. */
   isReacting = false;
-  /** True if the last event is only the end of a race that a branch has won without a step. */
+  /** True if the last event is the end of a race whose winner settled by itself, not by a step. */
   followsNoStep = false;
-  /** The steps whose failures the handler is receiving in this reaction. */
+  /** The keys of the steps whose failures the handler is receiving in this reaction. */
   failures: readonly string[] = [];
   readonly #clock: Clock;
+  /** In a replay: the run of microtasks in which the handler first used a step. */
   readonly #startedIn: MicrotaskRun | undefined;
-  /** The initial `end`, without positions estimated from older versions' records; compat(data). */
+  /**
+   * The furthest position at which an earlier call requested a step. Unlike `end`, it ignores
+   * positions that are only estimated from the records of older versions; compat(data).
+   */
   #reached: Position = START;
   #time: number;
-  #movedAt: number;
+  #lastChangeAt: number;
 
   constructor(clock: Clock, records: ReadonlyMap<string, StoredStep>, takenAt: number) {
     this.#clock = clock;
@@ -46,7 +58,7 @@ export class History {
     }
     this.began = began ?? oldest;
     this.#time = this.began;
-    this.#movedAt = clock.monotonic();
+    this.#lastChangeAt = clock.monotonic();
     if (records.size > 0) this.#startedIn = currentMicrotasks();
   }
 
@@ -60,17 +72,20 @@ export class History {
     return this.#time;
   }
 
-  /** Whether an earlier call of the handler has got further. */
+  /** Whether an earlier call of the handler got further than this one has so far. */
   get isReplaying(): boolean {
     return compare(this.last, this.#reached) < 0;
   }
 
-  /** Milliseconds since the last change. */
+  /** Milliseconds since a step was last requested or started, or an event delivered. */
   get idleMs(): number {
-    return this.#clock.monotonic() - this.#movedAt;
+    return this.#clock.monotonic() - this.#lastChangeAt;
   }
 
-  /** Whether any record selected by `counts` shows that an earlier call passed this position. */
+  /**
+   * Whether an earlier call got past the present position: it requested a step here or later, or
+   * received a later event. Only records for whose keys `counts` returns true are considered.
+   */
   hasPassed(counts: (key: string) => boolean): boolean {
     return [...this.records].some(([key, stored]) => {
       const reached = reachedBy(stored);
@@ -81,7 +96,7 @@ export class History {
 
   /** Notes a change: a step was requested or started, or an event delivered. */
   moved(): void {
-    this.#movedAt = this.#clock.monotonic();
+    this.#lastChangeAt = this.#clock.monotonic();
   }
 
   /**
@@ -90,7 +105,7 @@ export class History {
    */
   deliver(event: StepEvent, failures: readonly string[], settle: () => void): Promise<void> {
     return new Promise((resolve) => {
-      const toggle = () => {
+      const beginOrEndReaction = () => {
         this.isReacting = !this.isReacting;
         this.failures = this.isReacting ? failures : [];
         if (!this.isReacting) return resolve();
@@ -102,8 +117,8 @@ export class History {
         settle();
       };
       // The first call begins the reaction and the second ends it, with no timer or I/O between.
-      this.#clock.nextTurn(toggle);
-      this.#clock.nextTurn(toggle);
+      this.#clock.nextTurn(beginOrEndReaction);
+      this.#clock.nextTurn(beginOrEndReaction);
     });
   }
 }

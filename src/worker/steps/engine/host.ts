@@ -1,4 +1,19 @@
-/** What the engine needs from the attempt in which it runs. */
+/**
+ * The interfaces through which the workflow engine uses the attempt that it runs in, its "host". A
+ * worker implements them in `attempt-steps.ts`, and the test helper `runHandler` has a stand-in.
+ *
+ * Terms used here:
+ * - A `Part` is one conditional transaction: guards (conditions on keys) and writes.
+ * - The "fence" is the revision at which the attempt took its task. It guards every write, so an
+ *   attempt that has lost the task to another one can write nothing.
+ * - A "function" is a `ctx.step`, and a "try" is one call of its code.
+ * - An "event" is the end of a step, which the engine delivers to the handler.
+ * - A handler that waits only for steps first "rests": it stays in memory, but frees its slot.
+ *   Later its task "sleeps": the attempt ends, and a new one replays the handler when a step ends.
+ *
+ * Rule 16, cited below, says when changed code has diverged from the recorded history. The rules
+ * are in `worker/steps/engine/README.md`.
+ */
 
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { Wakeup } from "../../../base/async/wakeup.ts";
@@ -29,7 +44,7 @@ export interface StepsDeps {
   readonly resultBytesMax: BytesMax;
 }
 
-/** A task that is to be created. */
+/** A child task that is to be created. */
 export type NewTask = Omit<StepStart, "taken">;
 
 /**
@@ -44,7 +59,7 @@ export interface Started {
 /** One wait of a handler that stays in memory. */
 export interface Pause {
   readonly waits: Waits;
-  /** Its longest duration; may be `Infinity`. */
+  /** The longest duration of the wait; may be `Infinity`. */
   readonly ms: number;
   /** The handler waits for nothing but steps. */
   readonly rests: boolean;
@@ -54,21 +69,28 @@ export interface Pause {
 
 /** Writes to the store under the attempt's fence. */
 export interface HostCommits {
-  /** Most guards that a part for {@link commit} may have. */
+  /** The most guards that a part passed to {@link commit} may have. */
   readonly guardsMax: number;
   /** Commits a part under the attempt's fence. Rejects if the attempt has lost its task. */
   commit(part: Part): Promise<Revision>;
   /** The next commit notes in the task's state that there is something to undo. */
   declaresUndo(): void;
-  /** Ties later records to a transactional step's row. Call the result if the row may be lost. */
+  /**
+   * Makes later commits depend on the row that a `ctx.transaction` wrote in the user's database.
+   * Call the returned function if a failover may have lost that row: the attempt then ends.
+   */
   dependOnRow?(): () => void;
   /** Stores the progress that the handler has reported, before any later commit. */
   flushProgress?(): void;
-  /** Whether a write that was refused under this fence shows that the attempt has lost its task. */
+  /**
+   * Call after a write was refused. Resolves to true if `attempt`, under which it was sent, is
+   * still current, so that the task is lost. False means that the attempt has moved its own fence
+   * meanwhile, and the write can be repeated.
+   */
   lostBy(attempt: Attempt): Promise<boolean>;
   /**
-   * Creates tasks under the attempt's fence; rejects like {@link commit}. `noneRuns`: the workflow
-   * has no other task under way.
+   * Creates child tasks under the attempt's fence; rejects like {@link commit}. `noneRuns` says
+   * that the workflow has no other child task under way.
    */
   start(tasks: readonly NewTask[], noneRuns?: boolean): Promise<readonly Started[]>;
 }
@@ -79,13 +101,18 @@ export interface HostSlot {
   restMs(idleMs: number): number;
   /** The handler gives up its slot, because it waits for nothing but steps. */
   rest(): void;
-  /** Resolves to whether the open steps should be read again. */
+  /**
+   * Waits until something may have changed. Resolves to true if open steps should be read again.
+   */
   wait(pause: Pause): Promise<boolean>;
-  /** If the handler has given up its slot: resolves to whether it has one again. */
+  /** Takes a slot again, and resolves to whether that worked. `undefined` if none was given up. */
   resume(): Promise<boolean> | undefined;
-  /** Called before the task sleeps. Resolves to further fields of the outcome. */
+  /** Called before the task sleeps. `share` is the percentage of progress per remaining child. */
   beforeSleep(): Promise<{ readonly share?: number }>;
-  /** A branch has continued after the task went to sleep, `idleMs` after the last change. */
+  /**
+   * Called if the handler's code runs after its task went to sleep, as when its own I/O ends
+   * `idleMs` after the last change. The task is then woken.
+   */
   onLateActivity(idleMs: number): void;
 }
 
@@ -93,71 +120,94 @@ export interface HostSlot {
 export interface HostPolicy {
   /** The task's time limits. */
   readonly timeout: TimeoutRecord | undefined;
-  /** Applies the retry policy, of the step or else of the task, to what a try has thrown. */
+  /**
+   * Decides whether a step is tried again after a try has thrown `end`. Uses the step's `retry`
+   * policy, or else the task's.
+   */
   judge(
     end: unknown,
     tries: number,
     retry: RetryRecord | undefined,
     isUndo: boolean,
   ): Promise<Outcome>;
-  /** Whether the limits allow a retry now. `isSameAttempt`: the step failed in this attempt. */
+  /**
+   * Whether the task's limits allow another try in this attempt. `isSameAttempt` says that the
+   * previous try failed in this attempt too.
+   */
   claimTry(isSameAttempt: boolean): boolean;
   /** A function has exceeded the task's time limit. */
   timedOut(): void;
-  /** The task's timeout counts while the handler runs its own code, not while it awaits steps. */
+  /** Restarts the task's timeout when the handler runs its own code, or stops it while it waits. */
   runs(ownCode: boolean): void;
 }
 
-/** The budgets of a task, as the tries of its steps pay them. */
+/** Charges the tries of steps to the task's budgets, which are rate limits with costs. */
 export interface HostBudgets {
-  /** Charges a try. Resolves to `undefined` if only another attempt can start it. */
+  /** Charges `cost` for a try. Resolves to `undefined` if the try must wait for another attempt. */
   charge(cost: number): Promise<TryCosts | undefined>;
-  /** The costs of a try that has begun without an estimate. */
+  /** Returns the cost account for a try that began without a `cost`, and reports one later. */
   uncharged(): TryCosts;
 }
 
 /**
- * How a call of the handler has ended. `stopped`: by a cancel or the total timeout. `retried`: it
- * has failed, and is called again. `paused`: it is called again without having failed.
+ * How a call of the handler has ended. `stopped` means by a cancel or the total timeout. `retried`
+ * means that it has failed and will be called again, and `paused` that it will be called again
+ * without having failed.
  */
 export type HandlerEnd = "succeeded" | "failed" | "stopped" | "retried" | "paused";
 
-/** What the streams of a task need to know about its steps. */
+/**
+ * Tells a task's output streams what its steps do. To "show" a child task means to pass its streams
+ * on to the readers of the workflow (`ctx.run` with `streams: true`).
+ */
 export interface HostStreams {
   /** A write outside of steps was refused, and {@link requireHandled} has not seen that yet. */
   readonly hasNewRefusal: boolean;
-  /** Rejects if a refused write of this try, or else of the handler, was not handled. */
+  /**
+   * Rejects if a stream has refused a write and the code that wrote has not handled that. Checks
+   * the writes of the try `call`, or without it those of the handler.
+   */
   requireHandled(call?: RunningTry): Promise<void> | undefined;
-  /** The handler requests a step or a race. Throws if it has used a stream in a wrong way. */
+  /**
+   * Called when the handler requests a step or race. Throws if the handler has misused a stream.
+   */
   requests(): void;
-  /** The handler is about to receive the event of this step or race. */
+  /** Called before the handler receives the event of this step or race. */
   delivers(key: string): void;
-  /** The task of this step is about to start, or has started, and its streams are to be shown. */
+  /** Called when the child task of this step is about to start, or has started, and is shown. */
   shows(key: string, name: string): void;
-  /** The task of this step is not to be shown, although an earlier call may have shown it. */
+  /** Called if this step's child is not shown, although an earlier call may have shown it. */
   hides(key: string): void;
-  /** This function is tried again, now or later. */
+  /** Called when the function of this step is about to run, or will be tried again later. */
   repeats(key: string): void;
   /** Resolves when all chunks so far are stored. Rejects if the attempt has lost its task. */
   flush(): Promise<void>;
-  /** The same, after the call of the handler has ended. */
+  /** Like {@link flush}, but after the call of the handler has ended. */
   end(end: HandlerEnd): Promise<void>;
 }
 
 /** The attempt in which a handler runs: a worker's, or that of `runHandler`. */
 export interface StepsHost extends StepsDeps {
   readonly attempt: Attempt;
+  /** What was enqueued: the task's name, input and options. */
   readonly spec: SpecRecord;
+  /** Returns the position in its queue for the next child task. */
   readonly nextSequence: IdSource;
   readonly commits: HostCommits;
   readonly slot: HostSlot;
   readonly policy: HostPolicy;
-  /** Every divergence pauses the workflow (rule 16). */
+  /**
+   * The workflow has `replay: "strict"`, so every divergence from its history pauses it (rule 16).
+   */
   readonly isStrict: boolean;
-  /** Only work counts, because the strict replay merely checks a lenient workflow. */
+  /**
+   * Skipped sleeps and waits are no divergence. Set when a strict replay merely checks a workflow
+   * that is not strict itself.
+   */
   readonly ignoresWaits?: boolean;
-  /** The loop only replays and judges the history, and then releases the task. */
+  /** A dry run: the engine replays the history and looks for a divergence, but starts nothing. */
   readonly isDry?: boolean;
+  /** Encodes and decodes the user's values with the app's codec. */
   readonly coder?: Coder;
   /** The store without decoding, for the records of other tasks. */
   readonly encodedStore?: EncodedStore;
@@ -177,25 +227,37 @@ export interface StepsHost extends StepsDeps {
   readonly isCalling: boolean;
   /** The handler has just been called, and no timer or I/O can have run since. */
   readonly isBeforeIo?: boolean;
-  /** `own`: the worker got a cancel request. `found`: a write met one, maybe of an ancestor. */
+  /**
+   * Set once the workflow is cancelled. `own` means that the worker got a cancel request for this
+   * task. `found` means that a write ran into a cancel, which may be that of an ancestor.
+   */
   readonly cancel: "own" | "found" | undefined;
   /** The worker was told that a cancel without undos has ended the task. */
   readonly skipsUndos?: boolean;
   /** The worker is stopping. */
   readonly isStopping: boolean;
-  /** The worker has lost its lease, so not even tasks start. */
+  /**
+   * The worker has lost its lease. A worker that merely stops still creates child tasks; this one
+   * does not.
+   */
   readonly hasLostLease?: boolean;
-  /** The last success that the worker has stored under the key of a state. */
+  /** Returns the last successful state that this worker stored under `key`, which saves a read. */
   ownSuccess?(key: string): StateSeen | undefined;
-  /** The handler is about to receive an event. */
+  /** Called before the handler receives an event. */
   delivers(): void;
-  /** Called before an event is delivered. Returns true if the handler is replayed instead. */
+  /**
+   * For `testApp`, which forces extra replays. Called before an event is delivered, and returns
+   * true if the handler is replayed instead.
+   */
   replays?(revision: Revision, isSafe: () => boolean): boolean;
-  /** As {@link HostStreams.shows}, in the call of the handler that has this prefix. */
+  /**
+   * Calls {@link HostStreams.shows}, creating the streams if needed. `prefix` is that of the keys
+   * of this call's steps.
+   */
   shows?(key: string, name: string, prefix: string): void;
-  /** Awaited before the tasks of forgotten steps are removed. */
+  /** Awaited before the children of steps that a retry or `again()` has discarded are removed. */
   forgets?(steps: ReadonlyMap<string, unknown>): Promise<void>;
-  /** Whether a cancel without undos has ended this task, or one above it. */
+  /** Whether a cancel without undos has ended this task, or one of its ancestors. */
   isTerminated?(): Promise<boolean>;
   /** Called when an error pauses the workflow. */
   pauses?(error: unknown): void;

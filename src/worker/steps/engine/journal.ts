@@ -1,10 +1,20 @@
 /**
- * Reads and writes the history of a task: the records of its steps and races, and the states of the
- * tasks that are its steps.
+ * Reads and writes the stored history of a workflow, for one attempt. The history consists of one
+ * record per step or race, and of the states of the child tasks that are steps.
  *
- * One write is under way at a time, so earlier records have lower revisions; records that come
- * meanwhile are written together. Each is guarded by the record before it, so that a late copy of a
- * write cannot move an event to a later revision.
+ * An attempt calls `load` once, and then reads the records from memory. It adds a record with
+ * `write`, which resolves when the record is stored, or with `note`, which only queues it for the
+ * next write. Each write is one "part": a conditional transaction of guards and writes.
+ *
+ * Only one write is under way at a time, so earlier records have lower revisions. Records that are
+ * added meanwhile go into the next write together. Each record is guarded by its own previous
+ * version. So if a request is sent twice, the late copy cannot move an event to a later revision.
+ *
+ * A step's "key" is its name in the store, and its "facts" are the fields of its record. The
+ * "fence" is the revision at which the attempt took the task. The "generation" is 1 plus the number
+ * of manual retries. A "forgotten" step is one that a retry or `again()` has discarded. A "chunk"
+ * is a task that calls its handler for several inputs of a map. The numbered rules are in
+ * `worker/steps/engine/README.md`.
  */
 
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
@@ -46,8 +56,9 @@ import type { StepsHost } from "./host.ts";
 import { removeForgotten } from "./remove-forgotten.ts";
 
 /**
- * Most writes in one part. A change of the task's format may add ten (`step-commits.ts`): its
- * state, its in-flight list, four for its deadlines, and four permits.
+ * The most writes in one part. Ten are left free, because a task's first step may change its stored
+ * format (`step-commits.ts`). That writes its state, its in-flight list, four keys for its
+ * deadlines, and four permits.
  */
 const WRITES_MAX = PART_OPS_MAX - 10;
 /** Most bytes written together; one more result of the largest size fits beside them. */
@@ -56,16 +67,17 @@ const BYTES_MAX = 200_000;
 /** A step's record without the fields that the journal adds. */
 export type StepFacts = Omit<StepRecord, "at" | "fence">;
 
-/** The task of a step, as it was read. */
+/** The child task of a step, as it was last read. */
 export interface TaskRead {
+  /** The revision of the store at that read. `seenTime` is the time of the read. */
   readonly seenAt: Revision;
   readonly seenTime: number;
-  /** Revision of its state; 0: it has none yet. */
+  /** The revision of the child's state; 0 if it has no state record yet. */
   readonly revision: Revision;
   readonly state?: StateRecord | undefined;
-  /** All of its records, if it has ended without success. */
+  /** All of the child's records, if it has ended without success. */
   readonly failed?: StoredTask | undefined;
-  /** The task as it first ended, if its undos have been retried since. */
+  /** The child as it first ended, if its failed undos were retried since. That end still counts. */
   readonly first?: StoredTask | undefined;
 }
 
@@ -78,21 +90,24 @@ export interface Draft {
 
 interface Queued {
   readonly draft: Draft;
+  /** Further writes that must commit together with the record. */
   readonly also: readonly Write[];
+  /** Settles when the record is stored. Absent for a record from `note`. */
   readonly done?: Deferred<StoredStep>;
 }
 
 /**
- * Whether a task may have recorded steps. compat(data): a version without steps may have retried
- * it.
+ * Whether a task may have recorded steps. compat(data): after a manual retry it may even if its
+ * state does not say so, because a version without steps may have done that retry.
  */
 export function mayHaveHistory({ state }: Attempt): boolean {
   return hasSteps(state) || generationOf(state) > 1;
 }
 
 /**
- * The fields of an undo or a marker, from where the handler requested it. Only `after` shows that
- * it was late: with `late`, a replay would wait for it as for a step.
+ * Returns the fields for the record of an undo or of a `ctx.since` answer, given `where` the
+ * handler requested it. `late` is always 0, because a replay waits for the request of any late
+ * record as if it were a step. So only `after` shows that the handler's own I/O came before.
  */
 export function attachedFacts(where: Omit<StepFacts, "kind">): StepFacts {
   const { askedAfter = START, after, ownRead, source } = where;
@@ -107,7 +122,7 @@ export class Journal {
   readonly tasks: Map<string, TaskRead> = new Map();
   /** The revision of the latest record that this attempt has stored, or else its fence. */
   wroteAt: Revision;
-  /** Which failures run again; set by {@link load} if the task was retried manually. */
+  /** Decides which failed steps run again. Set by {@link load} if the task was retried manually. */
   retry: ManualRetry | undefined;
   /** The history has been read, or the task has none. */
   isLoaded: boolean;
@@ -121,8 +136,10 @@ export class Journal {
   #writing: Promise<void> | undefined;
   #passed: PassedSteps = { steps: {} };
   /** `#passed` as earlier attempts have stored it. */
-  #loaded: PassedSteps = this.#passed;
-  #hasNewFindings = false;
+  #passedAsLoaded: PassedSteps = this.#passed;
+  /** `#passed` has changed, so it must be written with the attempt's outcome. */
+  #hasPassedChanged = false;
+  /** Child tasks of forgotten steps may still exist. */
   #hasForgottenTasks = false;
   /** The revision of the latest read of signals, until {@link confirmSignals} has checked it. */
   #signalsReadAt: Revision = 0;
@@ -134,7 +151,11 @@ export class Journal {
     this.isLoaded = !mayHaveHistory(host.attempt);
   }
 
-  /** Reads what earlier attempts have recorded. Retries while the store is unavailable. */
+  /**
+   * Reads what earlier attempts have recorded, and deletes what belongs to forgotten steps. `begun`
+   * is a read of the records that the caller has already started. Retries while the store is
+   * unavailable.
+   */
   async load(begun?: Promise<AllSteps | undefined>): Promise<void> {
     const { store, attempt, spec } = this.#host;
     if (this.isLoaded) return;
@@ -143,28 +164,33 @@ export class Journal {
     const { diverged: _ofLastPause, ...findings } = passed;
     this.#passed = findings;
     await this.#remove(new Map(takeForgotten(spec, records)));
-    this.#loaded = this.#passed;
+    this.#passedAsLoaded = this.#passed;
     if (!this.#host.isDry) await this.withRetry(() => deleteDiscarded(store, spec));
-    for (const [key, stored] of records) this.#keep(key, stored);
+    for (const [key, stored] of records) this.#cache(key, stored);
     const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
     await mapConcurrent(tasks, ([key]) => this.readTask(key));
     this.isLoaded = true;
-    // An undo replays the generation that it undoes, however often it is retried itself.
+    // While a workflow is being undone, `spec.ending` has the generation that failed. That one is
+    // replayed, however often the undos themselves are retried.
     const { generation } = spec.ending ?? this;
     if (generation === 1) return;
     const kept = keptIn(spec, generation);
     this.retry = new ManualRetry(generation, this.#records, this.tasks, passed.fatal, kept, (key) =>
       isForgotten(spec, key),
     );
+    // A race that a failed step decided is run again. A record without `done` erases its winner.
     for (const key of this.retry.reopened) {
       const stored = records.get(key) as StoredStep;
       if (generation === this.generation) this.#keepDeadlines(raceIn(stored)?.steps ?? []);
       const record = this.note(key, { kind: "function", late: 0, askedAfter: START });
-      this.#keep(key, { ...stored, record });
+      this.#cache(key, { ...stored, record });
     }
   }
 
-  /** Rule 6: the waits of a reopened race keep their deadlines, whichever attempt gets to them. */
+  /**
+   * Stores the open waits of a reopened race again under the present generation. So they keep their
+   * original deadlines (rule 6), whichever attempt gets to them.
+   */
   #keepDeadlines(keys: readonly string[]): void {
     for (const key of keys) {
       const { record, revision } = this.get(key) ?? {};
@@ -174,6 +200,7 @@ export class Journal {
     }
   }
 
+  /** Deletes the records and children of forgotten steps, and drops those steps from `passed`. */
   async #remove(forgotten: ReadonlyMap<string, StoredStep>): Promise<void> {
     if (forgotten.size === 0) return;
     const remove = () => removeForgotten(this.#host, forgotten);
@@ -200,13 +227,13 @@ export class Journal {
     return this.#byInput.get(prefix) ?? new Map();
   }
 
-  /** The revision of a step's record; `Infinity` if its latest one is not stored yet. */
+  /** The revision of a step's record; `Infinity` if the latest version is not stored yet. */
   storedAt(key: string): Revision {
     const revision = this.#unsaved.has(key) ? undefined : this.get(key)?.revision;
     return revision ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Reads the task of a step. */
+  /** Reads the state of a step's child task, and notes it in {@link tasks}. */
   async readTask(key: string): Promise<TaskRead> {
     const { store, attempt, runtime } = this.#host;
     const id = `${attempt.id}/${key}`;
@@ -220,9 +247,10 @@ export class Journal {
       const seen = { seenAt: page.revision, seenTime, revision: entry?.modRevision ?? 0, state };
       if (!state || state.state === "succeeded") return seen;
       const hasFailed = isFinal(state.state);
+      // An open child needs no further read, unless its failed undos are being retried.
       if (!hasFailed && !(state.undo && generationOf(state) > 1)) return seen;
       const { task } = await readRecords(store, id);
-      if (seen.revision > attempt.fence) await this.#requireHeld();
+      if (seen.revision > attempt.fence) await this.#requireOwnsTask();
       return { ...seen, failed: hasFailed ? task : undefined, first: task && atFirstEnd(task) };
     });
     this.tasks.set(key, read);
@@ -230,8 +258,9 @@ export class Journal {
   }
 
   /**
-   * The success of a step's task, if this worker has stored it and it still holds. Only this task
-   * can run that one again: under a new record, or after a manual retry.
+   * Returns the success of a step's child without a read, if this worker stored it and it is still
+   * valid. Only this workflow can run the child again, either under a new record or after a manual
+   * retry. So a success that is newer than both is valid.
    */
   #ownSuccess(key: string): Pick<TaskRead, "revision" | "state"> | undefined {
     const { attempt } = this.#host;
@@ -246,19 +275,22 @@ export class Journal {
     this.#signalsReadAt = Math.max(this.#signalsReadAt, revision);
   }
 
-  /** Whether a later attempt may have consumed signals before this one read them. */
+  /**
+   * True if this attempt has read signals since its last write. It may have lost its task by then,
+   * and a later attempt may have consumed signals that this one therefore did not see.
+   */
   get mayMissSignals(): boolean {
     return this.#signalsReadAt > this.wroteAt && !this.#host.isDry;
   }
 
-  /** Rules out {@link mayMissSignals}. Rejects if the attempt has lost its task. */
+  /** Clears {@link mayMissSignals} by checking that the attempt holds its task. Rejects if not. */
   async confirmSignals(): Promise<void> {
-    await this.withRetry(() => this.#requireHeld());
+    await this.withRetry(() => this.#requireOwnsTask());
     this.#signalsReadAt = 0;
   }
 
   /** Throws if the attempt has lost its task: what it read may come from a later attempt. */
-  async #requireHeld(): Promise<void> {
+  async #requireOwnsTask(): Promise<void> {
     const { store, attempt } = this.#host;
     const entry = await store.get(taskKey(attempt.id, "state"));
     const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
@@ -267,7 +299,10 @@ export class Journal {
     throw new AttemptStaleError(`This attempt no longer holds task ${attempt.id}.`);
   }
 
-  /** Whether a step may have tasks that have not ended. After a manual retry, failed ones may. */
+  /**
+   * Whether a step may have child tasks that have not ended. That includes children that failed
+   * before a manual retry, since they may run again.
+   */
   mayRun(key: string): boolean {
     const task = this.tasks.get(key);
     // An attempt that only undoes runs no failed task again.
@@ -296,7 +331,10 @@ export class Journal {
     return openAsksIn(this.#records);
   }
 
-  /** Whether a descendant task may have a hook, or may outlast the child that has started it. */
+  /**
+   * Whether anything may still run after the children have ended: a descendant's `onFailed` hook,
+   * or a descendant that outlasts the child that started it.
+   */
   get mayLeaveWork(): boolean {
     return (
       this.#hasForgottenTasks ||
@@ -309,7 +347,7 @@ export class Journal {
     return racesIn(this.#records).some(matches);
   }
 
-  /** Completes a record, for a write that is part of another commit; see {@link stored}. */
+  /** Prepares a record that the caller commits itself, and then reports with {@link stored}. */
   draft(key: string, facts: StepFacts): Draft {
     const { attempt, runtime } = this.#host;
     const { kind, ...rest } = facts;
@@ -322,7 +360,7 @@ export class Journal {
   stored({ key, record }: Draft, revision: Revision): StoredStep {
     const stored = { record, revision, created: this.get(key)?.created ?? revision };
     this.wroteAt = Math.max(this.wroteAt, revision);
-    this.#keep(key, stored);
+    this.#cache(key, stored);
     return stored;
   }
 
@@ -363,37 +401,43 @@ export class Journal {
     return notes.map(({ draft }) => draft.write);
   }
 
-  /** Drops what this attempt has noted and found, because its code does not fit the history. */
+  /**
+   * Drops the queued notes and this attempt's changes to `passed`, because its code does not fit
+   * the history. A `divergence` is stored instead, for the operator.
+   */
   discard(divergence?: DivergenceFacts): void {
     this.takeNotes();
-    this.#hasNewFindings = false;
+    this.#hasPassedChanged = false;
     const { takenAt } = this.#host.attempt.state;
-    if (divergence) this.passed = { ...this.#loaded, diverged: { ...divergence, takenAt } };
+    if (divergence) this.passed = { ...this.#passedAsLoaded, diverged: { ...divergence, takenAt } };
   }
 
-  /** What replays have found out about the steps. It is stored with the attempt's outcome. */
+  /**
+   * What replays have learned about the history, such as which recorded steps the handler no longer
+   * requests, and which failures ended the workflow. It is stored with the attempt's outcome.
+   */
   get passed(): PassedSteps {
     return this.#passed;
   }
 
   set passed(passed: PassedSteps) {
     this.#passed = passed;
-    this.#hasNewFindings = true;
+    this.#hasPassedChanged = true;
   }
 
-  /** The write that stores new findings, if there are any. */
+  /** The write that stores {@link passed}, if that has changed. */
   get lastWrites(): readonly Write[] {
-    if (!this.#hasNewFindings) return [];
+    if (!this.#hasPassedChanged) return [];
     return [this.draft(PASSED_STEPS, { kind: "function", done: 1, result: this.#passed }).write];
   }
 
-  #keep(key: string, stored: StoredStep): void {
+  #cache(key: string, stored: StoredStep): void {
     const prefix = this.#host.spec.chunk ? key.slice(0, key.indexOf(".") + 1) : "";
     this.#records.set(key, stored);
     this.#byInput.set(prefix, (this.#byInput.get(prefix) ?? new Map()).set(key, stored));
   }
 
-  /** A record replaces an earlier note of the same step. */
+  /** Queues a record. It replaces a record of the same step that is still in the queue. */
   #enqueue(queued: Queued): void {
     const { key } = queued.draft;
     if (this.#unsaved.has(key)) this.#queue = this.#queue.filter(({ draft }) => draft.key !== key);
@@ -411,7 +455,8 @@ export class Journal {
           keyUnchanged(write.key, this.get(key)?.revision ?? 0),
         );
         const writes = batch.flatMap(({ draft, also }) => [draft.write, ...also]);
-        // A record is unique, because it names the attempt that wrote it.
+        // After a lost response, the value of the witness key shows whether the part was applied. A
+        // record can serve, because it names the attempt that wrote it, and so is unique.
         const witness = writes[0]?.key ?? "";
         const revision = await this.#host.commits.commit({ guards, writes, witness });
         for (const { draft, done } of batch) {

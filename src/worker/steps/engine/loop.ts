@@ -1,7 +1,17 @@
 /**
- * Performs what `next-action.ts` decides for one call of a handler, one action at a time. All
- * writes are guarded by the attempt's fence, so an attempt that has lost its task can neither
- * record nor start anything.
+ * The loop that drives the steps of one call of a workflow's handler.
+ *
+ * When the handler requests a step, the loop wakes. It asks `nextAction` what to do, does it, and
+ * asks again. Typical actions are to start a function (a `ctx.step`), to read a child task's state,
+ * and to deliver an event, which settles a step's promise. When only waiting is left, the handler
+ * first "rests": it frees its slot but stays in memory. Later the task "sleeps", which ends the
+ * attempt. Every write is guarded by the attempt's hold on its task, so an attempt that has lost
+ * the task can neither record nor start anything.
+ *
+ * `flow` is this call of the handler, and `host` its attempt. The flow is "closed" once the handler
+ * has ended or was abandoned. A "divergence" is a mismatch between the code and the recorded
+ * history. A "chunk" is a task that calls its handler for several inputs, each with its own
+ * `prefix`. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
@@ -26,8 +36,9 @@ import type { StepEvent } from "./step-state.ts";
 import { Waits } from "./waits.ts";
 
 /**
- * Ends an attempt after a cancel. The store turns every wait of a cancelled task into its end. If
- * only a task above was cancelled, this one waits for its own cancel, or continues after a retry.
+ * The outcome with which an attempt ends after a cancel. It is a snooze, because a task that has a
+ * cancel request ends as cancelled instead of waiting. If only an ancestor was cancelled, the task
+ * really waits: for its own cancel, or to continue after that ancestor is retried.
  */
 export const CANCELLED: Outcome = {
   kind: "snoozed",
@@ -35,14 +46,17 @@ export const CANCELLED: Outcome = {
   waitsFor: "the cancellation of its workflow",
 };
 
-/** The part of a workflow that its loop uses. */
+/** The members of a workflow that its loop uses. */
 interface LoopWorkflow extends PausableWorkflow, ReplayedWorkflow {
   readonly prefix: string;
   readonly undos: Undos;
+  /** The recorded answers of `ctx.since`. */
   readonly markers: SinceMarkers;
+  /** Delays events in a replay for branches that do I/O between two steps. */
   readonly late: LateBranches;
   returnedAt: Position | undefined;
   deliver(step: Step, event: StepEvent): Promise<void>;
+  /** Runs the checks that are due before a sleep. May set `misuse`. */
   review(): void;
 }
 
@@ -51,20 +65,23 @@ export class Loop implements StepLoop {
   readonly #flow: LoopWorkflow;
   readonly #wakeup = new Wakeup();
   readonly #left = createDeferred<void>();
-  /** A function has stopped half-way with its attempt, so a replay would run it again. */
+  /** A function was interrupted by a shutdown or preemption, so a replay would run it again. */
   hasCutOffFunction = false;
   /** Functions that continue after their time was up. */
   readonly #zombies = new Set<Promise<unknown>>();
-  /** Set while the return of the handler looks like a divergence. */
+  /**
+   * Set while the handler's return looks like a divergence. Resolves if it turns out to be none.
+   */
   #converged: Deferred<void> | undefined;
-  #work = 0;
+  #backgroundJobs = 0;
   #isLooping = false;
   /** The handler's own code has run outside of a delivery, and may not be done. */
   #hasHandlerActivity = false;
   #isAsleep = false;
-  /** A divergence is about to pause the workflow. */
+  /** The loop is waiting a last time for the handler's I/O before a divergence pauses it. */
   #isHolding = false;
   #hasCancelledTasks = false;
+  /** When the last wait ended; 1 before the first wait. */
   #wokeAt = 1;
 
   constructor(flow: LoopWorkflow) {
@@ -73,15 +90,15 @@ export class Loop implements StepLoop {
 
   /** Whether the handler waits for a step, and nothing runs in the background. */
   get rests(): boolean {
-    return this.#work === 0 && this.#isHandlerWaiting;
+    return this.#backgroundJobs === 0 && this.#isHandlerWaiting;
   }
 
   /** Whether a function or other work runs in the background. */
   get isWorking(): boolean {
-    return this.#work > 0;
+    return this.#backgroundJobs > 0;
   }
 
-  /** Resolves when the workflow is closed and its handler waits for a step, so never continues. */
+  /** Resolves when the workflow is closed and its handler waits for a step that will never end. */
   get left(): Promise<void> {
     return this.#left.promise;
   }
@@ -91,7 +108,7 @@ export class Loop implements StepLoop {
     return this.#zombies.size > 0 ? Promise.all(this.#zombies) : undefined;
   }
 
-  /** Called when the handler's own code has done something. */
+  /** Called when the handler's own code has done something, such as requesting a step. */
   onHandlerActivity(): void {
     if (this.#isAsleep) this.#flow.host.slot.onLateActivity(this.#flow.history.idleMs);
     this.#hasHandlerActivity ||= !this.#flow.history.isReacting;
@@ -105,7 +122,10 @@ export class Loop implements StepLoop {
     if (!this.#isLooping && !this.#flow.isClosed) void withoutContext(() => this.#run());
   }
 
-  /** Goes on replaying after the handler's return. Resolves if that ends the divergence. */
+  /**
+   * Goes on replaying after the handler has returned too early for its history. Another branch may
+   * still request the missing steps. Resolves if it does; otherwise the loop ends the attempt.
+   */
   untilConverged(): Promise<void> {
     this.#converged = createDeferred();
     this.#hasHandlerActivity = true;
@@ -115,11 +135,11 @@ export class Loop implements StepLoop {
 
   /** Runs work in the background. The handler stays in memory until it has ended. */
   during(work: () => Promise<void>): void {
-    this.#work += 1;
+    this.#backgroundJobs += 1;
     work()
       .catch((error) => this.#fail(error))
       .finally(() => {
-        this.#work -= 1;
+        this.#backgroundJobs -= 1;
         this.wake();
       });
   }
@@ -137,14 +157,16 @@ export class Loop implements StepLoop {
     try {
       while (!this.#flow.isClosed) {
         const { streams } = this.#flow.host;
-        // In a chunk, a refused write fails only its own input, when that has ended.
+        // A write that a stream has refused fails the workflow. In a chunk it fails only its own
+        // input, so it is checked when that input has ended.
         if (streams?.hasNewRefusal && this.#flow.prefix === "") await streams.requireHandled();
+        // Let the handler run until it has to wait, before the next decision.
         if (this.#hasHandlerActivity) await nextTurn(clock);
         this.#hasHandlerActivity = false;
         if (this.#flow.isClosed || this.#flow.hasReturned) break;
-        if (this.#isMisused && this.#pauses(this.#flow.misuse)) break;
+        if (this.#isMisused && this.#pauseIfFromDeploy(this.#flow.misuse)) break;
         if (this.#isMisused) throw this.#flow.misuse;
-        if (this.#converged && this.#endsReturn()) break;
+        if (this.#converged && this.#settleReturn()) break;
         if (this.#flow.open.size === 0 && !this.#flow.undos.replay && !this.#converged) break;
         if (this.#flow.host.giveUp.aborted) return this.#leave({ kind: "released" });
         if (this.#isHandlerWaiting) this.#flow.host.policy.runs(false);
@@ -158,7 +180,7 @@ export class Loop implements StepLoop {
     }
   }
 
-  /** See `own-reads.ts`. A cancel does not wait. */
+  /** The handler is reading a map's results, which the loop waits for unless there is a cancel. */
   get #awaitsRead(): boolean {
     return this.#flow.reads.arePending && !this.#flow.host.cancel;
   }
@@ -167,8 +189,11 @@ export class Loop implements StepLoop {
     return this.#converged !== undefined || this.#isHolding || waitsForSteps(this.#flow.open);
   }
 
-  /** Accepts the handler's return if the divergence is gone, or leaves on a cancel. True if so. */
-  #endsReturn(): boolean {
+  /**
+   * Called while the handler's return looks like a divergence. Accepts the return if the divergence
+   * is gone, or ends the attempt after a cancel. Returns true if it did either.
+   */
+  #settleReturn(): boolean {
     if (this.#flow.host.cancel) {
       this.#leave(CANCELLED);
       return true;
@@ -184,18 +209,22 @@ export class Loop implements StepLoop {
   get #waitsForRace(): boolean {
     const isDue = ({ kind, state }: Step) =>
       kind === "race" && (state.is === "decided" || state.is === "ended");
-    return this.#work === 0 && [...this.#flow.open].some(isDue);
+    return this.#backgroundJobs === 0 && [...this.#flow.open].some(isDue);
   }
 
-  /** In a chunk, misuse fails only its own input. Misuse never stops an undo. */
+  /**
+   * Whether a wrong use of steps must end the attempt. In a chunk it fails only its own input, and
+   * it never stops an undo.
+   */
   get #isMisused(): boolean {
     const { misuse, prefix, undos } = this.#flow;
     return misuse !== undefined && prefix === "" && !undos.phase;
   }
 
+  /** Collects what `nextAction` needs to know about the attempt. */
   #status(): RunStatus {
     const { host, history, undos } = this.#flow;
-    // Read once, so that all parts of a decision agree on whether a hold is over.
+    // Read once, so that all the timeouts in one decision are measured at the same instant.
     const { idleMs } = history;
     return {
       last: history.last,
@@ -220,6 +249,7 @@ export class Loop implements StepLoop {
   }
 
   async #perform(action: Action<Step>): Promise<unknown> {
+    // User code needs a slot. If a resting handler gets one back, the loop decides anew.
     const slot = runsUserCode(action) ? this.#flow.host.slot.resume() : undefined;
     if (slot) return (await slot) || this.#leave({ kind: "released" });
     if ("rests" in action && action.rests) this.#flow.host.slot.rest();
@@ -272,6 +302,7 @@ export class Loop implements StepLoop {
     }
   }
 
+  /** Reads the state of open steps. Waits for the same signal share one read, through `once`. */
   #read(steps: readonly Step[]): Promise<unknown> {
     const shared = new Map<string, Promise<never>>();
     const reading: Reading = {
@@ -284,17 +315,23 @@ export class Loop implements StepLoop {
     return mapConcurrent(steps, async (step) => step.work.read?.(reading));
   }
 
+  /** Records a step's end as the next event of the history. */
   async #record(step: Step, cause: "timer" | "arrival"): Promise<void> {
     const { history } = this.#flow;
     const { winning } = step.work;
-    // No rollback could reopen a race that the error of a bad deploy has won.
-    if (winning && "error" in winning && this.#pauses(winning.error)) return;
+    // If a bad deploy has made a branch throw, pause instead of recording it as the race's winner.
+    // Rolling the code back could not reopen that race.
+    if (winning && "error" in winning && this.#pauseIfFromDeploy(winning.error)) return;
     const position = following(latest(history.last, this.#askedAfter(step)));
     await step.work.record?.(cause, position);
     history.end = latest(history.end, position);
   }
 
-  /** Where a step was requested. That is after the last event if a deploy removed earlier steps. */
+  /**
+   * The position that a step's event must follow: where its record says that it was requested. That
+   * is later than the last delivered event if a deploy has removed earlier steps. The position of a
+   * step that was requested after the handler's own I/O does not count.
+   */
   #askedAfter({ facts }: Step): Position {
     return ((facts.late === 0 || facts.ownRead) && facts.askedAfter) || START;
   }
@@ -309,8 +346,10 @@ export class Loop implements StepLoop {
 
   async #deliver(step: Step, event: StepEvent): Promise<void> {
     const { journal } = this.#flow;
-    // Only a fenced write after the read of signals proves that none came before this event.
+    // A later attempt may have consumed a signal that belongs before this event. So after reading
+    // signals, confirm that this attempt still holds its task, and then decide again.
     if (journal.mayMissSignals) return journal.confirmSignals();
+    // In tests, the host may replay the handler here, provided that nothing is under way.
     const isSafe = () =>
       journal.state === "saved" &&
       ![...this.#flow.open].some(({ state }) => state.is === "working");
@@ -320,7 +359,10 @@ export class Loop implements StepLoop {
     await this.#flow.deliver(step, event);
   }
 
-  /** From here on, events are skipped (rule 8). The replay for the undos must skip them too. */
+  /**
+   * After a cancel, most events are no longer delivered (rule 8). Notes where that began, because
+   * the replay that collects the undos must skip the same events.
+   */
   #noteCancel(): void {
     const { journal, history, undos } = this.#flow;
     const { generation, passed } = journal;
@@ -330,14 +372,16 @@ export class Loop implements StepLoop {
 
   async #wait(ms: number, rests: boolean): Promise<void> {
     const { host } = this.#flow;
-    // The attempt may need all of its grace to end, and its tasks should not wait for that.
+    // After a cancel, running functions may take the whole grace period to stop. Cancel the child
+    // tasks now, so that they need not wait for that.
     if (host.cancel === "own" && !this.#hasCancelledTasks) {
       this.#hasCancelledTasks = true;
       this.during(() => cancelTasks(this.#flow, [...this.#flow.steps.keys()]));
     }
+    // From the second wait on, `Waits` picks at random which of several needed steps to watch.
     const random = this.#wokeAt > 1 ? host.runtime.random : undefined;
     const waits = new Waits(this.#flow.open, false, random);
-    // A remainder that is only a rounding error would never pass on a virtual clock.
+    // Round up: a remainder that is only a rounding error would never pass on a virtual clock.
     const isDirty = await host.slot.wait({ waits, ms: Math.ceil(ms), rests, wakeup: this.#wakeup });
     this.#wokeAt = host.runtime.clock.now();
     if (isDirty) readAgain(this.#flow);
@@ -346,7 +390,7 @@ export class Loop implements StepLoop {
   async #sleep(): Promise<void> {
     this.#flow.review();
     const sleep = this.#isMisused ? undefined : await planSleep(this.#flow);
-    // A branch may have moved while the sleep was planned without it.
+    // The handler may have done something while the sleep was being planned.
     if (!sleep || this.#hasHandlerActivity || this.#flow.isClosed || this.#flow.host.isStopping)
       return;
     this.#leave({ ...sleep, writes: this.#flow.journal.takeNotes() });
@@ -354,7 +398,7 @@ export class Loop implements StepLoop {
   }
 
   /** Ends the attempt if this error pauses the workflow. Returns true if it did. */
-  #pauses(error: unknown): boolean {
+  #pauseIfFromDeploy(error: unknown): boolean {
     const paused = pauseFor(this.#flow, error);
     if (paused) this.#flow.host.leave(paused);
     return paused !== undefined;

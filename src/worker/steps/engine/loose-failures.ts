@@ -1,11 +1,15 @@
 /**
- * Failures of steps that the handler is not waiting for yet.
+ * Keeps the failure of a step from crashing the worker as an unhandled rejection.
  *
- * If a handler has several branches (`const a = one(), b = two(); await a; await b`), the second
- * may fail first. Node then sees an unhandled rejection and would end the process with all its
- * tasks. But every error that a step has delivered is recognized, also as the `cause` of another
- * error, and does not end the process: the handler may still wait for that branch, and gets the
- * failure then. If it ends without doing so, its task fails with that error.
+ * Suppose a workflow's handler has two branches: `const a = one(), b = two(); await a; await b`. If
+ * a step in `b` fails first, nothing awaits `b` yet. Node sees an unhandled rejection, and would
+ * end the process with all its tasks. Such a failure is called "loose" here.
+ *
+ * So every error that a handler gets from a step is remembered. When a rejection is unhandled,
+ * etask looks up its error with `givenTo`, also through `cause`, and passes it to `forgotten`
+ * instead of ending the process. The handler may still await the branch, and gets the failure then.
+ * If it ends without doing so, `requireNone` fails its task with that error. The numbered rules are
+ * in `worker/steps/engine/README.md`.
  */
 import { systemClock } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
@@ -13,15 +17,16 @@ import type { Attempt } from "../../../task/attempts/attempt.ts";
 import { ScopeClosedError } from "../../../task/define/steps.ts";
 
 /** The handler that received an error, by the error. */
-const owners = new WeakMap<object, LooseFailures>();
-/** Unhandled rejected promises whose handlers are still running. */
-const loose = new Map<Promise<unknown>, LooseFailures>();
+const ownersByError = new WeakMap<object, LooseFailures>();
+/** The rejected promises that nothing has handled yet, for all workflows that are still running. */
+const ownersByPromise = new Map<Promise<unknown>, LooseFailures>();
 
 /** The failures delivered to one handler. */
 export class LooseFailures {
   /** The attempt that runs the handler; unknown in an isolated runner. */
   readonly attempt: Attempt | undefined;
-  readonly #loose = new Map<Promise<unknown>, unknown>();
+  /** This handler's unhandled promises, each with its error. */
+  readonly #unhandled = new Map<Promise<unknown>, unknown>();
   #hasGivenError = false;
   #closed = false;
   /** Another attempt calls the handler again and gets the same failures. */
@@ -34,7 +39,7 @@ export class LooseFailures {
   /** Notes an error that the handler receives. */
   gives(error: unknown): void {
     this.#hasGivenError = true;
-    if (typeof error === "object" && error !== null) owners.set(error, this);
+    if (typeof error === "object" && error !== null) ownersByError.set(error, this);
   }
 
   /** Wraps the methods, so that errors that they throw directly are noted, too. */
@@ -53,60 +58,66 @@ export class LooseFailures {
     return Object.fromEntries(watched);
   }
 
-  /** Whether the handler has received any error. */
+  /** Whether a loose failure is possible, because the handler has received some error. */
   get mayExist(): boolean {
     return this.#hasGivenError;
   }
 
   /** The failures of the branches that the handler has not awaited so far. */
   get unawaited(): unknown[] {
-    return [...this.#loose.values()];
+    return [...this.#unhandled.values()];
   }
 
   /** Called when the handler has ended. @throws the failure of a branch that it did not await. */
   requireNone(): void {
-    for (const reason of this.#loose.values()) throw reason;
+    for (const reason of this.#unhandled.values()) throw reason;
   }
 
-  /** Called at the end of the attempt; `goesOn`: another one will call the handler again. */
+  /**
+   * Called at the end of the attempt. `goesOn` says that another one will call the handler again.
+   */
   close(goesOn: boolean): void {
     this.#closed = true;
     this.#willReplay = goesOn;
-    // Node reports the last rejections only after this.
+    // Clean up in the next turn of the event loop, since Node reports the last rejections late.
     systemClock.nextTurn(() => {
-      for (const promise of this.#loose.keys()) this.markHandled(promise);
+      for (const promise of this.#unhandled.keys()) this.markHandled(promise);
     });
   }
 
-  /** Called for an unhandled rejection. Returns whether the handler may still get the failure. */
+  /**
+   * Called for an unhandled rejection with one of this handler's errors. Returns true if it can be
+   * ignored for now, because the handler or its replay may still await the promise.
+   */
   forgotten(promise: Promise<unknown>, reason: unknown): boolean {
     // Rule 7: the error of a branch that has lost its race counts as handled.
     if ([...causesOf(reason)].some((cause) => cause instanceof ScopeClosedError)) return true;
     if (this.#closed) return this.#willReplay;
-    if (loose.size === 0) process.on("rejectionHandled", onHandled);
-    loose.set(promise, this);
-    this.#loose.set(promise, reason);
+    if (ownersByPromise.size === 0) process.on("rejectionHandled", onHandled);
+    ownersByPromise.set(promise, this);
+    this.#unhandled.set(promise, reason);
     return true;
   }
 
   /** Called when the rejection is handled after all. */
   markHandled(promise: Promise<unknown>): void {
-    this.#loose.delete(promise);
-    loose.delete(promise);
-    if (loose.size === 0) process.off("rejectionHandled", onHandled);
+    this.#unhandled.delete(promise);
+    ownersByPromise.delete(promise);
+    if (ownersByPromise.size === 0) process.off("rejectionHandled", onHandled);
   }
 }
 
 /** The handler that received this error, its cause, or one of the errors that it combines. */
 export function givenTo(error: unknown): LooseFailures | undefined {
-  for (const cause of causesOf(error)) if (owners.has(cause)) return owners.get(cause);
+  for (const cause of causesOf(error))
+    if (ownersByError.has(cause)) return ownersByError.get(cause);
   return undefined;
 }
 
 function onHandled(promise: Promise<unknown>): void {
-  const owner = loose.get(promise);
+  const owner = ownersByPromise.get(promise);
   if (owner) owner.markHandled(promise);
-  // Node's own warning, which it omits because of our listener.
+  // The promise is not ours. Node omits its own warning because we listen, so emit it for Node.
   else if (process.listenerCount("rejectionHandled") === 1) {
     const message = "Promise rejection was handled asynchronously";
     process.emitWarning(message, "PromiseRejectionHandledWarning");

@@ -1,4 +1,14 @@
-/** The methods of `ctx` for steps. They check their arguments and request the steps. */
+/**
+ * Builds the methods of `ctx` that a workflow's handler calls: `ctx.step`, `ctx.run`, `ctx.map`,
+ * `ctx.sleep`, `ctx.waitFor` and so on.
+ *
+ * Each method checks its arguments and then "requests" a step: it registers the step with `flow`,
+ * which stands for this call of the handler, and returns the step's promise. Nothing starts here;
+ * the engine's loop does that later. A step's `work` is the object that implements its kind, such
+ * as `FunctionWork` for `ctx.step` or `TaskWork` for `ctx.run`. Its `nature` is that kind, with the
+ * name of its task or signal in `of`. A "chunk" is a task that runs several inputs of a map. The
+ * numbered rules are in `worker/steps/engine/README.md`.
+ */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { type Instant, instantMs } from "../../../base/time/date.ts";
@@ -70,7 +80,7 @@ interface RequestOptions {
   readonly formerly?: unknown;
 }
 
-/** Creates the work of a step in place of the usual one, or leaves that to `create`. */
+/** Lets a test replace the work of a step. It may call `create` to get the usual work. */
 export type Substitute = (step: Step, input: unknown, create: () => StepWork) => StepWork;
 
 /** Requests steps, and finds a step by its promise. */
@@ -79,7 +89,7 @@ class Requester {
   readonly #flow: Workflow;
   readonly #substitute: Substitute | undefined;
   readonly #steps = new WeakMap<object, Step>();
-  /** The tasks behind each `ctx.all` that can be the input of another task. */
+  /** The child tasks behind each `ctx.all` that has only `ctx.run` steps, by its promise. */
   readonly #joins = new WeakMap<object, StepSource>();
 
   constructor(flow: Workflow, substitute: Substitute | undefined) {
@@ -88,9 +98,11 @@ class Requester {
     this.races = new Races(flow, this.stepOf);
   }
 
+  /** The step whose promise this value is, if any. */
   readonly stepOf = (part: unknown): Step | undefined =>
     part instanceof Promise ? this.#steps.get(part) : undefined;
 
+  /** Requests a step and returns its promise. `create` builds the step's work. */
   request(
     name: string,
     nature: StepNature,
@@ -100,8 +112,8 @@ class Requester {
     if (undo && this.#flow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
     const names = formerly === undefined ? undefined : requireFormerNames(name, formerly);
     const accept = (step: Step) => {
-      const own = () => namingStep(name, () => create(step));
-      const work = this.#substitute?.(step, input, own) ?? own();
+      const createDefault = () => withStepNameInErrors(name, () => create(step));
+      const work = this.#substitute?.(step, input, createDefault) ?? createDefault();
       this.#steps.set(step.promise, step);
       this.races.saw(step);
       this.#flow.onRequest?.(step, input);
@@ -111,7 +123,7 @@ class Requester {
     return this.#flow.request(name, nature, accept, names) as Promise<never>;
   }
 
-  /** Notes the promise of a `ctx.all`. */
+  /** Remembers a `ctx.all` of child tasks, so that its promise can be the input of a `ctx.run`. */
   joined(promise: Promise<unknown>, parts: object): void {
     const steps = Object.values(parts).map((part) => this.stepOf(part)?.work);
     if (!steps.every((work) => work instanceof TaskWork)) return;
@@ -119,7 +131,9 @@ class Requester {
     this.#joins.set(promise, { steps, ...shape });
   }
 
-  /** The tasks behind a promise that is given as an input. */
+  /**
+   * If the input of a `ctx.run` is a promise, returns the child tasks whose results it stands for.
+   */
   sourceOf(input: unknown): StepSource | undefined {
     if (!(input instanceof Promise)) return undefined;
     const work = this.stepOf(input)?.work;
@@ -132,9 +146,10 @@ class Requester {
   }
 }
 
-/** The methods for one call of a handler. `substitute` is for `runHandler`. */
+/** The methods for one call of a handler. The test helper `runHandler` passes `substitute`. */
 export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps {
   const steps = new Requester(flow, substitute);
+  // `watch` notes errors that the methods throw, so that an unawaited one cannot end the process.
   return flow.looseFailures.watch({
     now: () => flow.history.time,
     step: (name: string, work: (step: StepContext) => unknown, options: GivenOptions = {}) => {
@@ -147,7 +162,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
         throw misused(`Step ${name}: largeResult must be true or false`, options.largeResult);
       }
       const create = (step: Step) => new FunctionWork(step, work, options);
-      const undo = undoIn(name, options);
+      const undo = parseUndo(name, options);
       const { formerly } = options;
       return steps.request(name, { kind: "function" }, create, { undo, formerly });
     },
@@ -161,17 +176,17 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, formerly, ...options } = all;
       const task = withOptions(given as RegisteredTask, options);
       const { as = task.name, ...rest } = options;
-      // The task's time limit is not that of its undo.
+      // `timeout` limits the child task, so it must not apply to the undo.
       const { timeout: _ofTask, ...policy } = all;
       const create = (step: Step) => new TaskWork(step, task, input, rest, steps.sourceOf(input));
-      const undo = undoIn(as, policy);
+      const undo = parseUndo(as, policy);
       return steps.request(as, natureOf("task", task), create, { input, undo, formerly });
     },
     map: (given, inputs, options: MapOptions = {}) => {
       const task = withOptions(requireTask("ctx.map", given), options);
       if (!isSource(inputs)) throw misused("ctx.map takes a list or an iterable of inputs", inputs);
       requireMapOptions(options);
-      // The map waits for steps among its inputs, even if a replay does not read them again.
+      // Steps among the inputs count as awaited, even in a replay that does not read the inputs.
       for (const step of Array.isArray(inputs) ? inputs.map(steps.stepOf) : []) {
         if (step) step.isInput = true;
       }
@@ -207,6 +222,7 @@ function requireMapOptions(options: MapOptions): void {
   requireKnownKeys("ctx.map", options, MAP_OPTIONS);
 }
 
+/** `ctx.transaction`: a function step whose result commits as a row in the user's transaction. */
 function requestTransaction(
   steps: Requester,
   name: string,
@@ -221,11 +237,12 @@ function requestTransaction(
     throw misused(`ctx.transaction takes a name, a database and a function, ${usage}`, types);
   }
   requireKnownKeys("ctx.transaction", options, ["retry", "timeout", "undo", "undoRetry"]);
-  const open = namingStep(name, () => openerOf(db));
+  const open = withStepNameInErrors(name, () => openerOf(db));
   const call = (context: StepContext, tx: unknown) => work(tx as never, context);
   const create = (step: Step) => new FunctionWork(step, call, options, new StepRow(step, open));
-  // Without a recorded result, the row decides whether there is something to undo.
-  const given = undoIn(name, options);
+  // If the step has no recorded result, it may still have committed. So its undo is always
+  // considered, and the row in the database decides whether there is something to undo.
+  const given = parseUndo(name, options);
   const undo = given && { ...given, ifUnsure: true };
   return steps.request(name, { kind: "function" }, create, { undo });
 }
@@ -268,7 +285,10 @@ function waitingMethods(
   };
 }
 
-/** Rule 15: records a seed for the token, and then requests the wait. */
+/**
+ * `ctx.callback` (rule 15). A callback is two steps. The first records a random seed, from which
+ * the token is derived. The second waits for the value that somebody sends with that token.
+ */
 function openCallback(
   flow: Workflow,
   steps: Requester,
@@ -296,15 +316,16 @@ function openCallback(
     // Without a step the request was refused, and `wait` rejects.
     if (!step) return wait;
     step.isOptional = true;
-    let isClaimed = false;
+    let wasResultCalled = false;
     const result = () => {
       if (step.work instanceof CallbackWork && step.work.isStopped) {
         const error = callbackLost(name);
         flow.looseFailures.gives(error);
         return Promise.reject(error);
       }
-      if (!isClaimed && !flow.call && !flow.scope.closed) step.joins(flow.scope);
-      isClaimed = true;
+      // The wait belongs to the race branch that first calls `result()`, and stops if that loses.
+      if (!wasResultCalled && !flow.call && !flow.scope.closed) step.joins(flow.scope);
+      wasResultCalled = true;
       return wait;
     };
     return { token, result };
@@ -334,8 +355,10 @@ function waitMs(option: string, given: Duration): number {
   return isNegative ? 0 : durationMs(option, given, 0, TEN_YEARS_MS);
 }
 
-/** The undo in the options of a step. It is checked now, long before it is needed. */
-function undoIn(name: string, options: GivenOptions): Undo | undefined {
+/**
+ * Checks a step's undo options and returns its undo, if any. A mistake shows now, not at the undo.
+ */
+function parseUndo(name: string, options: GivenOptions): Undo | undefined {
   const { undo, undoRetry, undoIfUnsure: ifUnsure = false, retry, timeout } = options;
   if (typeof ifUnsure !== "boolean") {
     throw misused(`Step ${name}: undoIfUnsure must be true or false`, ifUnsure);
@@ -347,7 +370,7 @@ function undoIn(name: string, options: GivenOptions): Undo | undefined {
     throw misused(`Step ${name}: ${subject} must be a function`, undo);
   }
   if (undoRetry !== undefined)
-    namingStep(`${name}, undoRetry`, () => resolveStoredRetry(undoRetry));
+    withStepNameInErrors(`${name}, undoRetry`, () => resolveStoredRetry(undoRetry));
   const policy = undoRetry ?? retry;
   return {
     run: undo,
@@ -358,7 +381,7 @@ function undoIn(name: string, options: GivenOptions): Undo | undefined {
 }
 
 /** Adds the step's name to an error about its arguments. */
-function namingStep<Out>(name: string, create: () => Out): Out {
+function withStepNameInErrors<Out>(name: string, create: () => Out): Out {
   try {
     return create();
   } catch (error) {
@@ -367,11 +390,16 @@ function namingStep<Out>(name: string, create: () => Out): Out {
   }
 }
 
+/** `kindOf` gives the name of the task that a worker must know, and `undefined` for a canvas. */
 function natureOf(kind: "task" | "tasks", { name }: RegisteredTask): StepNature {
   return { kind, of: kindOf(name) ?? name };
 }
 
-/** Waits for all parts. The steps among them count as needed together once code waits for this. */
+/**
+ * `ctx.all`: like `Promise.all`, for a list or an object. The steps among the parts count as
+ * awaited only once code awaits the combined promise. They then share one listener, `group`, which
+ * tells the engine that the handler needs all of them before it can continue.
+ */
 function all(parts: unknown, stepOf: (part: unknown) => Step | undefined): Promise<unknown> {
   if (typeof parts !== "object" || parts === null || parts instanceof Promise) {
     throw misused("ctx.all takes a list or an object, as in ctx.all([one, two])", parts);
@@ -399,7 +427,10 @@ function requireTask(method: string, given: unknown): RegisteredTask {
   throw misused(`${method} takes a task first, then its input`, given);
 }
 
-/** A canvas stores options of the call with its input, for its parts. */
+/**
+ * Passes the call's options to the task's `wrap`, if it has one. A canvas (a chain or group of
+ * tasks) uses `wrap` to store these options with its input, for the tasks that it starts.
+ */
 function withOptions(task: RegisteredTask, options: RunOptions): RegisteredTask {
   if (!task.wrap) return task;
   const wrap = (input: unknown) => task.wrap?.(input, options);
@@ -417,6 +448,7 @@ function misused(wanted: string, got: unknown): InvalidOptionsError {
   return new InvalidOptionsError(`${wanted}; got ${shown(got)}.`);
 }
 
+/** The end of a sleep in epoch milliseconds, from a duration or a point in time. */
 function dueOf(time: Duration | Instant, now: number): number {
   const isInstant = time instanceof Date || (typeof time === "string" && /^\d{4}-/.test(time));
   if (typeof time === "number" && time > TEN_YEARS_MS) {

@@ -1,4 +1,8 @@
-/** Errors for wrong use of steps; they say what to do about it. */
+/**
+ * The errors that a workflow gets for using steps wrongly, such as two steps with one name. Each
+ * message says what to do about it. A "function" is a `ctx.step`, and a "chunk" is a task that runs
+ * several inputs of a `ctx.map`.
+ */
 import { firstFew } from "../../../base/text/first-few.ts";
 import { shown } from "../../../base/values/options.ts";
 import { ScopeClosedError, StepMisusedError } from "../../../task/define/steps.ts";
@@ -7,6 +11,7 @@ import { STEPS_MAX, type StepKind, type StoredStep } from "../../../task/steps/s
 /** The kind of a step, and the name of its task or signal if it has one. */
 export interface StepNature {
   readonly kind: StepKind;
+  /** The name of the task or signal. */
   readonly of?: string | undefined;
 }
 
@@ -19,18 +24,23 @@ export const STEP_KIND_TEXTS: Readonly<Record<StepKind, (of: string | undefined)
   signal: (of) => (of === undefined ? "a signal" : `the signal ${of}`),
 };
 
-/** How a step is called in messages, and in keys. */
+/** A step's name as messages show it, and the key that is derived from it for the store. */
 export interface StepName {
   readonly name: string;
   readonly key: string;
 }
 
-/** The error for a name that was recorded for a different step; `undefined` if it was the same. */
+/**
+ * Compares a step's record with what the code requests under that name now (`is`). Returns an error
+ * if the kind, the task or the signal differs, and `undefined` if they match.
+ */
 export function changed(
   { name, key }: StepName,
   { record }: StoredStep,
   is: StepNature,
 ): StepMisusedError | undefined {
+  // A record omits `of` if it equals the key. In a record without `late`, a missing `of` is treated
+  // as unknown.
   const { kind, late, of = late === undefined ? undefined : key } = record;
   const isOther = of !== undefined && is.of !== undefined && of !== is.of;
   if (kind === is.kind && !isOther) return undefined;
@@ -41,7 +51,10 @@ export function changed(
   );
 }
 
-/** The error for a step that is nested in the step `around`, or already among the `asked`. */
+/**
+ * Returns an error if a step is requested inside the function of the step `around`, or if its key
+ * is among those that the handler has already requested (`asked`).
+ */
 export function misuseBy(
   { name, key }: StepName,
   around: string | undefined,
@@ -149,7 +162,7 @@ export function callbackLost(name: string): ScopeClosedError {
   );
 }
 
-/** The error for one step too many; `passed` of the recorded ones are no longer asked for. */
+/** The error for one step too many. `passed` counts recorded steps that are no longer requested. */
 export function tooMany(name: string, passed: number): StepMisusedError {
   const left = passed === 0 ? "" : `, and no longer calls ${passed} of the recorded steps`;
   return new StepMisusedError(

@@ -1,8 +1,12 @@
 /**
- * Keeps replays deterministic while a handler reads the results of a map from the store.
+ * Keeps replays deterministic while a workflow's handler reads the results of a `ctx.map`.
  *
- * Such a read counts as part of the handler's reaction to the last event, not as its own I/O. The
- * loop waits for it, so the next step is requested at the same point in every replay (rule 3).
+ * Those results are fetched from the store as the handler iterates over them. If other steps'
+ * events were delivered during such a fetch, the order of things would depend on the store's speed.
+ * So the engine's loop does nothing while a fetch is pending (rule 3). The code after the fetch
+ * counts as part of the handler's "reaction" to the last event, which is what it does at once after
+ * that event. So it requests its next step at the same point of the history in every replay. The
+ * numbered rules are in `worker/steps/engine/README.md`.
  */
 import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { History } from "./history.ts";
@@ -10,15 +14,17 @@ import type { RunningTry } from "./scope.ts";
 
 interface ReadingWorkflow {
   readonly history: History;
+  /** Set if the running code is inside the function of a step. */
   readonly call: RunningTry | undefined;
   readonly isClosed: boolean;
   readonly loop: { onHandlerActivity(): void };
 }
 
-/** The reads of one call of a handler. */
+/** Tracks the reads that etask makes for one call of a handler, as opposed to the user's I/O. */
 export class OwnReads {
   readonly #flow: ReadingWorkflow;
   #pending = 0;
+  /** The run of microtasks in which the handler continued its reaction after a read. */
   #resumedIn: MicrotaskRun | undefined;
 
   constructor(flow: ReadingWorkflow) {
@@ -29,12 +35,14 @@ export class OwnReads {
     return this.#pending > 0;
   }
 
-  /** Whether only such reads lie between the last event and the running code. */
+  /** Whether the handler has waited for nothing but these reads since the last event. */
   get continuesReaction(): boolean {
     return this.#resumedIn?.isOver === false;
   }
 
-  /** Yields the items of `source`. Only the time spent fetching them counts as such a read. */
+  /**
+   * Yields the items of `source`. Each fetch is tracked; the caller's work between items is not.
+   */
   async *follow<Item>(source: AsyncIterator<Item, void>): AsyncGenerator<Item, void> {
     try {
       for (let next = await this.#next(source); !next.done; next = await this.#next(source)) {
@@ -47,7 +55,7 @@ export class OwnReads {
 
   async #next<Item>(source: AsyncIterator<Item, void>): Promise<IteratorResult<Item, void>> {
     const { history, call, isClosed, loop } = this.#flow;
-    // The function of a step runs beside the handler.
+    // Code inside a step is never replayed, and runs beside the handler. So nothing waits for it.
     if (call || isClosed) return source.next();
     const isReacting = history.isReacting || this.continuesReaction;
     this.#pending += 1;

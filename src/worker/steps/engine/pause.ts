@@ -1,6 +1,13 @@
 /**
- * Rule 13: a replay that throws at a point which an earlier call had passed pauses its workflow.
- * The same code would have thrown there before, so the error comes from a deploy.
+ * Pauses a workflow whose handler throws because of a bad deploy, instead of failing it (rule 13).
+ *
+ * If a replay throws at a point that an earlier call of the handler got past, the code must have
+ * changed: the same code would have thrown there before. The attempt then ends with a snooze, and
+ * the workflow is replayed from time to time until the code is fixed.
+ *
+ * `flow` is the present call of the handler. A "reaction" is what the handler does at once after it
+ * receives the result of a step. A "generation" is 1 plus the number of manual retries. The
+ * numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { nextTurn } from "../../../base/time/clock.ts";
@@ -22,15 +29,20 @@ import type { MissingRecords } from "./divergence-records.ts";
 import { changed } from "./misuse.ts";
 import type { Engine } from "./step.ts";
 
-/** The part of a workflow that is needed to pause it. */
+/** The members of a workflow that are needed to pause it. */
 export interface PausableWorkflow extends Engine {
+  /** The handler's first wrong use of steps, if any. */
   readonly misuse: Error | undefined;
+  /** The recorded steps that this call has not requested so far. */
   readonly missing: MissingRecords;
   hasReturned: boolean;
   close(continues: boolean): void;
 }
 
-/** Returns a pausing outcome if a deploy caused the error. Call it between two reactions. */
+/**
+ * Pauses the workflow if a deploy caused the error, and returns the attempt's outcome. Otherwise
+ * returns `undefined`. Call it only between two reactions, when no branch is still running.
+ */
 export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | undefined {
   return comesFromDeploy(flow, error) ? pauseWorkflow(flow, error) : undefined;
 }
@@ -43,7 +55,7 @@ export function pauseWorkflow(
 ): Outcome {
   const { attempt, runtime } = flow.host;
   const delayMs = pauseDelayMs(attempt.state, runtime, REPLAY_BACKOFF_MS_MAX);
-  // The broken code must leave no deadlines behind.
+  // Drop unsaved records, so that the sleeps and timeouts of the broken code are not stored.
   flow.journal.discard(divergence);
   flow.close(true);
   flow.host.pauses?.(error);
@@ -57,7 +69,8 @@ export async function pauseAfter(
 ): Promise<Outcome | undefined> {
   const error = flow.misuse ?? thrown;
   if (!comesFromDeploy(flow, error)) return undefined;
-  // Other branches may still request steps in this reaction, as they did in the earlier call.
+  // Other branches may still request steps in this reaction, as they did in the earlier call. So
+  // let it finish and check again. Meanwhile `hasReturned` stops the loop from acting.
   const { hasReturned } = flow;
   flow.hasReturned = true;
   await nextTurn(flow.host.runtime.clock);
@@ -68,20 +81,28 @@ export async function pauseAfter(
 function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
   const { attempt, spec, aborted, cancel } = flow.host;
   if (aborted || cancel || spec.chunk || flow.isClosed) return false;
-  // Without an undo, it is safe to fail: a retry resumes the workflow after the fix.
+  // Misuse normally fails the workflow, and a retry resumes it after the fix. That is not safe if
+  // failing would run undos.
   const pausesForMisuse = Boolean(attempt.state.undo) || flow.host.isStrict;
   if (flow.misuse && error === flow.misuse) return pausesForMisuse && hadPassed(flow);
+  // The keys of the failed steps that caused the error. A step's own failure causes no pause.
   const failures = flow.failuresIn(error);
   if (failures.length === 0) return !hintsOf(error).final && hadPassed(flow);
-  // A step whose input was refused has no record. The same code would have met that refusal before.
+  // The exception is a step whose input was refused, which leaves no record. If an earlier call got
+  // past it, the refusal is new, and a strict replay pauses.
   const isRefusal =
     !(error instanceof FinalError) && !failures.some((key) => flow.journal.get(key));
   return flow.host.isStrict && isRefusal && hadPassed(flow);
 }
 
-/** Whether an earlier call got further: it saw a later event, or requested another step here. */
+/**
+ * Whether an earlier call of the handler got further than this one: it received a later event, or
+ * requested a step here that this call has not requested, or has requested as another kind.
+ */
 export function hadPassed(flow: PausableWorkflow): boolean {
+  // Steps that an operator has allowed the code to skip are no evidence.
   const counts = (key: string) => !mayLeaveOut(flow, stepOfRecord(key), HANDLER_END);
+  // Hidden steps are recorded ones that still lie ahead, although the last event is later.
   if (flow.host.isStrict && hiddenSteps(flow).some(({ key }) => counts(key))) return true;
   return comparableRecords(flow).some(([key, stored]) => {
     if (!counts(key) || isOtherName(flow, stepOfRecord(key))) return false;
@@ -98,12 +119,19 @@ export function hadPassed(flow: PausableWorkflow): boolean {
   });
 }
 
-/** Rule 18: the handler gets no event of a step's other record, so it cannot get past that. */
+/**
+ * Whether this key is an unused name of a requested step that has `formerly` (rule 18). The handler
+ * gets no event for the record under that name, so the record shows nothing about its progress.
+ */
 function isOtherName(flow: Engine, key: string): boolean {
   return !isRaceKey(key) && !flow.steps.has(key) && flow.isRequested(key);
 }
 
-/** After a manual retry the same code may take another path, once a step runs again. */
+/**
+ * The records with which this call can be compared. Normally these are all. But once a manual retry
+ * has run a step again, the same code may take another path. Then only the records of the present
+ * generation count.
+ */
 function comparableRecords(flow: PausableWorkflow): [string, StoredStep][] {
   const { host, journal, history, open } = flow;
   const { generation } = host.spec.ending ?? journal;

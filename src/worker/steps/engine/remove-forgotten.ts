@@ -1,8 +1,15 @@
 /**
- * Deletes the records, child tasks and inputs of steps that `again()` or a manual retry has
- * discarded ("forgotten", rule 12). It runs when an attempt loads its history, and keeps a workflow
- * that loops forever from growing. A step's record is deleted last, so after a crash the next
- * attempt still finds the rest.
+ * Deletes the records, child tasks and inputs of "forgotten" steps: those that `again()` or a
+ * manual retry has discarded, so that they run anew (rule 12). This runs when an attempt loads its
+ * history, and keeps a workflow that loops forever from growing.
+ *
+ * The child tasks go first. Then senders who wait for an answer to a forgotten signal get an error,
+ * and the stored inputs of maps and the unread values of callbacks are deleted. A step's record
+ * goes last, so that after a crash the next attempt still finds whatever is left.
+ *
+ * A step of kind `task` is a `ctx.run`, and one of kind `tasks` a `ctx.map`. A `Part` is one
+ * conditional transaction. Each is guarded by `attemptHolds`, so it fails if the attempt has lost
+ * its task. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { cancelTask } from "../../../broker/moves/cancel.ts";
@@ -39,13 +46,13 @@ import type { StepsHost } from "./host.ts";
 /** A looping workflow keeps the ids and answers of this many signals, and as many receipts. */
 const SENT_KEPT = 1_000;
 /** Older ones are deleted in every n-th round (run after `again()`), or after many signals. */
-const SENT_ROUNDS = 64;
+const PRUNE_EVERY_ROUNDS = 64;
 const MANY_SIGNALS = 100;
 
 /**
- * Returns whether everything was removed. A child task stays while an undo in its tree has failed.
- * compat(data): if a release before 0.5.0 has begun this run, children may not have ended: they are
- * cancelled, and stay.
+ * Removes the forgotten steps, and returns whether nothing is left of them. A child task stays,
+ * with its step's record, while an undo in its tree has failed. compat(data): if a release before
+ * 0.5.0 began this run, children may not have ended. They are cancelled, and stay too.
  */
 export async function removeForgotten(
   host: StepsHost,
@@ -66,7 +73,7 @@ export async function removeForgotten(
     if (!keptSteps.has(key)) keys.push(recordKey(attempt.id, key));
   }
   const signals = kinds.filter((kind) => kind === "signal").length;
-  if (roundOf(spec) % SENT_ROUNDS === 0 || signals >= MANY_SIGNALS) {
+  if (roundOf(spec) % PRUNE_EVERY_ROUNDS === 0 || signals >= MANY_SIGNALS) {
     for (const range of [sentRange(attempt.id), receiptsRange(attempt.id)]) {
       for (const key of await oldKeysIn(store, range)) keys.push(key);
     }
@@ -90,9 +97,11 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   const children: { readonly key: string; readonly task: StoredTask }[] = [];
   const keptChildren = new Set<string>();
   let idWithOpenHook: string | undefined;
+  // Whether the new run is under way: it is being undone, or has child tasks that are open.
   let hasRunBegun = isUndoing(attempt.state);
   for await (const below of tasksBelow(store, attempt.id)) {
     const { task } = below;
+    // `task` is a descendant at any depth. Find the direct child above it, and that child's step.
     const [childId = task.id] = tasksBetween(attempt.id, task.id);
     const key = stepOfTask(childId.slice(attempt.id.length + 1), forgotten);
     if (!forgotten.has(key)) {
@@ -109,7 +118,8 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
   }
-  // Postpone the run until the hook has ended, unless it has begun: that would cancel its tasks.
+  // A forgotten task's `onFailed` hook is still open, so postpone the new run until it has ended. A
+  // run that is under way goes on, because postponing a workflow cancels its open children.
   if (idWithOpenHook !== undefined && !hasRunBegun) {
     host.leave(deferredOutcome(untilHookEnded(idWithOpenHook)));
     // The attempt is over, and its handler must not be called.
@@ -132,8 +142,9 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
 
 /**
  * Whether the `onFailed` hooks of a forgotten task have ended, so that none runs beside the
- * repeated step. Usually the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a
- * person may have retried a failed hook since.
+ * repeated step. Usually they have, because the new run was postponed until then. But a person may
+ * have retried a failed hook since. If a manual retry has forgotten the step, its hooks are
+ * cancelled here.
  */
 async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promise<boolean> {
   const { store, runtime, spec } = host;
@@ -144,7 +155,7 @@ async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promi
   return (await awaitedHooks(store, task, undefined)).length === 0;
 }
 
-/** Commits the parts under the attempt's fence, and returns which of them were applied. */
+/** Commits each part if the attempt still holds its task. Returns which of them were applied. */
 function commitFenced({ store, attempt }: StepsHost, parts: readonly Part[]) {
   const fenced = parts.map((part) => ({
     ...part,

@@ -1,34 +1,42 @@
 /**
- * Scopes own steps (rule 6). An `AsyncLocalStorage` tells which scope, and which try of a function,
- * the running code belongs to, also after an `await`.
+ * A scope is a group of steps that stop together (rule 6). A workflow has a root scope, and each
+ * named branch of a `ctx.race` has its own. When a branch loses, its scope is closed, and its steps
+ * reject.
+ *
+ * A new step must know which branch requests it, also after an `await`. So an `AsyncLocalStorage`
+ * holds the "context" of the running code: its scope and, inside a `ctx.step`, the "try", which is
+ * one call of that step's function.
  *
  * On Node 20, every promise of a process costs three times as much while such a storage is in use.
- * So it is in use only while a function runs, or a handler that has raced named branches.
+ * So it is enabled only while a step's function runs, or a handler that has raced named branches.
+ * The numbered rules are in `worker/steps/engine/README.md`.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 
-/** One try of a function. */
+/** One call of a step's function, or one read of the iterable that a `ctx.map` was given. */
 export interface RunningTry {
   /** The name and the key of its step. */
   readonly step: string;
   readonly key: string;
-  /** From 1. */
+  /** The number of this try, from 1. */
   readonly attempt: number;
-  /** How many tries have followed a failed one, also before a manual retry. */
+  /**
+   * How many of the step's tries have followed a failed one, counting those before manual retries.
+   */
   readonly retries: number;
   readonly signal: AbortSignal;
-  /** The source of a map may request steps; the function of a step may not. */
+  /** The try reads a map's iterable. Unlike a step's function, that code may request steps. */
   readonly isSource: boolean;
   readonly isUndo: boolean;
-  /** It has returned. Code that it has left behind still runs in its context. */
+  /** The function has returned. Callbacks that it has left behind still run in its context. */
   readonly isOver: boolean;
-  /** It has returned, or the workflow has stopped waiting for it. */
+  /** The function has returned, or the workflow has stopped waiting for it. */
   readonly hasEnded: boolean;
   /** Calls `action` in the async context of this try, as abort listeners need it. */
   within(action: () => void): void;
 }
 
-/** The workflow, one input of a chunk, or a branch of a race. */
+/** The steps of a workflow, of one input of a chunked map, or of a branch of a race. */
 export class Scope<Step = unknown> {
   readonly root: Scope;
   /** The name of the branch. */
@@ -36,6 +44,7 @@ export class Scope<Step = unknown> {
   /** Its steps and those of the scopes within it, in the order in which they were requested. */
   readonly steps: Step[] = [];
   readonly #parent: Scope<Step> | undefined;
+  /** `lost` once the race's winner is recorded, and `closed` once the handler is told of that. */
   #state: "open" | "lost" | "closed" = "open";
 
   constructor(parent?: Scope<Step>, name = "") {
@@ -54,7 +63,7 @@ export class Scope<Step = unknown> {
     return this.#state !== "open" || this.#parent?.isLost === true;
   }
 
-  /** The scope, this one or one around it, whose loss has been delivered. */
+  /** The nearest closed scope, starting with this one and going outwards. */
   get closed(): Scope | undefined {
     return this.#state === "closed" ? this : this.#parent?.closed;
   }
@@ -73,16 +82,19 @@ export class Scope<Step = unknown> {
   }
 }
 
-/** Where code runs. */
+/** The scope that the running code belongs to, and its try if it is inside a step. */
 export interface Context {
   readonly scope: Scope;
   readonly call?: RunningTry;
 }
 
 const CONTEXT = new AsyncLocalStorage<Context | undefined>();
+/** The number of callers of `useContexts` that have not released it yet. */
 let users = 0;
 
-/** Keeps contexts available until the returned function is called, once or more. */
+/**
+ * Keeps the storage enabled until the returned function is called. Further calls of it do nothing.
+ */
 export function useContexts(): () => void {
   let isReleased = false;
   users += 1;
@@ -94,7 +106,7 @@ export function useContexts(): () => void {
   };
 }
 
-/** Calls `work` in a context. Needs {@link useContexts}. */
+/** Calls `work` in a context. The caller must have called {@link useContexts}. */
 export function runIn<Out>(context: Context, work: () => Out): Out {
   return CONTEXT.run(context, work);
 }

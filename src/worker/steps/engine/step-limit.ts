@@ -1,4 +1,8 @@
-/** Counts the steps of a round against their limit, and warns before it is reached. */
+/**
+ * Enforces the limit on a workflow's number of steps, and publishes a warning before it is reached.
+ * The count starts anew after `again()`. It includes recorded steps that the handler no longer
+ * requests. Races do not count.
+ */
 import { publish } from "../../../base/events/events.ts";
 import { CANVAS } from "../../../base/values/canvas-names.ts";
 import type { StepMisusedError } from "../../../task/define/steps.ts";
@@ -11,15 +15,16 @@ import type { Engine } from "./step.ts";
 /** The number of the step whose first request causes the warning. */
 const WARNING_STEP = 750;
 
-/** The error if the step that the handler requests is one too many. */
+/** Called for each requested step. Returns an error if the step is new and exceeds the limit. */
 export function checkStepLimit(
   flow: Engine,
   { name, key }: StepName,
 ): StepMisusedError | undefined {
   const { steps, history, host } = flow;
+  // A cheap upper bound, which spares most workflows the exact count.
   const mayBeNear = steps.size + history.records.size + 1 >= WARNING_STEP;
   if (!mayBeNear || history.records.has(key)) return undefined;
-  // Steps that the handler no longer asks for count as well, or it could go on forever.
+  // Unrequested records count, or a handler with ever-changing step names could go on forever.
   const unrequested = unrequestedNames(flow);
   if (steps.size + unrequested.length + 1 < WARNING_STEP) return undefined;
   const requested = Array.from(steps.values(), (step) => step.name);
@@ -28,7 +33,8 @@ export function checkStepLimit(
   const unrequestedCount = unrequested.filter(counts).length;
   const count = requested.filter(counts).length + unrequestedCount + 1;
   if (count > STEPS_MAX) return tooMany(name, unrequestedCount);
-  // A canvas has a fixed number of steps, and no handler that could return again().
+  // A canvas (a chain or group of tasks) gets no warning: its number of steps is fixed, and it has
+  // no handler that could return again().
   if (count === WARNING_STEP && !flow.isClosed && host.spec.name !== CANVAS) {
     const task = { id: host.attempt.id, name: host.spec.name };
     publish("etask:task:many-steps", { ...task, steps: count, limit: STEPS_MAX });
@@ -43,7 +49,10 @@ function unrequestedNames({ steps, history }: Engine): string[] {
     .map((key) => history.records.get(key)?.record.name ?? key);
 }
 
-/** Which steps count. The step that stores a chat turn's stream counts as one with its start. */
+/**
+ * Returns a test for whether a step counts. All do, with one exception: `runAgent` stores a chat
+ * turn's stream in a step `…:shown`, which is free if the turn's step `…:start` is among `names`.
+ */
 function countsAmong(names: ReadonlySet<string>): (name: string) => boolean {
   return (name) => {
     const start = turnStartOf(name);

@@ -1,6 +1,11 @@
 /**
- * The states of a step. `next-action.ts` decides from them what happens next, and `loop.ts` does
- * it. The rules are in `src/worker/steps/engine/README.md`.
+ * The states that a workflow's step goes through in memory. `next-action.ts` decides from them what
+ * happens next, and `loop.ts` does it.
+ *
+ * A `ctx.step` typically goes through ready, working, ended and closed. A `ctx.run` goes through
+ * new, ready, open, ended and closed, and a `ctx.waitFor` through open, arrived, ended and closed.
+ * A step's end is an "event" in the workflow's history, and to "deliver" the event is to settle the
+ * promise that the handler has for the step.
  */
 import type { Revision } from "../../../store/store.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
@@ -11,6 +16,7 @@ export type Result = { readonly value: unknown } | { readonly error: unknown };
 
 /** The end of a step, as an entry of the history. */
 export interface StepEvent {
+  /** Its position in the order of all events. */
   readonly position: Position;
   /** The revision at which it was stored. */
   readonly revision: Revision;
@@ -18,32 +24,35 @@ export interface StepEvent {
   readonly result: Result;
 }
 
-/** Where a step is in its life. */
+/** The state of a step. In the comments below, "it" is the step. */
 export type StepState =
   /** Its input has to be checked. */
   | { readonly is: "new" }
   /** It can start. */
   | { readonly is: "ready" }
-  /** It can start again at that time, once all known events have been delivered. */
+  /** It waits until `until`, as between two tries, and then until known events are delivered. */
   | {
       readonly is: "paused";
       readonly until: number;
       readonly reason?: string;
+      /** The failure that caused the pause, for display. */
       readonly failing?: FailingStep | undefined;
       /** The pause was read from the step's record, so another worker may have begun it. */
       readonly isResumed?: true;
     }
-  /** Only another attempt can start it. */
+  /** It cannot start in this attempt, for example because of a limit. The task is requeued. */
   | { readonly is: "deferred" }
   /** Its function runs, or it is starting its tasks. */
   | { readonly is: "working" }
   /** It waits for its timer, for the steps that provide its input, or for its branches. */
   | { readonly is: "blocked" }
-  /** It waits for a task or a signal. As of that revision and time, the store had neither. */
+  /**
+   * It waits for a child task or a signal. The last read, at `seenAt` and `seenTime`, found none.
+   */
   | { readonly is: "open"; readonly seenAt: Revision; readonly seenTime: number }
   /** The store has its signal, or the end of its last task. Its event is not recorded yet. */
   | { readonly is: "arrived"; readonly revision: Revision; readonly time: number }
-  /** A branch of this race has settled; `isReaction`: as a direct result of the last event. */
+  /** It is a race, and a branch has settled. `isReaction`: the last event directly caused that. */
   | { readonly is: "decided"; readonly isReaction: boolean }
   /** Its event is recorded and can be delivered. */
   | ({ readonly is: "ended" } & StepEvent)

@@ -1,4 +1,15 @@
-/** A step that a handler has requested, and the interfaces between it, its kind and the engine. */
+/**
+ * The class `Step`, and the interfaces through which a step and the workflow engine use each other.
+ *
+ * A `Step` is created when a handler "requests" it by calling `ctx.step`, `ctx.run`, `ctx.sleep`
+ * and so on. It holds what all kinds of steps share: a state, the fields of its stored record
+ * (`facts`), and the promise that the handler got. What differs by kind is in its `work`. When the
+ * step ends, that end becomes an "event" in the workflow's history. The engine later "delivers" the
+ * event by settling the promise.
+ *
+ * A "function" is a `ctx.step`. A "scope" is the workflow or a branch of a race; its steps stop
+ * together. The numbered rules are in `worker/steps/engine/README.md`.
+ */
 
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { isStoryFollowed, tell } from "../../../base/events/story.ts";
@@ -22,55 +33,72 @@ import type { Scope } from "./scope.ts";
 import type { Interest, Result, StepState, Timer } from "./step-state.ts";
 import type { Waits } from "./waits.ts";
 
-/** The members of `loop.ts` that a step may use. */
+/** The members of the engine's loop that a step may use. */
 export interface StepLoop {
+  /** Set when a shutdown or preemption has interrupted a function. */
   hasCutOffFunction: boolean;
+  /** Reports that the handler's own code has done something, and wakes the loop. */
   onHandlerActivity(): void;
+  /** Makes the loop decide again what to do. */
   wake(): void;
+  /** Runs `work` in the background. The task does not sleep until it has ended. */
   during(work: () => Promise<void>): void;
+  /** Notes a function that is still running although the workflow no longer waits for it. */
   trackTimedOut(call: Promise<unknown>): void;
 }
 
-/** The part of `kinds/undo.ts` that a step may use. */
+/** The members of the workflow's undos that a step may use. */
 export interface StepUndos {
+  /** Set while the workflow is being undone: first the handler is replayed, then the undos run. */
   readonly phase: "replay" | "undo" | undefined;
+  /** The workflow has failed or was cancelled. */
   readonly isEnding: boolean;
+  /** Records the step's undo before the step starts. Returns that write, if one is needed. */
   begins(step: Step): Promise<unknown> | undefined;
+  /** Undoes the steps that have lost a race. `recorded` has the losers' keys from its record. */
   ofLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined;
 }
 
 /** What a step may use of its workflow. */
 export interface Engine {
+  /** The attempt in which the handler runs. */
   readonly host: StepsHost;
+  /** Reads and writes the records of steps. */
   readonly journal: Journal;
+  /** Tracks which events the handler has received. */
   readonly history: History;
   readonly loop: StepLoop;
+  /** Tracks the handler's reads of a map's results. */
   readonly reads: OwnReads;
-  /** The keys of its steps begin with this. */
+  /** The start of each step's key. Empty, unless the task runs a chunk of several inputs. */
   readonly prefix: string;
   readonly undos: StepUndos;
+  /** Is told which wait has received a signal, for `ctx.answer`. */
   readonly answers: { received(step: Step, signal: string): void };
-  /** By key, in the order in which they were requested; without races. */
+  /** All requested steps by key, in the order of request. Races are not included. */
   readonly steps: ReadonlyMap<string, Step>;
-  /** The steps that are not closed, in the order in which they were requested. */
+  /** The steps and races whose promises have not settled, in the order of request. */
   readonly open: ReadonlySet<Step>;
   /** The handler has ended or was abandoned. */
   readonly isClosed: boolean;
   /** Whether the handler has requested this step by any name, or got to the end of this race. */
   isRequested(key: string): boolean;
-  /** Where the handler is now, as fields of a record. `late` is 0 directly after an event. */
+  /**
+   * Returns the record fields that say where in the history the handler is now. `late` is 0 if the
+   * code runs directly after an event, and positive if the handler has awaited something else.
+   */
   whereNow(): Omit<StepFacts, "kind">;
-  /** The keys of the steps whose failures an error is, or was caused by. */
+  /** The keys of the failed steps whose errors are `error` or among its causes. */
   failuresIn(error: unknown): string[];
   /** Rejects an open step, because its scope is closed. */
   abandon(step: Step): void;
 }
 
-/** The other names of a step that has `formerly` (rule 18). */
+/** The names of a step that was renamed with the option `formerly` (rule 18). */
 export interface Renaming {
   /** The name that the handler has given it. */
   readonly name: string;
-  /** The keys of its other names that have records too. These get no event, but their undos. */
+  /** The keys of its other names that also have records. They get no event, but they are undone. */
   readonly others: readonly string[];
   /** The keys of all its names. */
   readonly all: readonly string[];
@@ -99,11 +127,14 @@ export interface Reading {
   once<T>(name: string, read: () => Promise<T>): Promise<T>;
 }
 
-/** One kind of step. It implements the actions that its states allow, and sets the next state. */
+/**
+ * What one kind of step does. The loop calls the method that fits the step's state, and the method
+ * sets the next state. In the comments below, "it" is the step.
+ */
 export interface StepWork {
   readonly kind: StepKind | "race";
   readonly timer?: Timer | undefined;
-  /** For a wait: its signal does not wake the handler now. */
+  /** For a wait: no code awaits it now, so its signal does not wake the handler. */
   readonly isDeaf?: boolean;
   /** For a sleep or wait: its time had passed when it was requested. */
   readonly isDueAtOnce?: boolean;
@@ -117,7 +148,7 @@ export interface StepWork {
   start?(): void;
   /** In state `open`: reads what has happened to it. */
   read?(reading: Reading): Promise<void>;
-  /** Records its event at `position`; without one, the event's position is that of the record. */
+  /** Records its end, caused by its timer or by an arrival, as the event at `position`. */
   record?(cause: "timer" | "arrival", position: Position): Promise<void>;
   /** Stores its timer again, so that everything stored until now comes before it. */
   postpone?(): void;
@@ -127,7 +158,7 @@ export interface StepWork {
   abort?(reason: AbortReason): void;
   /** It has lost a race, so nothing more of it starts. */
   stop?(): void;
-  /** Adds what it waits for; `wakes`: its end must wake the handler. */
+  /** Adds what it waits for to `waits`. With `wakes`, its end must wake the handler. */
   waitsOn?(waits: Waits, wakes: boolean): void;
   /** For a map: the number of its tasks, and of those that count as progress. */
   tally?(): { readonly known: number; readonly ended: number };
@@ -142,6 +173,7 @@ export class Step implements StepSeed {
   readonly stored: StoredStep | undefined;
   readonly facts: StepFacts;
   readonly renaming: Renaming | undefined;
+  /** Tracks whether code is waiting for `promise`. */
   readonly listeners: Listeners;
   readonly promise: Promise<unknown>;
   readonly work: StepWork;
@@ -201,13 +233,14 @@ export class Step implements StepSeed {
     return this.#state.is === "ended" || this.#state.is === "closed";
   }
 
-  /** Makes it a step of that scope, if that is a branch and the step is still open. */
+  /** Moves the step into the scope of a race's branch, unless the step is closed already. */
   joins(scope: Scope<Step>): void {
     if (scope === this.scope || scope === scope.root || this.#state.is === "closed") return;
     this.scope = scope;
     scope.add(this);
   }
 
+  /** Closes the step, and resolves or rejects the handler's promise. */
   settle(result: Result): void {
     this.state = { is: "closed" };
     this.hasResult = "value" in result;
@@ -225,12 +258,16 @@ export class Step implements StepSeed {
     return this.engine.journal.write(this.key, { ...this.facts, ...facts }, also);
   }
 
-  /** Ends with the event of a record: its failure, if it has one, or else `result`. */
+  /**
+   * Ends the step with a stored record: with the record's failure, if it has one, or else with
+   * `result`, which defaults to the recorded value.
+   */
   end(stored: StoredStep, result?: Result): void {
     const { revision, record } = stored;
     const failure = record.error && {
       error: new StepFailedError(this.name, record.error, undefined, record.failedInput),
     };
+    // The "story" is what `etask worker --watch` prints. A replayed end is not told again.
     if (isStoryFollowed() && revision > (this.stored?.revision ?? 0)) this.#tellEnd(record);
     this.state = {
       is: "ended",

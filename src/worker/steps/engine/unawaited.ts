@@ -1,11 +1,20 @@
-/** The steps for which a handler has not waited when it returns. */
+/**
+ * Deals with steps that a workflow's handler has requested but is not done with when it returns.
+ *
+ * A step that nothing has ever awaited is usually a forgotten `await`. It fails the workflow,
+ * unless the step has succeeded anyway. A step that some branch is still awaiting only causes a
+ * warning, because the end of the workflow stops it.
+ */
 import { publish } from "../../../base/events/events.ts";
 import { hasSucceeded } from "../../../task/steps/manual-retry.ts";
 import { isWork } from "./divergence-records.ts";
 import { notAwaited } from "./misuse.ts";
 import type { Engine, Step } from "./step.ts";
 
-/** The steps whose promises no code has ever waited for. */
+/**
+ * The steps whose promises no code has ever awaited. Exempt are the inputs of other steps, optional
+ * steps such as callbacks, and the steps of a branch that has lost its race.
+ */
 export function neverAwaited({ steps }: Engine): Step[] {
   return [...steps.values()].filter(
     ({ interest, isInput, isOptional, scope }) =>
@@ -26,7 +35,10 @@ export async function requireSucceeded({ journal }: Engine, steps: readonly Step
   }
 }
 
-/** Warns if a branch still waits for work, which the end of the workflow stops or never starts. */
+/**
+ * Warns of the first function, child task or map among `steps` that has not ended. The end of the
+ * workflow stops that step, or never starts it.
+ */
 export function reportDropped({ host }: Engine, steps: Iterable<Step>): void {
   const dropped = [...steps].find(
     (step) => step.kind !== "race" && isWork(step.facts) && !step.isLost && !step.hasEnded,

@@ -1,4 +1,15 @@
-/** What a handler waits for. The same description serves while it is awake and while it sleeps. */
+/**
+ * Works out what must wake a workflow's handler that waits for steps: the ends of which child
+ * tasks, which signals, and what time.
+ *
+ * The engine builds a new `Waits` for each wait, and every open step adds to it in its `waitsOn`.
+ * If the handler stays in memory ("awake"), the worker watches the collected keys. If the task goes
+ * to sleep, `sleep` turns the same data into the attempt's outcome.
+ *
+ * Two things keep wake-ups rare. If the handler needs all steps of a `ctx.all`, only one of them
+ * wakes it, and so does any failure. And a child whose input is the result of other children can be
+ * "chained": it starts when these succeed, while the workflow sleeps on.
+ */
 
 import { firstFew } from "../../../base/text/first-few.ts";
 import type { Random } from "../../../base/values/random.ts";
@@ -11,25 +22,29 @@ import type { FailingStep, NextStep } from "../../../task/records/records.ts";
 import type { StepKind } from "../../../task/steps/step-record.ts";
 import type { Interest, StepState } from "./step-state.ts";
 
-/** Most tasks whose ends are watched. With more, the steps are also read periodically. */
+/** The most child tasks whose ends are watched. With more, the steps are also read periodically. */
 export const TASKS_MAX = 16;
 const READ_AGAIN_MS = 1_000;
 
-/** Most steps that may start while a task sleeps; for more, its handler is called in between. */
-const NEXT_MAX = 32;
-/** Most of them that may wait for the same step, because they start in the part that ends it. */
-const AFTER_MAX = 6;
-/** Most running steps that they may wait for; the sleep is guarded by the state of each. */
-const BEFORE_MAX = 8;
+/** The most chained children of one sleep. For more, the handler is woken in between. */
+const CHAINED_MAX = 32;
+/** The most chained children that may follow one step. They start in the commit that ends it. */
+const SUCCESSORS_MAX = 6;
+/** The most running steps that chained children may follow. The sleep has a guard for each. */
+const PREDECESSORS_MAX = 8;
 
 /** The fields of a step that {@link Waits} reads. */
 interface WaitingStep {
   readonly name: string;
   readonly kind: StepKind | "race";
   readonly state: StepState;
+  /** Whether code awaits the step. */
   readonly interest: Interest;
+  /** The step's branch has lost a race. */
   readonly isLost: boolean;
+  /** `group` identifies the `ctx.all` that awaits the step, if nothing else does. */
   readonly listeners: { readonly group: object | undefined };
+  /** `isDeaf` is true for a wait whose signal should not wake the handler now. */
   readonly work: { readonly isDeaf?: boolean; waitsOn?(waits: Waits, wakes: boolean): void };
 }
 
@@ -38,28 +53,36 @@ export type AwakeWait = Omit<AwakeRecord, "takenAt">;
 
 /** Collects what the steps of a handler wait for. */
 export class Waits {
-  /** The tasks whose end wakes it, with the revisions of their states; none: it starts only now. */
+  /**
+   * The ids of the children whose end wakes the handler, each with the revision of its state. The
+   * revision is `undefined` for a child that is only now being created.
+   */
   readonly tasks: Map<string, Revision | undefined> = new Map();
   readonly signals: Set<string> = new Set();
   /** What the handler waits for, as shown to users. */
   readonly names: Set<string> = new Set();
-  /** Those of the names that are maps which a failure has stopped. */
+  /** Those of `names` that are maps which start no more tasks, because one has failed. */
   readonly stopped: Set<string> = new Set();
-  /** Tasks that start when this one falls asleep. */
+  /** The children that are created in the commit of the sleep. */
   readonly starts: Set<StepStart> = new Set();
-  /** Any step that does not succeed wakes it, too. */
+  /** Any child that ends without success wakes the handler, too. */
   failures = false;
   /** The lowest revision as of which the steps were read. */
   seenAt: Revision = Number.POSITIVE_INFINITY;
   /** The task is about to sleep. */
   readonly isSleep: boolean;
+  /** When a long wait becomes a finding; see the option `warnAfter`. */
   #warning: { readonly warnAt: number; readonly warnMs: number } | undefined;
   readonly #random: Random | undefined;
+  /** Sets of steps that are needed together, by whatever needs them. */
   readonly #groups = new Map<object, Set<WaitingStep>>();
-  readonly #next = new Map<string, NextStep>();
-  readonly #before = new Map<string, Revision>();
+  readonly #chained = new Map<string, NextStep>();
+  readonly #predecessors = new Map<string, Revision>();
+  /** A step that waits for its next try, with its failure, for display. */
   #failing: FailingStep | undefined;
+  /** When the last of the steps that failed in this attempt is tried again. */
   #retryAt: number | undefined;
+  /** The earliest time at which a timer or retry wakes the handler. */
   #until = Number.POSITIVE_INFINITY;
 
   /** `random` is `undefined` the first time that a task waits; see {@link pick}. */
@@ -71,7 +94,7 @@ export class Waits {
       if (step.interest === "awaited") this.needs(step.listeners.group ?? step, step);
       else this.#add(step, false);
     }
-    // This includes the groups that are added meanwhile.
+    // `#add` may call `needs`, which adds groups. A map's iterator visits those too.
     for (const group of this.#groups.values()) {
       const one = this.pick([...group]);
       for (const step of group) this.#add(step, step === one);
@@ -79,7 +102,9 @@ export class Waits {
     }
   }
 
-  /** Waits until all steps that `by` needs have ended, or one of them has failed. */
+  /**
+   * Adds `step` to the steps that `by` needs. It can go on when all have ended, or one has failed.
+   */
   needs(by: object, step: WaitingStep): void {
     this.#groups.set(by, (this.#groups.get(by) ?? new Set()).add(step));
   }
@@ -94,29 +119,31 @@ export class Waits {
     return all.at(isRandom ? Math.floor(this.#random.next() * all.length) : -1);
   }
 
-  /** Waits until that time at most. */
+  /** Wakes the handler at `until` at the latest, for the step `name`. */
   time(name: string, until: number): void {
     this.names.add(name);
     this.#until = Math.min(this.#until, until);
   }
 
   /**
-   * Adds a task that starts while this one sleeps, once the steps before it have succeeded.
-   * `running` has the state revisions of those. Returns false if there are too many.
+   * Chains a child: it starts while the workflow sleeps, once the steps in its `after` have
+   * succeeded. `running` has the state revisions of those steps. Returns false if a limit is
+   * reached.
    */
   chain(step: NextStep, running: ReadonlyMap<string, Revision>): boolean {
-    const next = [...this.#next.values()];
+    const next = [...this.#chained.values()];
     const isFull = (id: string) =>
-      next.filter(({ after }) => after.includes(id)).length === AFTER_MAX;
-    const { size } = new Map([...this.#before, ...running]);
-    if (next.length === NEXT_MAX || size > BEFORE_MAX || step.after.some(isFull)) return false;
-    this.#next.set(step.spec.id, step);
-    for (const [id, revision] of running) this.#before.set(id, revision);
+      next.filter(({ after }) => after.includes(id)).length === SUCCESSORS_MAX;
+    const { size } = new Map([...this.#predecessors, ...running]);
+    if (next.length === CHAINED_MAX || size > PREDECESSORS_MAX || step.after.some(isFull))
+      return false;
+    this.#chained.set(step.spec.id, step);
+    for (const [id, revision] of running) this.#predecessors.set(id, revision);
     this.failures = true;
     return true;
   }
 
-  /** Whether to watch the bell key, which signals and failures write while a task runs. */
+  /** Whether to watch the task's "bell" key, which signals and failed children write. */
   get needsBell(): boolean {
     return (this.failures || this.signals.size > 0) && Number.isFinite(this.seenAt);
   }
@@ -127,12 +154,15 @@ export class Waits {
     if (warnAt < (this.#warning?.warnAt ?? Infinity)) this.#warning = { warnAt, warnMs };
   }
 
-  /** It waits only for the last tasks of maps that a failure has stopped. */
+  /** The handler waits only for the last tasks of maps that a failure has stopped. */
   get #isStopping(): boolean {
     return this.stopped.size > 0 && this.stopped.size === this.names.size;
   }
 
-  /** `undefined` if it waits for a task and work goes on, as for any running workflow. */
+  /**
+   * The wait as users see it while the handler is awake. `undefined` if it waits for a child task,
+   * because the workflow then looks like any running one.
+   */
   get awake(): AwakeWait | undefined {
     if (this.#isStopping) return { waitsFor: firstFew([...this.names], 5), stopping: 1 };
     if (this.tasks.size > 0 || this.names.size === 0) return undefined;
@@ -144,7 +174,10 @@ export class Waits {
     };
   }
 
-  /** The outcome of an attempt that sleeps. `wokenAt` is by the clock of whoever woke it. */
+  /**
+   * The outcome of an attempt that goes to sleep. `wokenAt` is when the task was last woken, by the
+   * clock of the process that woke it.
+   */
   sleep(now: number, wokenAt = 0): Sleep {
     const on = [...this.tasks].slice(0, TASKS_MAX);
     const due = Math.min(this.#until, this.tasks.size > TASKS_MAX ? now + READ_AGAIN_MS : Infinity);
@@ -159,11 +192,12 @@ export class Waits {
       ...(this.#isStopping && { stopping: 1 }),
       ...(this.signals.size > 0 && { signals: [...this.signals] }),
       ...(Number.isFinite(until) && { until }),
-      ...(this.#next.size > 0 && { next: [...this.#next.values()] }),
+      ...(this.#chained.size > 0 && { next: [...this.#chained.values()] }),
       ...this.#warning,
       ...(this.#failing && { failing: this.#failing }),
       ...(this.#retryAt !== undefined && { retryAt: this.#retryAt }),
-      guards: [...new Map([...on, ...this.#before])].flatMap(([id, revision]) =>
+      // The sleep is refused if a child's state has changed since it was read.
+      guards: [...new Map([...on, ...this.#predecessors])].flatMap(([id, revision]) =>
         revision === undefined ? [] : [keyUnchanged(taskKey(id, "state"), revision)],
       ),
       starts: [...this.starts],

@@ -1,9 +1,17 @@
 /**
- * One call of a handler with steps: it requests steps, and receives their events from `loop.ts`.
+ * The state of one call of a workflow's handler. The methods of `ctx` register ("request") steps
+ * here. The engine's loop runs them, and calls `deliver` with each "event", the end of a step, to
+ * settle that step's promise. When the handler ends, the worker calls `judgeReturn` and `returned`,
+ * or `fails`, and finally `close`.
  *
  * Every call starts at the handler's beginning and gets the recorded events again (a replay). When
- * the task goes to sleep or is given back, the handler is abandoned: its promises never settle, so
- * no `catch` sees that.
+ * the task goes to sleep or is requeued, the handler is abandoned: its promises never settle, so no
+ * `catch` sees that.
+ *
+ * A step's "key" is its name in the store, and its `facts` are the fields of its record. A "scope"
+ * is the workflow or a branch of a race, and is closed when that branch loses. A "divergence" is a
+ * mismatch between the code and the recorded history. The "generation" is 1 plus the number of
+ * manual retries. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { nextTurn } from "../../../base/time/clock.ts";
@@ -54,30 +62,40 @@ const REFUSALS_MAX = 10_000;
 
 /** The steps that one call of a handler has requested. */
 export class Workflow implements Engine {
+  /** The attempt in which the handler runs. */
   readonly host: StepsHost;
+  /** Reads and writes the records of steps. */
   readonly journal: Journal;
   readonly history: History;
-  /** The keys of its steps begin with this; only the inputs of a chunk have one. */
+  /** The start of each step's key. Empty, unless the task runs a chunk of several inputs. */
   readonly prefix: string;
+  /** All requested steps by key, without races. */
   readonly steps: Map<string, Step> = new Map();
+  /** The steps and races whose promises have not settled. */
   readonly open: Set<Step> = new Set();
+  /** Catches unhandled rejections in branches that the handler has not awaited yet. */
   readonly looseFailures: LooseFailures;
+  /** Delays events in a replay for branches that do I/O between two steps. */
   readonly late: LateBranches;
   readonly undos: Undos;
   readonly answers: SignalAnswers = new SignalAnswers(this);
+  /** The answers of `ctx.since`. */
   readonly markers: SinceMarkers = new SinceMarkers(this);
+  /** The recorded steps that this call has not requested so far. */
   readonly missing: MissingRecords = new MissingRecords(this);
   readonly loop: Loop = new Loop(this);
+  /** Tracks the handler's reads of a map's results. */
   readonly reads: OwnReads = new OwnReads(this);
   /** The first wrong use of steps. It fails the task even if the handler has caught it. */
   misuse: StepMisusedError | undefined;
   isClosed = false;
   /** The handler has ended, and its last checks are under way. */
   hasReturned = false;
-  /** See `divergence.ts`. */
+  /** The position at which the handler has returned, while that is checked for a divergence. */
   returnedAt: Position | undefined;
+  /** In a strict replay: the error for the first step whose record is of another kind. */
   changedKind: ReplayDivergedError | undefined;
-  /** See `heuristics/laps.ts`. */
+  /** This call has been checked for step names that change with every replay (`countLap`). */
   hasCountedLap = false;
   /** The key of the last step or race whose event the handler has received. */
   lastDelivered = "";
@@ -85,16 +103,17 @@ export class Workflow implements Engine {
   onRequest: ((step: Step, input: unknown) => void) | undefined;
   readonly #root = new Scope<Step>();
   readonly #races = new Map<string, Step>();
+  /** How many races with each identity have been requested. */
   readonly #raceCounts = new Map<string, number>();
   /** The keys of failed steps, by the errors that the handler has received for them. */
-  readonly #failed = new WeakMap<object, string>();
+  readonly #stepKeyByError = new WeakMap<object, string>();
   /** Races that were delivered, and settle after the undos of their losers. */
   readonly #undoing = new Set<Step>();
   /** The handler has returned its result, so no later call runs what it still requests. */
   #isComplete = false;
   /** Created for the first step that has `formerly`. */
   #formerNames: FormerNames | undefined;
-  #refused = 0;
+  #refusalCount = 0;
   #releaseContexts: (() => void) | undefined;
 
   constructor(host: StepsHost, journal: Journal, prefix = "") {
@@ -109,6 +128,7 @@ export class Workflow implements Engine {
     this.late = new LateBranches(this.history, journal, (key) => this.isRequested(key));
   }
 
+  /** Whether the handler has requested this step by any name, or got to the end of this race. */
   isRequested(key: string): boolean {
     const race = this.#races.get(key);
     if (race) return race.state.is !== "blocked";
@@ -121,7 +141,7 @@ export class Workflow implements Engine {
     return scope?.root === this.#root ? (scope as Scope<Step>) : this.#root;
   }
 
-  /** The try of a function to which the running code belongs. */
+  /** Set if the running code is inside a step's function, or inside the iterable of a map. */
   get call(): RunningTry | undefined {
     const { scope, call } = currentContext() ?? {};
     return scope?.root === this.#root && !call?.isOver ? call : undefined;
@@ -134,7 +154,9 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Accepts a step. `create` checks its arguments, unless its record makes them needless.
+   * Registers the step with the name `given`, and returns its promise. `nature` is its kind, with
+   * the name of its task or signal in `of`. `create` builds the part that depends on the kind, and
+   * checks the arguments unless a record makes them needless.
    *
    * @throws StepMisusedError (`STEP_MISUSED`), and what `create` throws.
    */
@@ -155,10 +177,11 @@ export class Workflow implements Engine {
     if (call?.isUndo) throw withinUndo(call.step, name);
     const refused = this.refusal(`The step ${name}`);
     if (refused) return refused;
-    const around = call && !call.isSource ? call.step : undefined;
+    // Steps cannot be nested, except that the iterable of a map may request steps.
+    const enclosingStep = call && !call.isSource ? call.step : undefined;
     const misuse =
       this.#formerNames?.collision(names ?? [present]) ??
-      misuseBy(present, around, this.steps) ??
+      misuseBy(present, enclosingStep, this.steps) ??
       checkStepLimit(this, { name, key });
     if (misuse) {
       this.misuse ??= misuse;
@@ -178,6 +201,8 @@ export class Workflow implements Engine {
     };
     const renaming = choice?.renaming;
     const seed = { engine: this, scope: this.scope, name, key, stored, facts, renaming };
+    // A step whose record is of another kind does nothing. A strict replay pauses for it; otherwise
+    // the step fails.
     const mismatch = stored && changed(seed, stored, nature);
     const step = new Step(seed, mismatch ? () => ({ kind }) : create);
     if (mismatch && this.#isStrict) this.changedKind ??= kindDiverged(step, stored);
@@ -189,8 +214,9 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Accepts a race. Races with the same `identity` are numbered. `formerly`: the identities
-   * that it has under each name of a renamed step.
+   * Registers a race, and returns its promise. A race has no name, so its key is an `identity` that
+   * is derived from its steps, plus a counter. `formerly` has the identities that the race would
+   * have under each name of a renamed step; one of them is used if only it has a record.
    */
   requestRace(
     identity: string,
@@ -214,7 +240,7 @@ export class Workflow implements Engine {
     return this.#add(race);
   }
 
-  /** Accepts a step that the engine requests itself. It belongs to no branch. */
+  /** Registers a step that the engine requests itself, such as an undo. It belongs to no branch. */
   requestInternal(
     seed: Omit<StepSeed, "engine" | "scope">,
     create: (step: Step) => StepWork,
@@ -231,19 +257,24 @@ export class Workflow implements Engine {
     return this.markers.ask(name);
   }
 
-  /** The promise for a request from a closed scope (rule 7); `undefined` if the scope is open. */
+  /**
+   * Returns a rejected promise if the running code is in a branch that has lost its race, and so
+   * may request nothing (rule 7). Returns `undefined` if the request may go ahead. Once the undos
+   * run, the handler is abandoned, and gets a promise that never settles.
+   */
   refusal(what: string): Promise<never> | undefined {
     if (this.undos.phase === "undo") return new Promise(() => {});
     const { closed } = this.scope;
     if (!closed) return undefined;
     // A loop that catches every error would otherwise block the process.
-    this.#refused += 1;
-    if (this.#refused > REFUSALS_MAX) return new Promise(() => {});
+    this.#refusalCount += 1;
+    if (this.#refusalCount > REFUSALS_MAX) return new Promise(() => {});
     const refused = Promise.reject(this.#closedError(what, closed));
     refused.catch(() => {});
     return refused;
   }
 
+  /** Rejects and stops a step whose scope was closed. */
   abandon(step: Step): void {
     if (!this.open.delete(step) && !this.#undoing.delete(step)) return;
     const what = step.kind === "race" ? "This race" : `The step ${step.name}`;
@@ -251,7 +282,17 @@ export class Workflow implements Engine {
     step.work.stop?.();
   }
 
-  /** `before`: the step's record. Its `late` is kept, because a replay may be quicker. */
+  /**
+   * Returns the record fields that say where in the history the handler is now:
+   * - `late`: 0 if the code runs directly after an event or the handler's start, and otherwise the
+   *   milliseconds since that start;
+   * - `after`: the revision of the last event, if I/O may have come in between, with `ownRead` if
+   *   that was only the reading of a map's results;
+   * - `askedAfter`: the position of the last event;
+   * - `handles`: the failed steps to which the code is responding.
+   *
+   * `before` is the step's earlier record. Its `late` is kept, because a replay may be quicker.
+   */
   whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
     const { history, host } = this;
     const isLate = !history.isReacting && !host.isCalling;
@@ -274,16 +315,18 @@ export class Workflow implements Engine {
   }
 
   failuresIn(error: unknown): string[] {
-    return [...causesOf(error)].flatMap((cause) => this.#failed.get(cause) ?? []);
+    return [...causesOf(error)].flatMap((cause) => this.#stepKeyByError.get(cause) ?? []);
   }
 
+  /** Tells all running functions to stop. */
   abort(reason: AbortReason): void {
     for (const step of this.open) step.work.abort?.(reason);
   }
 
   /**
-   * Called first when the handler has returned a result or `again`. If that may be a divergence,
-   * returns a promise, which resolves only if it is none. Otherwise the loop ends the attempt.
+   * Called first when the handler has returned a result or `again`. Normally returns `undefined`.
+   * If the handler has left out recorded steps, returns a promise instead, which resolves if
+   * another branch still requests them. Otherwise the loop ends the attempt.
    */
   judgeReturn(): Promise<void> | undefined {
     if (this.isClosed || this.host.cancel) return undefined;
@@ -294,11 +337,11 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Called when the handler has returned; `continues`: it has asked to be called again. Close the
-   * workflow once that result counts.
+   * Runs the last checks after the handler has returned. `continues` says that it has asked to be
+   * called again. The caller closes the workflow once it accepts the result.
    *
-   * @throws StepMisusedError (`STEP_MISUSED`) if it has misused a step or did not await one, and
-   *   the failure of a branch that it did not await.
+   * @throws StepMisusedError (`STEP_MISUSED`) if the handler has misused a step or did not await
+   *   one, and the failure of a branch that it did not await.
    */
   async returned(continues = false): Promise<void> {
     const { losersUndone } = this.undos;
@@ -330,7 +373,7 @@ export class Workflow implements Engine {
     return Promise.allSettled([this.undos.stop(), cancelTasks(this, [...this.steps.keys()])]);
   }
 
-  /** Called when this error has ended the workflow, so that a retry runs its cause again. */
+  /** Notes which failed steps have ended the workflow, so that a manual retry runs them again. */
   failedBy(error: unknown): void {
     const { journal } = this;
     for (const key of this.failuresIn(error)) {
@@ -351,7 +394,10 @@ export class Workflow implements Engine {
     this.loop.wake();
   }
 
-  /** Called before the task sleeps. */
+  /**
+   * Before the task sleeps: checks for unstable step names, and notes steps that are no longer
+   * skipped.
+   */
   review(): void {
     if (this.undos.phase) return;
     this.misuse ??= countLap(this);
@@ -362,13 +408,15 @@ export class Workflow implements Engine {
   deliver(step: Step, event: StepEvent): Promise<void> {
     const { result } = event;
     const error = "error" in result ? result.error : undefined;
-    const isNew = error instanceof Object && step.kind !== "race" && !this.#failed.has(error);
-    if (isNew) this.#failed.set(error, step.key);
-    // A `catch` compares this with the name in its own code. The message keeps the recorded one.
+    const isNew =
+      error instanceof Object && step.kind !== "race" && !this.#stepKeyByError.has(error);
+    if (isNew) this.#stepKeyByError.set(error, step.key);
+    // A `catch` compares `error.step` with the step's present name. The message keeps the old one.
     if (isNew && step.renaming && error instanceof StepFailedError) {
       Object.assign(error, { step: step.renaming.name });
     }
-    // The end of a race continues the reaction in which its winner settled.
+    // A race's end continues the event by which its winner settled. So the handler is still
+    // responding to the same failures.
     const race = step.kind === "race" ? this.journal.get(step.key)?.record : undefined;
     const failures = [...new Set([...(race?.handles ?? []), ...this.failuresIn(error)])];
     if (!race || race.late) this.history.followsNoStep = race !== undefined;
@@ -380,8 +428,9 @@ export class Workflow implements Engine {
       this.host.delivers();
       this.lastDelivered = step.key;
       this.host.streams?.delivers(step.key);
-      const before = step.work.delivering?.();
-      if (!before) return step.settle(result);
+      // A race settles only after its losers are undone. All other steps settle at once.
+      const losersUndone = step.work.delivering?.();
+      if (!losersUndone) return step.settle(result);
       step.state = { is: "closed" };
       this.#undoing.add(step);
       const resume = () => {
@@ -389,7 +438,7 @@ export class Workflow implements Engine {
         if (this.history.isReacting) this.history.failures = failures;
         step.settle(result);
       };
-      before.then(resume, (failure) => step.settle({ error: failure }));
+      losersUndone.then(resume, (failure) => step.settle({ error: failure }));
     });
   }
 
@@ -417,7 +466,10 @@ export class Workflow implements Engine {
   }
 }
 
-/** Tries count from 1 after a manual retry, but `ctx.attempt` keeps growing by this field. */
+/**
+ * Counts a step's retries in earlier generations, for its record. Tries count from 1 again after a
+ * manual retry, but `ctx.attempt` must keep growing, so it adds this number.
+ */
 function retriedBefore(
   record: StepRecord | undefined,
   current: number,

@@ -1,34 +1,44 @@
 /**
- * Heuristic: promises that know whether code waits for them, and whether it still does.
+ * Lets the promise of a step know whether code is waiting for it. The engine needs that to decide
+ * when a workflow may sleep, and to keep a `ctx.waitFor` that has lost a `Promise.race` from
+ * consuming a signal. JavaScript offers no such hook, so this is a heuristic.
  *
- * `await` reads the `constructor` of a promise, and so do `Promise.race` and `Promise.all`, which
- * call its `then` right after that. A race passes the same function to all of its promises. Once
- * one of them has called it, the race no longer waits for the others, though other code may. The
- * same holds for promises derived with `then`.
+ * An "observed" promise gets a prototype that intercepts two things:
+ * - `await` reads a promise's `constructor`. That read adds a listener.
+ * - `Promise.race` and `Promise.all` read `constructor` too, and then call `then`. That call
+ *   replaces the listener by one that can tell when it has stopped waiting.
  *
- * Only steps are observed: if something else has won a race, it is not known that the race is over.
+ * A race passes the same resolve function to all of its promises. Once one of them has called it,
+ * the race no longer waits for the others, though other code may. Promises that are derived with
+ * `then` are observed in the same way.
+ *
+ * Only steps are observed. If another kind of promise wins a race, the steps in it still count as
+ * awaited.
  */
 import { currentContext } from "../engine/scope.ts";
 import type { Interest, Result } from "../engine/step-state.ts";
 
 type Handler<T> = ((value: T) => unknown) | null | undefined;
 
+/** One piece of code that has waited for a promise. `isGone` is true once it has stopped. */
 interface Listener {
   readonly isGone: boolean;
 }
 
 /** The resolve functions of `Promise.race` and the like that have been called. */
-const called = new WeakSet<object>();
+const calledResolvers = new WeakSet<object>();
 const listenersOf = new WeakMap<object, Listeners>();
 /** Set while the engine itself uses a promise, which does not count as waiting for it. */
 let isQuiet = false;
 
-/** The code that waits for a promise. */
+/**
+ * The listeners of one promise. It is a listener itself, so that a `ctx.all` can wait for steps.
+ */
 export class Listeners implements Listener {
   /** The listener that has just read the `constructor`, and may go on to call `then`. */
   asking: Listener | undefined;
   readonly #joined: () => void;
-  #all: readonly Listener[] = [];
+  #listeners: readonly Listener[] = [];
 
   /** `joined` is called whenever code starts to wait. */
   constructor(joined: () => void) {
@@ -37,23 +47,28 @@ export class Listeners implements Listener {
 
   /** Whether code has waited for the promise and none does any more. */
   get isGone(): boolean {
-    return this.#all.length > 0 && this.#all.every(({ isGone }) => isGone);
+    return this.#listeners.length > 0 && this.#listeners.every(({ isGone }) => isGone);
   }
 
   get interest(): Interest {
-    if (this.#all.length === 0) return "not yet";
+    if (this.#listeners.length === 0) return "not yet";
     return this.isGone ? "no longer" : "awaited";
   }
 
   /** The listeners of a `ctx.all`, if nothing else waits for the promise. */
   get group(): Listeners | undefined {
-    const [only, other] = this.#all.filter(({ isGone }) => !isGone);
+    const [only, other] = this.#listeners.filter(({ isGone }) => !isGone);
     return only instanceof Listeners && !other ? only : undefined;
   }
 
-  /** Adds a listener; it replaces `instead`, which was added a moment ago. */
+  /**
+   * Adds a listener, and drops those that are gone. It replaces the listener `instead`, if given.
+   */
   add(listener: Listener, instead: Listener | undefined = listener): void {
-    this.#all = [...this.#all.filter((each) => !each.isGone && each !== instead), listener];
+    this.#listeners = [
+      ...this.#listeners.filter((each) => !each.isGone && each !== instead),
+      listener,
+    ];
     this.#joined();
   }
 }
@@ -69,7 +84,10 @@ export function unobserved(promise: unknown): Promise<unknown> {
   return quietly(() => Promise.prototype.then.call(promise));
 }
 
-/** Calls `settled` with the result of a promise or value, and waits for it until `isOver`. */
+/**
+ * Calls `settled` with the result of `part`, a promise or plain value. That counts as waiting for
+ * the promise until `isOver` returns true.
+ */
 export function listenTo(
   part: unknown,
   isOver: () => boolean,
@@ -78,8 +96,8 @@ export function listenTo(
   const listeners = part instanceof Promise ? listenersOf.get(part) : undefined;
   listeners?.add(new CodeListener(isOver));
   const promise = listeners ? part : Promise.resolve(part);
-  const take = (value: unknown) => settled({ value });
-  quietly(() => Promise.prototype.then.call(promise, take, (error) => settled({ error })));
+  const onFulfilled = (value: unknown) => settled({ value });
+  quietly(() => Promise.prototype.then.call(promise, onFulfilled, (error) => settled({ error })));
 }
 
 /** A listener for the running code. It stops waiting when that code's scope loses a race. */
@@ -97,8 +115,11 @@ class CodeListener implements Listener {
   }
 }
 
-/** As properties of a promise itself, these would turn off V8's fast paths for all promises. */
-const OBSERVED: object = Object.create(Promise.prototype, {
+/**
+ * The prototype of observed promises. As own properties of a promise, `constructor` and `then`
+ * would turn off V8's fast paths for all promises.
+ */
+const OBSERVED_PROTOTYPE: object = Object.create(Promise.prototype, {
   constructor: { get: noteAwait },
   // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
   then: { value: noteThen },
@@ -106,34 +127,41 @@ const OBSERVED: object = Object.create(Promise.prototype, {
 
 function withObserver<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
   listenersOf.set(promise, listeners);
-  return Object.setPrototypeOf(promise, OBSERVED);
+  return Object.setPrototypeOf(promise, OBSERVED_PROTOTYPE);
 }
 
+/** The getter of `constructor`: adds a listener for the code that reads it. */
 function noteAwait(this: object): PromiseConstructor {
   const listeners = isQuiet ? undefined : listenersOf.get(this);
   if (!listeners) return Promise;
-  const own = new CodeListener();
-  listeners.asking = own;
-  listeners.add(own);
+  const listener = new CodeListener();
+  listeners.asking = listener;
+  listeners.add(listener);
   // Code that also calls `then` does so synchronously.
   queueMicrotask(() => {
-    if (listeners.asking === own) listeners.asking = undefined;
+    if (listeners.asking === listener) listeners.asking = undefined;
   });
   return Promise;
 }
 
-function noteThen<T>(this: Promise<T>, take: Handler<T>, refuse: Handler<unknown>) {
+/**
+ * `then` of an observed promise. Its listener is gone once a race has called one of the two
+ * handlers through another promise, or once code has stopped waiting for the derived promise.
+ */
+function noteThen<T>(this: Promise<T>, onFulfilled: Handler<T>, onRejected: Handler<unknown>) {
   const derived = quietly(() =>
-    Promise.prototype.then.call(this, trackingCalls(take), trackingCalls(refuse)),
+    Promise.prototype.then.call(this, trackingCalls(onFulfilled), trackingCalls(onRejected)),
   );
-  const own = new Listeners(() => {});
-  const isOver = () => [take, refuse].some((handler) => handler && called.has(handler));
+  const derivedListeners = new Listeners(() => {});
+  const isOver = () =>
+    [onFulfilled, onRejected].some((handler) => handler && calledResolvers.has(handler));
   const listeners = listenersOf.get(this);
-  const listener = new CodeListener(() => isOver() || own.isGone);
-  listeners?.add(listener, isBuiltIn(take) ? listeners.asking : undefined);
-  return withObserver(derived, own);
+  const listener = new CodeListener(() => isOver() || derivedListeners.isGone);
+  listeners?.add(listener, isBuiltIn(onFulfilled) ? listeners.asking : undefined);
+  return withObserver(derived, derivedListeners);
 }
 
+/** Runs `work` without counting its use of promises as waiting. */
 function quietly<Out>(work: () => Out): Out {
   const before = isQuiet;
   isQuiet = true;
@@ -144,11 +172,11 @@ function quietly<Out>(work: () => Out): Out {
   }
 }
 
-/** The handler; if several promises may share it, its call is noted. */
+/** Wraps a built-in resolve function so that its call is noted. Other handlers stay as they are. */
 function trackingCalls<T>(handler: Handler<T>): Handler<T> {
   if (!handler || !isBuiltIn(handler)) return handler;
   return (value) => {
-    called.add(handler);
+    calledResolvers.add(handler);
     return handler(value);
   };
 }

@@ -1,7 +1,12 @@
 /**
- * Heuristic: detects step names that depend on the time or on chance. Each replay of such a handler
- * skips the steps of the previous call and starts new ones (a "lap"). A deploy that renames steps
- * does that only once, so several laps in a row fail the workflow.
+ * Detects step names that depend on the time or on chance, as in
+ * `ctx.step("pay-" + Date.now(), …)`. Such a workflow would repeat its work forever, because no
+ * replay finds the step's record.
+ *
+ * A "lap" is a call of the handler that starts new steps while it skips steps that the previous
+ * call recorded. A deploy that renames a step causes one lap. So as a heuristic, only several laps
+ * in a row fail the workflow. The count is kept in `journal.passed`, which is stored with the
+ * outcome of each attempt.
  */
 import type { StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
@@ -9,7 +14,7 @@ import { otherEachTime } from "../engine/misuse.ts";
 import type { Engine } from "../engine/step.ts";
 import { losersIn } from "./late-branches.ts";
 
-/** Most calls in a row that may start other steps than the call before. */
+/** The workflow fails at this many laps in a row. */
 const LAPS_MAX = 5;
 
 interface CountedWorkflow extends Engine {
@@ -17,13 +22,17 @@ interface CountedWorkflow extends Engine {
   hasCountedLap: boolean;
 }
 
-/** Called when the handler has ended, or its task is about to sleep. Returns the error, if due. */
+/**
+ * Updates the count of laps, and returns an error if it has reached {@link LAPS_MAX}. Called when
+ * the handler has ended, or its task is about to sleep.
+ */
 export function countLap(flow: CountedWorkflow): StepMisusedError | undefined {
   const { journal, history, steps } = flow;
-  const begun = [...steps.keys()].filter((key) => !history.records.has(key));
-  if (begun.length === 0 || flow.hasCountedLap) return undefined;
+  const newSteps = [...steps.keys()].filter((key) => !history.records.has(key));
+  if (newSteps.length === 0 || flow.hasCountedLap) return undefined;
   flow.hasCountedLap = true;
   const lost = losersIn(history);
+  // A record's `fence` identifies the attempt that wrote it, and grows with each attempt.
   const lastFence = Math.max(0, ...[...history.records.values()].map(({ record }) => record.fence));
   const skipped = [...history.records]
     .filter(([key]) => !steps.has(key) && !lost.has(key) && !isRaceKey(key))
@@ -31,8 +40,8 @@ export function countLap(flow: CountedWorkflow): StepMisusedError | undefined {
     .sort(([, one], [, other]) => one.created - other.created)
     .map(([key]) => key);
   const { laps: before = 0 } = journal.passed;
-  // After the error, the count starts again for a retry.
+  // The count wraps to 0 at the limit, so that a manual retry starts afresh.
   const laps = skipped.length === 0 ? 0 : (before + 1) % LAPS_MAX;
   if (laps !== before) journal.passed = { ...journal.passed, laps };
-  return skipped.length > 0 && laps === 0 ? otherEachTime(skipped, begun) : undefined;
+  return skipped.length > 0 && laps === 0 ? otherEachTime(skipped, newSteps) : undefined;
 }

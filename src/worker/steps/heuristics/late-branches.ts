@@ -1,11 +1,15 @@
 /**
- * Heuristic: a replay waits for a branch that does I/O between two steps.
+ * Makes a replay wait for a branch of the handler that does its own I/O between two steps, as in
+ * `loadTemplate().then(() => ctx.step("mail", …))`. Such a step is called "late".
  *
- * In a replay all events are known at once, but such a branch requests its next step only after its
- * I/O, and later events must not overtake it. So a step records how late it was requested, and
- * after which event. Later events are held back until the handler requests it again, at most for
- * about twice as long as that took the first time. If the time runs out, the code has changed, or a
- * failure now succeeds; that is recorded, so that no later replay waits again.
+ * In a replay, all recorded events (the ends of steps) are available at once, but the branch still
+ * needs time for its I/O. Events that came after the late step's request must not overtake it. So a
+ * step's record says how late it was requested, and after which event. Later events are held back
+ * until the handler requests the step again.
+ *
+ * The wait is a heuristic: it lasts about twice as long as the I/O took the first time. If that
+ * runs out, the code has changed, or something that failed now succeeds. This is noted in
+ * `journal.passed`, so that no later replay waits again.
  */
 
 import { compare, endOf } from "../../../task/steps/history-position.ts";
@@ -30,20 +34,25 @@ export function timeoutForIo(tookMs: number): number {
 export class LateBranches {
   readonly #journal: Journal;
   readonly #isRequested: (key: string) => boolean;
-  /** In the order of `after`. */
+  /**
+   * The late steps that have not been requested yet, each with its timeout and the position of the
+   * event after which it was requested. Sorted by that position.
+   */
   readonly #missing: { readonly key: string; readonly ms: number; readonly after: Position }[] = [];
 
   constructor(history: History, journal: Journal, isRequested: (key: string) => boolean) {
     this.#journal = journal;
     this.#isRequested = isRequested;
-    // The undos of a loser are known only once it has requested their steps.
+    // A replay does not wait for the losers of a race, unless one has an undo: the handler must
+    // request that step again to register the undo.
     const undos = undosIn(history.records);
     const races = racesIn(history.records).filter(
       ({ lost }) => !lost.some((key) => undos.has(key)),
     );
     const lost = new Set(races.flatMap((race) => race.lost));
     for (const [key, { record, created }] of history.records) {
-      // Fence 0: started by the end of another step, and recorded by the worker that ended it.
+      // A record with `fence` 0 was not written by an attempt of the workflow. Its step was started
+      // by the worker that ended the step before it, so it is not late.
       const late = record.late ?? (record.fence === 0 ? 0 : UNKNOWN_LATE_MS);
       if (late === 0 || lost.has(key)) continue;
       const after = record.askedAfter ?? endOf(record.after ?? created - 1);
@@ -52,7 +61,10 @@ export class LateBranches {
     this.#missing.sort((one, other) => compare(one.after, other.after));
   }
 
-  /** How many milliseconds an event at `position` must wait, after `idleMs` without a change. */
+  /**
+   * Returns how many more milliseconds an event at `position` must be held back. `idleMs` is the
+   * time since the handler last requested a step or received an event.
+   */
   holdMs(position: Position, idleMs: number): number {
     const journal = this.#journal;
     while (this.#missing[0] && this.#isRequested(this.#missing[0].key)) this.#missing.shift();
@@ -60,6 +72,7 @@ export class LateBranches {
     for (const { key, ms, after } of this.#missing) {
       if (compare(after, position) >= 0) break;
       const { steps } = journal.passed;
+      // `passed.since` is the revision from which events no longer wait for this step.
       const passed = Object.hasOwn(steps, key) ? steps[key] : undefined;
       if (this.#isRequested(key) || (passed?.since ?? Infinity) <= position[0]) continue;
       const leftMs = ms - idleMs;

@@ -1,6 +1,11 @@
 /**
- * `ctx.answer` (rule 14). The answer is written where the sender waits for it, together with a
- * record that keeps a replay from writing it again.
+ * Implements `ctx.answer`, with which a workflow replies to a signal that was sent with `task.ask`.
+ * A signal gets at most one answer (rule 14).
+ *
+ * Each `ctx.waitFor` that receives a signal is noted here. `ctx.answer` finds that wait, and writes
+ * the answer under the key that the sender watches. The same commit adds a record to the workflow's
+ * history, which keeps a replay from writing the answer again. The numbered rules are in
+ * `worker/steps/engine/README.md`.
  */
 
 import { put } from "../../../store/part.ts";
@@ -18,7 +23,7 @@ import type { Engine, Step } from "../engine/step.ts";
 /** The signals that one call of a handler has received. */
 export class SignalAnswers {
   readonly #engine: Engine;
-  /** Their waits, in the order of delivery. */
+  /** The waits that have received a signal, in the order of delivery. */
   readonly #received: { readonly step: Step; readonly signal: string }[] = [];
   readonly #answered = new Set<Step>();
 
@@ -26,12 +31,14 @@ export class SignalAnswers {
     this.#engine = engine;
   }
 
+  /** Called when the wait `step` hands a signal to the handler. */
   received(step: Step, signal: string): void {
     this.#received.push({ step, signal });
   }
 
   /**
-   * Answers the last signal of that name, or the one of the wait `as`.
+   * Answers the most recent signal with the name `signal`, or with `as`, the signal that the wait
+   * of that name received. `given` is the answer; an `Error` is sent as a failure.
    *
    * @throws StepMisusedError, NotJsonError or PayloadTooLargeError.
    */
@@ -53,8 +60,9 @@ export class SignalAnswers {
   }
 
   /**
-   * Rule 13: whether an earlier call got past this point, to an answer that this call has yet to
-   * give. After a manual retry the handler may take another path, so older answers do not count.
+   * Whether an earlier call of the handler gave an answer, here or later, that this call has yet to
+   * give. `ctx.since` takes that as proof that older code got past this point (rule 13). Answers
+   * from before a manual retry (of a lower generation) do not count, since the path may differ now.
    */
   get isReplaying(): boolean {
     const { host, journal, history } = this.#engine;
@@ -71,9 +79,11 @@ export class SignalAnswers {
   #write(step: Step, answer: NonNullable<SentRecord["answer"]>): void {
     const { host, journal, history, isClosed, undos } = this.#engine;
     const key = attachedKey(step.key, "answer");
+    // `ask` identifies the waiting sender. A signal that was not sent with `task.ask` has none.
     const { ask } = journal.get(step.key)?.record ?? {};
     this.#answered.add(step);
-    // The replay for the undos may get further than the handler did, with work that will be undone.
+    // A replay that only collects undos writes no answer. It may get further than the handler did,
+    // and would report work that is about to be undone.
     if (ask === undefined || journal.get(key) || isClosed || undos.phase) return;
     const sent: SentRecord = { at: host.runtime.clock.now(), answer };
     const reply = put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));

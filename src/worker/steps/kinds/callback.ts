@@ -1,4 +1,13 @@
-/** The wait of `ctx.callback` (rule 15). It checks each value, and answers its sender. */
+/**
+ * The step that waits for the value of a `ctx.callback`, which somebody sends with the callback's
+ * token. A token completes one wait, once (rule 15).
+ *
+ * Each value arrives as a signal that only this wait receives, so most methods delegate to an
+ * ordinary `WaitWork`. This class replaces that wait's `Mailbox`, through which it reads and
+ * consumes signals ("mail"). Values are checked against the schema in the order of arrival. An
+ * invalid one is deleted, and its sender gets the error. The first valid one ends the wait, and its
+ * sender is answered in the same commit. The numbered rules are in `worker/steps/engine/README.md`.
+ */
 import { within } from "../../../base/async/within.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { withoutUrlPasswords } from "../../../base/security/url-passwords.ts";
@@ -19,7 +28,7 @@ import type { Timer } from "../engine/step-state.ts";
 import type { Waits } from "../engine/waits.ts";
 import { type Mailbox, unreadSignals, WaitWork } from "./wait.ts";
 
-/** No event is delivered while an asynchronous schema checks a value. */
+/** The time limit for an asynchronous schema. The workflow gets no event while a check runs. */
 const CHECK_MS_MAX = 10_000;
 const MESSAGE_LENGTH_MAX = 2_000;
 
@@ -29,7 +38,7 @@ type Answer = NonNullable<SentRecord["answer"]>;
 export class CallbackWork implements StepWork, Mailbox {
   readonly step: Step;
   readonly kind = "signal";
-  /** It has lost a race. */
+  /** The callback has lost a race, so its token is closed. */
   isStopped = false;
   readonly #wait: WaitWork;
   readonly #schema: CallbackOptions["schema"];
@@ -45,7 +54,10 @@ export class CallbackWork implements StepWork, Mailbox {
     this.#schema = schema;
   }
 
-  /** A sender gets its answer even while the handler waits for something else. */
+  /**
+   * Whether a value does not wake the workflow. Unlike for other waits, it does even before the
+   * handler awaits the callback, because the sender is waiting for an answer.
+   */
   get isDeaf(): boolean {
     return this.step.interest === "no longer";
   }
@@ -79,7 +91,10 @@ export class CallbackWork implements StepWork, Mailbox {
     this.#wait.waitsOn(waits);
   }
 
-  /** Refuses invalid values up to the first valid one, which it returns as the schema's output. */
+  /**
+   * Returns a page with only the first valid value, as the schema has parsed it, or an empty page.
+   * Invalid values before it are refused and deleted.
+   */
   async unread(host: StepsHost, signal: string): Promise<RangePage> {
     const page = await unreadSignals(host, signal);
     for (const entry of inOrder(page.entries)) {
@@ -94,6 +109,9 @@ export class CallbackWork implements StepWork, Mailbox {
     return page.more ? this.unread(host, signal) : { ...page, entries: [] };
   }
 
+  /**
+   * The writes that delete a value and, if its sender waits (`ask`), answer it. `{}` accepts it.
+   */
   consume(mail: Entry, answer: Answer = {}): Write[] {
     const { attempt, runtime } = this.step.engine.host;
     const { ask } = readOr(mail, decodeMail) ?? {};

@@ -1,4 +1,10 @@
-/** Cancels the tasks of steps that no longer matter. Tasks that have ended stay as they are. */
+/**
+ * Cancels the child tasks of steps that a workflow no longer needs, as after a lost race, a failure
+ * or a cancel. Children that have ended stay as they are.
+ *
+ * A `ctx.run` has one child, whose id is the workflow's id plus the step's key. A `ctx.map` may
+ * have thousands. Those that have not started are cancelled in batches, and the others one by one.
+ */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { releaseHolds } from "../../../broker/limits/held-permits.ts";
 import { cancelledPart, cancelTask } from "../../../broker/moves/cancel.ts";
@@ -11,7 +17,7 @@ import type { Engine } from "../engine/step.ts";
 import { readMany } from "../map/map-results.ts";
 
 /** Most tasks that are cancelled in one commit. */
-const TOGETHER_MAX = 50;
+const BATCH_MAX = 50;
 
 /** Cancels the tasks of these steps, also those that are running. */
 export async function cancelTasks(engine: Engine, keys: readonly string[]): Promise<void> {
@@ -22,6 +28,7 @@ export async function cancelTasks(engine: Engine, keys: readonly string[]): Prom
     journal.withRetry(() => cancelTask(store, runtime, id, { reason }));
   await mapConcurrent(keys, async (key) => {
     if (!journal.mayRun(key)) return;
+    // `journal.tasks` has the steps of `ctx.run`. Any other step with children is a map.
     if (journal.tasks.has(key)) await cancel(`${attempt.id}/${key}`);
     else await mapConcurrent(await cancelUnstarted(engine, key, reason), cancel);
   });
@@ -35,13 +42,14 @@ export async function cancelUnstarted(
 ): Promise<string[]> {
   const { store, runtime, giveUp } = host;
   const started: string[] = [];
-  const cancel = async (tasks: readonly StoredTask[]) => {
+  const cancelBatch = async (tasks: readonly StoredTask[]) => {
     const [first] = tasks;
     if (!first) return;
     const read = () => readRetention(store, first.spec, first.spec.queue);
     const { failedMs } = await journal.withRetry(read);
     const { id, heldAt, fence } = host.attempt;
-    // Without the parent's state, the parts are guarded by its fence, and do not ring its bell.
+    // Each part is the conditional transaction that cancels one child. Given no parent's state, it
+    // is guarded by this attempt's hold on the parent, and does not notify the parent.
     const facts = { failedMs, parent: { id, state: undefined, revision: heldAt ?? fence } };
     const at = runtime.clock.now();
     const parts = tasks.map((task) =>
@@ -49,19 +57,21 @@ export async function cancelUnstarted(
     );
     const results = await commitUntilKnown(store, parts, runtime, giveUp);
     for (const [index, { applied }] of results.entries()) {
+      // The child has changed since it was read, so the caller must cancel it on its own.
       if (!applied) started.push(tasks[index]?.id as string);
     }
   };
   const waiting: StoredTask[] = [];
-  let mayHold = false;
+  let mayHoldPermits = false;
   for await (const task of readMany(host, key)) {
-    mayHold ||= task.spec.parent?.stops === 1;
+    // With `stops`, a failed child keeps its permits until the map has stopped. Free them below.
+    mayHoldPermits ||= task.spec.parent?.stops === 1;
     if (isUnstarted(task.state)) waiting.push(task);
     else if (!isFinal(currentState(task.spec, task.state).state)) started.push(task.id);
-    if (waiting.length === TOGETHER_MAX) await cancel(waiting.splice(0));
+    if (waiting.length === BATCH_MAX) await cancelBatch(waiting.splice(0));
   }
-  await cancel(waiting);
+  await cancelBatch(waiting);
   const release = () => releaseHolds(store, `${host.attempt.id}/${key}.`);
-  if (mayHold) await journal.withRetry(release);
+  if (mayHoldPermits) await journal.withRetry(release);
   return started;
 }

@@ -1,4 +1,15 @@
-/** Builds the child tasks of `ctx.run` and `ctx.map`, and the errors that report their ends. */
+/**
+ * Builds the child tasks of `ctx.run` and `ctx.map`, and the failures that report their ends.
+ *
+ * A child is built in stages, so that the children of a map can share the early ones:
+ * 1. `childDraft` makes an enqueue request from the task's definition and the call's options.
+ * 2. `surrounded` passes it through the enqueue middleware.
+ * 3. `childRequest` adds one child's id and input.
+ * 4. `newTask` turns that into the conditional transaction (a "part") that creates the child.
+ *
+ * `host` is the workflow's attempt. A "chunk" is a child that runs several inputs of a map. A
+ * "spec" is the stored record of what was enqueued.
+ */
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { enqueuePart } from "../../../broker/enqueue/enqueue.ts";
 import { idOf, specOf, withAdditions } from "../../../broker/enqueue/spec.ts";
@@ -26,7 +37,7 @@ import type { StepState } from "../engine/step-state.ts";
 import { parentRecord } from "./held-above.ts";
 
 /** Retry delay for starting a step's task while the store is full. */
-const NO_SPACE_MS = 10_000;
+const NO_SPACE_RETRY_MS = 10_000;
 
 /** The id of a step's task. It is derived from the step's name, so retries create no duplicate. */
 export function childId(parent: string, name: string): string {
@@ -74,6 +85,7 @@ export function childDraft(
         "option.",
     );
   }
+  // Hide all that depends on the input. `childRequest` adds the results of these later.
   const withoutInput = {
     input: undefined,
     wrap: undefined,
@@ -82,11 +94,15 @@ export function childDraft(
     ...(computesTags && { tags: undefined }),
   };
   warnOfStep(task, isChunk ? "chunk" : "run");
-  const unclaimed = { unique: undefined, throttle: undefined, debounce: undefined };
+  const noDeduplication = { unique: undefined, throttle: undefined, debounce: undefined };
   const inheritedPriority = task.priority === undefined && { priority };
-  const own = withMembers(task, { ...unclaimed, ...withoutInput, ...inheritedPriority });
-  const made = requestOf(own, undefined, 0, withChanges(task, options));
-  // Not a promise, because there is no schema.
+  const reducedTask = withMembers(task, {
+    ...noDeduplication,
+    ...withoutInput,
+    ...inheritedPriority,
+  });
+  const made = requestOf(reducedTask, undefined, 0, withChanges(task, options));
+  // `requestOf` returns a promise only for a task with a schema, and that is hidden.
   const draft = made as EnqueueRequest;
   const settings = withParentTags(draft.options.settings, host.spec);
   const parent = { ...parentRecord(host), ...(largeResult && { large: 1 }) };
@@ -101,15 +117,20 @@ export function childRequest(
 ): EnqueueRequest {
   const { options } = draft;
   const settings = withTags(limits ? { ...options.settings, limits } : options.settings, tagged);
-  const own = { ...draft, input, options: { ...options, id, settings }, ...(agent && { agent }) };
-  return absent ? { ...own, absent } : own;
+  const request = {
+    ...draft,
+    input,
+    options: { ...options, id, settings },
+    ...(agent && { agent }),
+  };
+  return absent ? { ...request, absent } : request;
 }
 
 /** Overrides fields of a task. Uses a proxy, because class getters may need the original `this`. */
-function withMembers(task: RegisteredTask, others: Record<string, unknown>): RegisteredTask {
+function withMembers(task: RegisteredTask, overrides: Record<string, unknown>): RegisteredTask {
   return new Proxy(task, {
-    get: (own, member) =>
-      Object.hasOwn(others, member) ? others[member as string] : Reflect.get(own, member),
+    get: (target, member) =>
+      Object.hasOwn(overrides, member) ? overrides[member as string] : Reflect.get(target, member),
   });
 }
 
@@ -129,6 +150,7 @@ export function childSpec(host: StepsHost, request: EnqueueRequest): SpecRecord 
   const createdAt = host.runtime.clock.now();
   const sequence = host.nextSequence();
   const id = idOf(request, sequence);
+  // A seed gives a child the same idempotency keys if it is created again after a restore.
   const seed = usesSeeds(host.store) ? seedOfChild(host.spec, id, request.name) : undefined;
   return specOf(request, { createdAt, sequence }, seed);
 }
@@ -145,7 +167,11 @@ export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly
 
 /** The state of a step that is paused because the store is full. */
 export function noSpace({ runtime }: StepsHost): StepState {
-  return { is: "paused", until: runtime.clock.now() + NO_SPACE_MS, reason: "room in the store" };
+  return {
+    is: "paused",
+    until: runtime.clock.now() + NO_SPACE_RETRY_MS,
+    reason: "room in the store",
+  };
 }
 
 /** The failure for an id conflict. A plain object: an `Error` costs as much as starting a task. */

@@ -1,4 +1,18 @@
-/** `ctx.step`: a function that runs in this process, and whose result is recorded. */
+/**
+ * Implements `ctx.step`: a function that runs in this process, and whose result is recorded so that
+ * a replay does not call it again. Undos and `ctx.transaction` run as such steps, too.
+ *
+ * If the step's record has a result, the constructor ends the step at once. Otherwise the engine
+ * calls `start` for each "try", which is one call of the function. A try charges the step's `cost`
+ * to the task's budgets, records the step's undo, calls the function, and records the result. After
+ * a failure or a snooze, the step is `paused` until its next try. It is `deferred` if only another
+ * attempt of the workflow may continue it.
+ *
+ * `ctx.transaction` adds an `AtomicEffect`: the function runs in a transaction of the user's
+ * database. Such a try may have committed although it failed, as when the connection broke. So
+ * before the step fails for good, the effect is "settled": the database is asked what really
+ * happened. The numbered rules are in `worker/steps/engine/README.md`.
+ */
 import { AsyncResource } from "node:async_hooks";
 import { within } from "../../../base/async/within.ts";
 import { InvalidOptionsError } from "../../../base/errors.ts";
@@ -24,23 +38,24 @@ import { Tries } from "./tries.ts";
 
 /** How long to wait for a database that does not answer, before asking it again. */
 const SETTLE_MS_MAX = 60_000;
-/** A refusal by the database is lasting once the step has run for this long. */
-const LASTING_MS = 1_000;
-/** Added to the pause after a lasting refusal, during which the task sleeps. */
+/** Once a step has been trying for this long, a database that refuses it is reported. */
+const REPORT_REFUSAL_AFTER_MS = 1_000;
+/** Added to the pause after such a report. The task sleeps during that pause. */
 const REFUSED_PAUSE_MS = 3_000;
 /** This many lost connections do not count as tries. More do: the step may be their cause. */
 const CUT_OFFS_MAX = 5;
 
+/** The user's function. `tx` is passed only for `ctx.transaction`. */
 type Work = (step: StepContext, tx?: unknown) => unknown;
 
-/** One try of an {@link AtomicEffect}. */
+/** What an {@link AtomicEffect} may use during one try. */
 export interface EffectTry {
   readonly signal: AbortSignal;
   /** Calls the function. Resolves to its checked result, or to a snooze. */
   work(tx: unknown): Promise<unknown>;
   /** Rejects unless the store confirms that the attempt still holds its task. */
   requireHeld(): Promise<unknown>;
-  /** How long to pause if it cannot proceed. */
+  /** How long to pause the step if the try cannot proceed now. */
   pauseMs(): number;
   /** The snooze for a database that could not be reached. */
   awaitDatabase(error: unknown): Snooze;
@@ -48,15 +63,19 @@ export interface EffectTry {
   repeatCutOff(error: unknown): Snooze;
 }
 
-/** The result if the effect has happened. `none`: it has not, and no try so far can cause it. */
+/**
+ * What became of an effect. It has a `value` if it has happened. `none` means that it has not, and
+ * that no try so far can still cause it. `undecided` means that this is not known yet.
+ */
 export type SettledEffect = { readonly value: unknown } | "none" | "undecided";
 
 /** An effect outside of the store that is recorded together with the result of its function. */
 export interface AtomicEffect {
   /** Resolves to the result, which may be that of an earlier try, or to a snooze. */
   run(call: EffectTry): Promise<unknown>;
+  /** Finds out whether the effect has happened, and keeps earlier tries from causing it later. */
   settle(): Promise<SettledEffect>;
-  /** Called after a success. Never rejects. */
+  /** Cleans up after a success. Never rejects. */
   tidy(): Promise<void>;
 }
 
@@ -67,7 +86,7 @@ export function checkAgainMs(waitedMs: number): number {
   return Math.min(Math.max(50, Math.ceil(waitedMs / 2)), 10_000);
 }
 
-/** A step that is a function. */
+/** Runs the tries of one `ctx.step`, and records how it ends. */
 export class FunctionWork implements StepWork {
   readonly step: Step;
   readonly kind = "function";
@@ -76,15 +95,15 @@ export class FunctionWork implements StepWork {
   readonly effect: AtomicEffect | undefined;
   /** The failure of its last try, while it is unknown whether the effect has happened. */
   #unsettled: TaskFailure | undefined;
-  /** The lasting refusal of its database that this run has met. */
-  #blocked: FailingStep | undefined;
+  /** Set if the database has refused this try, and that has been reported. */
+  #reportedRefusal: FailingStep | undefined;
   /** What its current try has been charged. */
   #costs: TryCosts | undefined;
   /** It was told to stop, maybe before its try had begun. */
   #isAborted = false;
   readonly #cost: number | undefined;
   readonly #isLarge: boolean;
-  readonly #work: Work;
+  readonly #userFunction: Work;
   readonly #tries: Tries;
   /** The async context in which the handler requested it, so that traces work. */
   readonly #asyncContext: AsyncResource | undefined;
@@ -100,9 +119,10 @@ export class FunctionWork implements StepWork {
     const { stored, engine, key } = step;
     const { done, error } = stored?.record ?? {};
     const generation = generationOf(stored?.record);
-    this.#work = work;
+    this.#userFunction = work;
     this.#isLarge = largeResult;
     this.#tries = new Tries(step);
+    // A finished step is replayed from its record, unless a manual retry repeats its failure.
     if (stored && done && !(error && engine.journal.retry?.forgets(key, generation))) {
       this.step.end(stored);
       return;
@@ -140,7 +160,7 @@ export class FunctionWork implements StepWork {
   async #run(): Promise<void> {
     const { host, journal, undos } = this.step.engine;
     const since = host.runtime.clock.now();
-    this.#blocked = undefined;
+    this.#reportedRefusal = undefined;
     this.#isAborted = false;
     const cost = host.budgets && this.#cost;
     const mayBegin = cost === undefined ? this.#declareUndo() : this.#pay(cost);
@@ -148,6 +168,7 @@ export class FunctionWork implements StepWork {
       this.step.state = { is: "deferred" };
       return;
     }
+    // If the last try has failed but is not settled, only settle it. Do not call the function.
     let end: End | undefined = this.#unsettled && { error: this.#unsettled };
     end ??= await this.#tries.once(
       (call) => this.effect?.run(this.#effectTry(call)) ?? this.#call(call),
@@ -158,7 +179,8 @@ export class FunctionWork implements StepWork {
     if (end && this.effect) end = await this.#settled(this.effect, end);
     if (end && host.streams) await host.streams.flush();
     if (!end || this.step.engine.isClosed) return;
-    // Rule 8: after a cancel, the handler still receives results, but no failures.
+    // After a cancel, the handler still receives results, but no failures (rule 8). An undo that
+    // ends too late for the handler is marked `afterEnd`, so that no replay delivers it either.
     const isTooLate = undos.isEnding || ("error" in end && host.cancel !== undefined);
     const done = {
       ...this.#tries.past,
@@ -177,7 +199,10 @@ export class FunctionWork implements StepWork {
     this.step.end(await this.step.save({ ...done, ...result }));
   }
 
-  /** Records the step's undo, if that is still to do. Resolves to whether the try may begin. */
+  /**
+   * Records the step's undo, unless there is nothing to record. Resolves to whether the try may
+   * begin, since a cancel or the worker's stop may have come during that write.
+   */
   #declareUndo(): Promise<boolean> | undefined {
     const { host, undos } = this.step.engine;
     return undos.begins(this.step)?.then(() => !host.cancel && !host.isStopping);
@@ -197,7 +222,8 @@ export class FunctionWork implements StepWork {
       await costs.close();
       throw error;
     });
-    // A charge is dated at `startBy`. A try that began later would not count for a whole period.
+    // The budget counts the charge from the time `startBy`. A try that began later would not count
+    // for the budget's whole period, so it is charged anew.
     const isLate = declared && host.runtime.clock.now() > (costs.startBy ?? Infinity);
     if (isStopped() || isLate) {
       await costs.close();
@@ -218,6 +244,7 @@ export class FunctionWork implements StepWork {
       const { cost, limit } = real;
       costs ??= host.budgets?.uncharged();
       if (!call.hasEnded) this.#costs = costs;
+      // `set` returns false if the task has no budget of that name.
       if (costs?.set(cost, limit) !== false || limit === undefined) return;
       publish("etask:limit:unknown", { id: host.attempt.id, limit, option: "setCost" });
     };
@@ -233,12 +260,13 @@ export class FunctionWork implements StepWork {
       },
       requireHeld: () => {
         call.signal.throwIfAborted();
+        // Any write checks the attempt's hold on its task, so store the step's record as it is.
         const { past, count: tries } = this.#tries;
         return this.step.save({ ...past, tries, until: host.runtime.clock.now() });
       },
       pauseMs: () => this.#pauseMs(),
       awaitDatabase: (error) => {
-        this.#refused(error);
+        this.#noteRefusal(error);
         return snooze(this.#pauseMs(), "its database");
       },
       repeatCutOff: (error) => {
@@ -250,35 +278,41 @@ export class FunctionWork implements StepWork {
     };
   }
 
+  /** A pause with jitter that grows with the time since the step's first try. */
   #pauseMs(): number {
     const { clock, random } = this.step.engine.host.runtime;
     const { firstAt = clock.now() } = this.#tries.past;
     const ms = Math.ceil(checkAgainMs(clock.now() - firstAt) * (0.5 + random.next() / 2));
-    return this.#blocked ? ms + REFUSED_PAUSE_MS : ms;
+    return this.#reportedRefusal ? ms + REFUSED_PAUSE_MS : ms;
   }
 
-  #refused(error: unknown): void {
+  /** Notes that the database is unreachable or refuses the step, and reports that if it lasts. */
+  #noteRefusal(error: unknown): void {
     const { host } = this.step.engine;
     const { past, count } = this.#tries;
     const now = host.runtime.clock.now();
     host.pauses?.(error);
-    if (now - (past.firstAt ?? now) < LASTING_MS || this.step.engine.isClosed) return;
-    this.#blocked = reportRefusal(this.step, error, count);
+    if (now - (past.firstAt ?? now) < REPORT_REFUSAL_AFTER_MS || this.step.engine.isClosed) return;
+    this.#reportedRefusal = reportRefusal(this.step, error, count);
   }
 
-  /** A failure is final only if the effect cannot happen any more. Until then, the step pauses. */
+  /**
+   * Checks how a try has ended against the database. A failure becomes a success if the transaction
+   * has committed after all, and is final if it cannot commit any more. While that is unknown, the
+   * step pauses, and this returns `undefined`.
+   */
   async #settled(effect: AtomicEffect, end: End): Promise<End | undefined> {
     if ("value" in end) return isSnooze(end.value) ? end : effect.tidy().then(() => end);
     const { host } = this.step.engine;
     const { clock } = host.runtime;
     const settling = within(effect.settle(), { ms: SETTLE_MS_MAX, clock });
     const settled = await settling.catch((error) => {
-      // Waiting would not repair a runner that is unusable, or bring a result back.
+      // Waiting would neither repair a wrong `db` argument nor bring an erased result back.
       if (error instanceof InvalidOptionsError || error instanceof ResultErased) return "none";
-      this.#refused(error);
+      this.#noteRefusal(error);
       return "undecided";
     });
-    if (!settled) this.#refused(new Error(`No answer within ${SETTLE_MS_MAX / 1_000} s.`));
+    if (!settled) this.#noteRefusal(new Error(`No answer within ${SETTLE_MS_MAX / 1_000} s.`));
     if (settled === "none") return end;
     if (typeof settled === "object") return this.#settled(effect, settled);
     if (this.step.engine.isClosed) return undefined;
@@ -286,17 +320,22 @@ export class FunctionWork implements StepWork {
     const { error } = end;
     const until = clock.now() + this.#pauseMs();
     this.#unsettled = error;
-    const refusal = this.#blocked && { refusal: this.#blocked.error };
+    const refusal = this.#reportedRefusal && { refusal: this.#reportedRefusal.error };
     await this.step.save({ ...past, tries, until, failure: error, unsettled: 1, ...refusal });
-    const failing = this.#blocked ?? { tries, at: clock.now(), error: failureSummary(error) };
+    const failing = this.#reportedRefusal ?? {
+      tries,
+      at: clock.now(),
+      error: failureSummary(error),
+    };
     this.step.state = { is: "paused", until, failing };
     return undefined;
   }
 
+  /** Calls the user's function. Returns its checked result, or its snooze. */
   async #call(call: RunningTry, ...tx: [unknown?]): Promise<unknown> {
     const { spec, resultBytesMax } = this.step.engine.host;
     const { key } = this.step;
-    const returned = await this.#work(
+    const returned = await this.#userFunction(
       {
         get id() {
           return idempotencyKeyOf(spec, { is: "function", step: key });
@@ -318,7 +357,7 @@ export class FunctionWork implements StepWork {
     return resultOf(spec.name, returned, bytesMax, `step ${this.step.name} of ${spec.name}`);
   }
 
-  /** Does not count as a try. */
+  /** Pauses the step because its function has returned a snooze. That does not use up a try. */
   #snooze({ delayMs, reason }: Snooze, since: number): void {
     const { host, journal } = this.step.engine;
     const until = host.runtime.clock.now() + delayMs;
@@ -330,13 +369,13 @@ export class FunctionWork implements StepWork {
       tries: this.#tries.count,
       until,
       ...(journal.get(this.step.key)?.record.begun && { begun: 1 }),
-      ...(this.#blocked && { refusal: this.#blocked.error }),
+      ...(this.#reportedRefusal && { refusal: this.#reportedRefusal.error }),
     });
     this.step.state = {
       is: "paused",
       until,
       ...(reason && { reason: `${this.step.name}: ${reason}` }),
-      ...(this.#blocked && { failing: this.#blocked }),
+      ...(this.#reportedRefusal && { failing: this.#reportedRefusal }),
     };
   }
 }

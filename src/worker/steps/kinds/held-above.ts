@@ -1,11 +1,15 @@
 /**
- * Refuses steps that would wait forever for a permit.
+ * Refuses to start a child task that would wait forever for a permit of a limit.
  *
- * If a task keeps a permit until it has ended, none of its descendant steps can get that permit, so
- * both would wait forever. So each step is told which permits its ancestors hold, and it is refused
- * if it needs a limit of which they hold all permits. It is also refused if the remaining permits
- * are held by tasks that wait for these in turn, as branches with one permit each do. Two steps
- * that start at the same moment do not see each other; `why` reports that case.
+ * Under an `unfinished` limit, a task keeps its permit until it has ended. If a workflow holds the
+ * only permit and its child needs one too, each waits for the other. So every child's record lists
+ * the permits that its ancestors hold (`parent.held`), and the child is refused if they hold all
+ * permits of a limit that it needs.
+ *
+ * It is also refused if the other permits belong to tasks that in turn wait for these ancestors, as
+ * when two branches hold one permit each. Two children that start at the same moment do not see
+ * each other; `etask tasks why` reports that case. A "semaphore" is the permits of one limit and
+ * key.
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
@@ -25,8 +29,12 @@ import type { ParentRecord } from "../../../task/records/records.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";
 
 /**
- * The parent as recorded in a step's task, with the permits that it and all tasks above it hold.
- * A step that repeats its work passes the record that it has, whose `keyed` must stay.
+ * Builds the `parent` field of a child task: the workflow's id, what the child inherits, and the
+ * permits that the workflow and its ancestors hold.
+ *
+ * For a child that repeats the same work after a retry, pass its old field as `repeated`. Its flag
+ * `keyed` must stay as it was, because it decides whether the child's HTTP requests carry its
+ * idempotency key or its id.
  */
 export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRecord {
   const { attempt, spec } = host;
@@ -34,8 +42,9 @@ export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRe
   const { parent, atMostOnce = parent?.atMostOnce } = spec;
   const { id, state } = attempt;
   const generation = generationOf(state);
-  const own = (state.kept ?? []).map((key) => [key, id]);
-  const held = { ...parent?.held, ...Object.fromEntries(own) };
+  // `state.kept` has the keys of the permits that this workflow keeps until it ends.
+  const ownPermits = (state.kept ?? []).map((key) => [key, id]);
+  const held = { ...parent?.held, ...Object.fromEntries(ownPermits) };
   const claim = awaitingClaim(spec);
   return {
     id,
@@ -52,6 +61,9 @@ export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRe
 export class PermitsAbove {
   readonly #deps: StepsDeps;
   readonly #budgets = new BudgetCheck();
+  /**
+   * The result of `#findDeadlock` by semaphore, since a map checks the same one for many inputs.
+   */
   readonly #deadlocks = new Map<string, Promise<string | undefined>>();
 
   constructor(deps: StepsDeps) {
@@ -70,10 +82,10 @@ export class PermitsAbove {
     for (const limit of limits) {
       if (limit.kind !== "unfinished") continue;
       const semaphore = semaphoreOf(limit);
-      const finding =
+      const search =
         this.#deadlocks.get(semaphore) ?? this.#findDeadlock(limit, parent, parent.held);
-      this.#deadlocks.set(semaphore, finding);
-      const why = await finding;
+      this.#deadlocks.set(semaphore, search);
+      const why = await search;
       if (why === undefined) continue;
       throw new StepMisusedError(
         `Deadlock: the step ${name} needs the limit ${why}. Give steps a different limit from ` +
@@ -92,6 +104,7 @@ export class PermitsAbove {
     }
   }
 
+  /** Returns the middle of the error message if a child with this limit would deadlock. */
   async #findDeadlock(
     limit: LimitRecord,
     parent: ParentRecord,

@@ -1,6 +1,15 @@
 /**
- * `ctx.race` (rule 7). The first branch to settle is recorded as the winner, together with the
- * steps that have lost. A replay calls all branches again, and waits for that winner alone.
+ * Implements `ctx.race` (rule 7). It has two forms:
+ * - Named, `ctx.race({ paid: () => …, late: () => … })`. Each function runs in its own scope, which
+ *   collects the steps that it requests. The losers' scopes are closed, so their steps reject, are
+ *   cancelled, and are undone.
+ * - List, `ctx.race([a, b])`. There are no scopes. A losing child task, map or callback is
+ *   cancelled unless other code waits for it. Other losers continue.
+ *
+ * The first branch to settle makes the race `decided`. The engine then calls `record`, which stores
+ * the winner and the keys of the losing steps, and `delivering`, which stops the losers before the
+ * race's promise settles. A replay calls all branches again, but waits only for the recorded
+ * winner. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
@@ -28,11 +37,13 @@ const UNWIND_MS_MAX = 60_000;
 
 interface Branch {
   readonly name: string;
+  /** The promise or value that competes. */
   readonly part: unknown;
   /** Named form: the scope in which its function runs. */
   readonly scope?: Scope<Step>;
-  /** List form: the step that it is, if it is a bare one. */
+  /** List form: the step, if `part` is directly the promise of one. */
   readonly step?: Step | undefined;
+  /** Set once the branch has settled. */
   result?: Result;
 }
 
@@ -40,7 +51,7 @@ interface Branch {
 export class Races {
   readonly #flow: Workflow;
   readonly #stepOf: (part: unknown) => Step | undefined;
-  /** The last step that was requested, until the running code yields. */
+  /** The last step that was requested, until the running code yields. It helps identify a race. */
   #recent: Step | undefined;
 
   constructor(flow: Workflow, stepOf: (part: unknown) => Step | undefined) {
@@ -48,6 +59,7 @@ export class Races {
     this.#stepOf = stepOf;
   }
 
+  /** Called for every step that the handler requests. */
   saw(step: Step): void {
     const forget = () => {
       this.#recent = undefined;
@@ -65,10 +77,11 @@ export class Races {
     const refused = flow.refusal("This race");
     if (refused) return refused;
     const branches = functions
-      ? functions.map(([name, run]) => this.#call(name, run))
+      ? functions.map(([name, run]) => this.#startBranch(name, run))
       : (parts as unknown[]).map((part, at) => ({ name: `${at}`, part, step: this.#stepOf(part) }));
-    // A race has no name of its own. The names of its steps identify it, in whatever order
-    // concurrent code gets to its races.
+    // A race has no name, but a replay must find its record even if concurrent code reaches its
+    // races in another order. So it is identified by a digest of its branches' names and steps'
+    // keys.
     const steps = branches.flatMap((branch: Branch) => branch.step ?? []);
     const recent = this.#recent;
     const names = branches.map(({ name }) => name);
@@ -76,13 +89,14 @@ export class Races {
       const keys = steps.map((step) => (step === recent ? recentKey : step.key));
       return digestOf([names, keys.map(ownKey), ownKey(recentKey)]);
     };
-    // Rule 18: the recent step may have had another name, and no record, when the race ended.
+    // If the recent step was renamed with `formerly` (rule 18), the race may be recorded under an
+    // identity with the old name, even if that step itself has no record.
     const formerly = recent?.renaming?.all.map(identityWith) ?? [];
     const identity = identityWith(recent?.key ?? "");
     return flow.requestRace(identity, formerly, (step) => new RaceWork(step, branches));
   }
 
-  #call(name: string, run: () => unknown): Branch {
+  #startBranch(name: string, run: () => unknown): Branch {
     const scope = this.#flow.branch(name);
     try {
       return { name, scope, part: runIn({ scope }, run) };
@@ -97,7 +111,7 @@ class RaceWork implements StepWork {
   readonly step: Step;
   readonly kind = "race";
   readonly #branches: readonly Branch[];
-  /** The first branch to settle, and where the handler was then. */
+  /** The first branch to settle, and where in the history the handler was then. */
   #first: { readonly branch: Branch; readonly at: Omit<StepFacts, "kind"> } | undefined;
   #winner: Branch | undefined;
   #stored: StoredStep | undefined;
@@ -114,6 +128,7 @@ class RaceWork implements StepWork {
     }
   }
 
+  /** Stores the winner and the losers, as the event at `position` of the history. */
   async record(_cause: unknown, position: Position): Promise<void> {
     const { engine } = this.step;
     const { branch, at } = this.#first as { branch: Branch; at: Omit<StepFacts, "kind"> };
@@ -121,7 +136,7 @@ class RaceWork implements StepWork {
     const losers = this.#branches.filter((each) => each !== branch);
     const result = branch.result as Result;
     const failures = "error" in result ? engine.failuresIn(result.error) : [];
-    const continues = losers.some(goesOn);
+    const continues = losers.some(keepsRunning);
     const spared = losers.filter((loser) => !loser.scope && !isCancelled(loser)).flatMap(keysIn);
     const race: RaceRecord = {
       winner: branch.name,
@@ -131,7 +146,8 @@ class RaceWork implements StepWork {
       ...(continues && { continues: 1 }),
     };
     const isFirstWarning = continues && !engine.journal.hasRace(({ continues }) => continues === 1);
-    // A winner without a step takes time, which no event has recorded.
+    // `late` means that the winner settled after the handler's own I/O, not through a step's event.
+    // No event has recorded the time that this took, so the race does.
     const time = at.late ? engine.host.runtime.clock.now() : 0;
     this.#recorded(await this.step.save({ ...at, done: 1, result: race, time, position }));
     const { attempt, spec } = engine.host;
@@ -154,6 +170,7 @@ class RaceWork implements StepWork {
     }
     this.#cancelLosers(this.#stored as StoredStep);
     // A loser's later steps must reject even if the handler has ended, or its `finally` never runs.
+    // So keep the async contexts, which tell a step its scope, until the losers have settled.
     const unsettled = this.#losers.filter(({ scope, result }) => scope && !result);
     if (unsettled.length === 0) return;
     const release = useContexts();
@@ -175,6 +192,7 @@ class RaceWork implements StepWork {
     return this.#branches.filter((branch) => branch !== this.#winner);
   }
 
+  /** Called when a branch settles. In a replay, the winner is known already. */
   #settled(branch: Branch, result: Result): void {
     branch.result = result;
     if (this.#winner) {
@@ -183,7 +201,8 @@ class RaceWork implements StepWork {
     } else {
       const { engine } = this.step;
       const at = engine.whereNow();
-      // A step's event that was recorded already goes before a branch that has settled by itself.
+      // The first branch stays first, with one exception: if it settled by itself and is not
+      // recorded yet, a branch that settles through a step's recorded event goes before it.
       if (this.#first && (at.late || engine.history.followsNoStep || !this.#first.at.late)) return;
       this.#first = { branch, at };
       this.step.state = { is: "decided", isReaction: !at.late };
@@ -191,6 +210,7 @@ class RaceWork implements StepWork {
     this.step.engine.loop.onHandlerActivity();
   }
 
+  /** Applies the race's record: marks the losers' scopes as lost, and stops their bare steps. */
   #recorded(stored: StoredStep): void {
     const { lost } = raceIn(stored) as RaceRecord;
     this.#stored = stored;
@@ -201,6 +221,7 @@ class RaceWork implements StepWork {
     this.#end();
   }
 
+  /** Ends the race, once it is recorded and its winner has settled. */
   #end(): void {
     const { name, scope, result } = this.#winner as Branch;
     if (!this.#stored || !result) return;
@@ -208,7 +229,9 @@ class RaceWork implements StepWork {
     this.step.end(this.#stored, isNamed ? { value: { name, value: result.value } } : result);
   }
 
-  /** Every replay does this again, until it is recorded as done. */
+  /**
+   * Cancels the losers' child tasks. Every replay does this again, until it is recorded as done.
+   */
   #cancelLosers(stored: StoredStep): void {
     const { engine, key } = this.step;
     const race = raceIn(stored) as RaceRecord;
@@ -234,8 +257,8 @@ function isCancelled({ step }: Branch): boolean {
   return step.state.is !== "closed" && step.interest !== "awaited" && !step.isInput;
 }
 
-/** List form: whether a loser continues that the race cannot stop. */
-function goesOn({ scope, step, result }: Branch): boolean {
+/** List form: whether a loser keeps running, as a `ctx.step` or a foreign promise does. */
+function keepsRunning({ scope, step, result }: Branch): boolean {
   return !scope && !result && (!step || step.kind === "function");
 }
 

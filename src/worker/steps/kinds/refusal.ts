@@ -1,4 +1,8 @@
-/** Reports that the database of a `ctx.transaction` is unreachable or refuses it. */
+/**
+ * Reports that the database of a `ctx.transaction` is unreachable, or refuses etask's statements.
+ * The step keeps waiting in that case, so without a report it would hang silently. Many workflows
+ * may hit the same error, so a worker logs it at most once a minute for each type of task.
+ */
 import { publish } from "../../../base/events/events.ts";
 import { causesOf } from "../../../base/values/causes.ts";
 import { FinalError, failureOf, failureSummary } from "../../../task/failure.ts";
@@ -7,13 +11,13 @@ import type { Step } from "../engine/step.ts";
 
 const LOG_EVERY_MS = 60_000;
 
-/** The last logged error, by worker (its lease) and type of task. */
+/** The last logged error by type of task, for each worker. Its `leaseLost` signal identifies it. */
 const logged = new WeakMap<object, Map<string, { message: string; at: number }>>();
 
 /** The step has committed, but its result is gone. Neither waiting nor a retry brings it back. */
 export class ResultErased extends FinalError {}
 
-/** Logs a lasting refusal, and returns what `why` and findings show of it. */
+/** Logs the refusal, and returns the summary that `etask tasks why` and findings show. */
 export function reportRefusal(step: Step, refusal: unknown, tries: number): FailingStep {
   const { attempt, spec, runtime, leaseLost: lease = runtime } = step.engine.host;
   const error = failureSummary(failureOf(reasonIn(refusal)));
@@ -28,7 +32,10 @@ export function reportRefusal(step: Step, refusal: unknown, tries: number): Fail
   return { tries, at, error, blocked: 1 };
 }
 
-/** The first error among the causes that says why. Drizzle's has only the statement and values. */
+/**
+ * Returns the first error in the chain of causes whose message gives a reason. That skips Drizzle's
+ * wrapper, "Failed query…", which has only the statement and its values.
+ */
 export function reasonIn(error: unknown): unknown {
   const hasReason = (cause: object) => /^(?!Failed query)./s.test(Object(cause).message ?? "");
   return [...causesOf(error)].find(hasReason) ?? error;

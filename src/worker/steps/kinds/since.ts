@@ -1,7 +1,19 @@
 /**
- * `ctx.since` (rule 13): true unless older code has already run past this point. The answer is
- * stored in a record, the marker, so every replay gets the same. A true marker that a replay does
- * not ask for ("unasked") shows that the running code lacks this `ctx.since`.
+ * Implements `ctx.since`, with which a deploy adds code that only new workflows run (rule 13). In
+ * `if (ctx.since("reservation")) await ctx.step("reserve", …)`, the answer is false if older code
+ * has already run past this point, and true otherwise.
+ *
+ * The first call works the answer out from the history, and stores it in a record called a
+ * "marker". Every replay reads the marker, and so gets the same answer.
+ *
+ * The rest of the file deals with older code that replays such a workflow, as in a rolling deploy.
+ * A marker is "unasked" if it is true but this call of the handler has not called its `ctx.since`.
+ * It is "unused" if, in addition, no recorded work depends on it and the handler takes another
+ * path. An unused marker is "withdrawn": it is recorded as false.
+ *
+ * A "point" is a position in the history, and a record's `askedAfter` is the point at which it was
+ * requested. "Work" is a function, child task or map. The "generation" is 1 plus the number of
+ * manual retries. The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { RACE_MARKER } from "../../../task/keys/step-keys.ts";
@@ -28,14 +40,17 @@ import {
 import { attachedFacts } from "../engine/journal.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
-const MARKER = `${RACE_MARKER}since.`;
+const MARKER_PREFIX = `${RACE_MARKER}since.`;
 
 type Marker = readonly [key: string, stored: StoredStep];
 
-/** The part of a workflow that its markers use. */
+/** The members of a workflow that its markers use. */
 interface MarkedWorkflow extends Engine {
+  /** `isReplaying` is true if an earlier call got further, to a `ctx.answer`. */
   readonly answers: Engine["answers"] & { readonly isReplaying: boolean };
+  /** The recorded steps that this call has not requested so far. */
   readonly missing: MissingRecords;
+  /** The key of the step whose event the handler has received last. */
   readonly lastDelivered: string;
 }
 
@@ -57,14 +72,14 @@ export class SinceMarkers {
   /** Whether the code that a deploy has added at this point applies to the workflow. */
   ask(name: string): boolean {
     const flow = this.#flow;
-    const own = MARKER + keyOfStep(name, "function");
-    const key = flow.prefix + currentKey(flow.host.spec, own);
+    const markerKey = MARKER_PREFIX + keyOfStep(name, "function");
+    const key = flow.prefix + currentKey(flow.host.spec, markerKey);
     const recorded = this.#answers.get(key) ?? flow.history.records.get(key)?.record.result;
-    const result = recorded === undefined ? this.#isNewHere(own) : recorded === true;
+    const result = recorded === undefined ? this.#isNewHere(markerKey) : recorded === true;
     this.#answers.set(key, result);
     const needsRecord = recorded === undefined || this.#withdrawn.delete(key);
     if (needsRecord && !flow.isClosed) {
-      const named = own !== MARKER + name && { name };
+      const named = markerKey !== MARKER_PREFIX + name && { name };
       flow.journal.note(key, { ...attachedFacts(flow.whereNow()), ...named, result });
     }
     return result;
@@ -82,8 +97,8 @@ export class SinceMarkers {
   }
 
   /**
-   * A worker may stop between a true marker and the first step that it guards. If older code then
-   * takes the other path, newer code must follow that path too. So the marker becomes false.
+   * Records the unused markers as false. A worker may stop between a true marker and the first step
+   * that it guards. If older code then takes the other path, newer code must follow that path too.
    */
   withdrawUnused(): void {
     for (const [key, { record }] of this.#unused) {
@@ -97,13 +112,14 @@ export class SinceMarkers {
     return this.#unused.length > 0;
   }
 
+  /** The unused markers that the replay has reached. Those ahead stay candidates for later. */
   get #unused(): Marker[] {
     const { history } = this.#flow;
     const isReached = ([, { record }]: Marker) =>
       compare(record.askedAfter ?? START, history.last) <= 0;
-    const stays = (marker: Marker) =>
+    const isCandidate = (marker: Marker) =>
       this.#isUnasked(marker) && (!isReached(marker) || this.#isUnused(marker));
-    this.#maybeUnused = (this.#maybeUnused ?? this.#unasked).filter(stays);
+    this.#maybeUnused = (this.#maybeUnused ?? this.#unasked).filter(isCandidate);
     return this.#maybeUnused.filter(isReached);
   }
 
@@ -117,6 +133,7 @@ export class SinceMarkers {
     );
     const here = later.filter(({ facts }) => isAt(facts, point));
     const isRecorded = ({ key }: Step) => this.#hasRecord(key);
+    // The marker stays if all steps here have records, or recorded work after it is unrequested.
     if (here.every(isRecorded) || missing.work().some((work) => follows(work, point))) return false;
     // A recorded step here may be the guarded one, in code from which the guard was removed.
     return !here.some(isRecorded) || !later.some((step) => isWork(step.facts) && isRecorded(step));
@@ -134,13 +151,15 @@ export class SinceMarkers {
   get #unasked(): Marker[] {
     this.#trueMarkers ??= [...this.#flow.history.records].filter(([key, stored]) => {
       const { result, source } = stored.record;
-      if (result !== true || source || !ownKey(key).startsWith(MARKER)) return false;
+      if (result !== true || source || !ownKey(key).startsWith(MARKER_PREFIX)) return false;
       return !this.#isInternal(key, stored);
     });
     return this.#trueMarkers.filter((marker) => this.#isUnasked(marker));
   }
 
-  /** Whether this marker is etask's own, from `runAgent`. */
+  /**
+   * Whether this marker comes from etask's own `runAgent`, which is recognized by its start step.
+   */
   #isInternal(key: string, stored: StoredStep): boolean {
     const { host, history } = this.#flow;
     const start = turnStartOf(nameOf(key, stored));
@@ -148,28 +167,35 @@ export class SinceMarkers {
     return history.records.has(currentKey(host.spec, keyOfStep(start, "function")));
   }
 
-  #isNewHere(own: string): boolean {
+  /**
+   * Computes the answer when there is no marker: true unless the history shows that an earlier call
+   * got past this point. `markerKey` is the marker's key without any prefix.
+   */
+  #isNewHere(markerKey: string): boolean {
     const { host, history, steps, answers } = this.#flow;
     // If this branch has awaited its own I/O, other branches may have run ahead. So the steps
     // requested so far are no evidence that the old code got past this point.
     const { late, ownRead } = this.#flow.whereNow();
     const isLate = late !== 0 && !ownRead && !history.isStarting;
-    // A retry that has forgotten the answer has also forgotten all that followed this point.
-    const isRepeated = host.spec.forgot?.[own] !== undefined;
+    // A manual retry that has discarded this marker has also discarded all that followed it.
+    const isRepeated = host.spec.forgot?.[markerKey] !== undefined;
     const isHere = ({ askedAfter }: RecordedStep) => isSamePosition(askedAfter, history.last);
-    // The retry has kept the work of the old path, which the new path would do again.
+    // If a retry has kept work of the old path right here, the new path would do that work again.
     if (!isRepeated && this.#flow.missing.keptAfterRepeated().some(isHere)) return false;
-    const counts = (step: string) =>
+    const isEvidence = (step: string) =>
       !this.#precedesEvent(step) && (isLate ? !steps.has(stepOfRecord(step)) : !isRepeated);
     const isAhead = ({ key, record }: RecordedStep) =>
       isWork(record) || !mayLeaveOut(this.#flow, key);
-    if (history.hasPassed(counts) || hiddenSteps(this.#flow).some(isAhead)) return false;
+    // Hidden steps are recorded ones that still lie ahead, although the last event is later.
+    if (history.hasPassed(isEvidence) || hiddenSteps(this.#flow).some(isAhead)) return false;
     return isLate || !answers.isReplaying;
   }
 
   /**
-   * Whether a record of an earlier run is older than the last event. Its position may be later,
-   * because a timer, signal, map or race that ends after a retry follows what was replayed so far.
+   * Whether a record from before a manual retry is older than the last event, and so is no evidence
+   * of having passed this point. Positions cannot tell: a timer, signal, map or race that ends
+   * after a retry is placed right after what was replayed so far, which may be before older
+   * records.
    */
   #precedesEvent(key: string): boolean {
     const { journal, history, lastDelivered } = this.#flow;
@@ -185,5 +211,5 @@ function isAt({ askedAfter }: Pick<StepRecord, "askedAfter">, point: Position): 
 }
 
 function nameOf(key: string, { record }: StoredStep): string {
-  return record.name ?? ownKey(key).slice(MARKER.length);
+  return record.name ?? ownKey(key).slice(MARKER_PREFIX.length);
 }

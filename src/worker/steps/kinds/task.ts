@@ -1,9 +1,17 @@
 /**
- * `ctx.run`: another task. Its id follows from the step's name, so no attempt creates a second one,
- * and its state serves as the step's record.
+ * Implements `ctx.run`, a step that runs as a child task. The child's id follows from the step's
+ * name, so no attempt creates a second one. The step's own record only says that the child was
+ * requested; the result comes from the child's state.
  *
- * Its input may be the results of other tasks. Then it starts when these have ended, even while the
- * handler sleeps (`broker/moves/next-steps.ts`), if its definition takes inputs as they are.
+ * Normally the step is `new` until `check` has validated its input, and `ready` until the child is
+ * created (`prepare`, then `started`). It is `open` until `read` finds that the child has ended.
+ *
+ * The input may be the promise of other `ctx.run` steps, its "source", as in
+ * `ctx.run(ship, ctx.run(pack, order))`. The step is then `blocked` until these have ended. If the
+ * task takes its input unchanged, the step can be "chained": the worker that ends the source
+ * creates the child, while the workflow sleeps on.
+ *
+ * `madeNow(fn)` calls `fn` at once, and returns a getter that gives its result or throws its error.
  */
 
 import { AsyncResource } from "node:async_hooks";
@@ -45,7 +53,7 @@ import {
 import { PermitsAbove } from "./held-above.ts";
 import { redriveChild } from "./redrive-child.ts";
 
-/** Most steps that can start another one when they end; after more, the handler starts it. */
+/** The most steps in the source of a chained step. With more, the handler starts the child. */
 const JOIN_MAX = 4;
 
 const NOT_READ: TaskRead = { seenAt: 0, seenTime: 0, revision: 0 };
@@ -55,30 +63,33 @@ export interface StepSource extends Joined {
   readonly steps: readonly TaskWork[];
 }
 
-/** A step that is another task. */
+/** The work of one `ctx.run`. */
 export class TaskWork implements StepWork {
   readonly step: Step;
   readonly kind = "task";
-  /** Its task exists, and is not waiting to run again. */
+  /** The child exists, and is not waiting to run again after a manual retry. */
   hasStarted = false;
   readonly #id: string;
   readonly #task: RegisteredTask;
-  /** The readers of the workflow get its streams. */
+  /** The option `streams`: readers of the workflow also get the child's streams. */
   readonly #hasShownStreams: boolean;
   readonly #inputBytesMax: BytesMax;
   readonly #source: StepSource | undefined;
-  /** The request without its input, as of the call. */
+  /** The enqueue request without its input, as it was when the handler called `ctx.run`. */
   readonly #draft: (() => EnqueueRequest) | undefined;
   /** The async context in which the handler requested it, so that traces work. */
   readonly #asyncContext: AsyncResource | undefined;
-  #given: (() => ReturnType<typeof takeInput>) | undefined;
+  /** The input as it was given, or a function that validates it against the task's schema. */
+  #givenInput: (() => ReturnType<typeof takeInput>) | undefined;
+  /** The validated input. */
   #input: TakenInput | undefined;
   /** The request with the headers from middleware. */
   #request: EnqueueRequest | undefined;
+  /** The transaction that creates the child. `marker` is the step's record, which it writes too. */
   #start: (StepStart & { readonly marker: Draft }) | undefined;
-  /** Its task, if that has failed and runs again after a manual retry. */
-  #failed: StoredTask | undefined;
-  /** The last sleep for which it was decided whether the task starts without the handler. */
+  /** The child, if it has failed and is to run again after a manual retry. */
+  #childToRerun: StoredTask | undefined;
+  /** Caches whether the step is chained, for the wait that is being planned. */
   #chained: { readonly waits: Waits; readonly is: boolean } | undefined;
 
   constructor(
@@ -98,11 +109,13 @@ export class TaskWork implements StepWork {
     if (!streams) host.streams?.hides(key);
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
+    // A step with a record has its child already. Only a manual retry may need the request again.
     if (!stored || journal.retry) {
       this.#draft = madeNow(() => childDraft(task, host, { ...options, largeResult }));
       this.#asyncContext = new AsyncResource("etask.step");
-      if (!source) this.#given = madeNow(() => takeInput(task, input, this.#inputBytesMax));
+      if (!source) this.#givenInput = madeNow(() => takeInput(task, input, this.#inputBytesMax));
     }
+    // The record itself has an error only if the child could not be created.
     const { error } = stored?.record ?? {};
     const generation = generationOf(stored?.record);
     if (!stored || (error && journal.retry?.forgets(key, generation))) this.#awaitInput();
@@ -112,13 +125,13 @@ export class TaskWork implements StepWork {
 
   /** Whether its start runs a failed task again. */
   get isRerun(): boolean {
-    return this.#failed !== undefined;
+    return this.#childToRerun !== undefined;
   }
 
   async check(): Promise<void> {
     try {
       this.#draft?.();
-      const given = this.#given?.();
+      const given = this.#givenInput?.();
       this.#input = typeof given === "function" ? await given() : given;
       if (this.step.state.is === "new") this.step.state = { is: "ready" };
     } catch (error) {
@@ -135,14 +148,15 @@ export class TaskWork implements StepWork {
     this.#applyRead(await this.step.engine.journal.readTask(this.step.key));
   }
 
+  /** Called when the step has lost a race. A child that exists is cancelled by the race. */
   stop(): void {
     if (!this.hasStarted)
       this.step.refuse(new StepFailedError(this.step.name, lostItsRace(this.#id)));
   }
 
   /**
-   * Prepares its start, and returns it if its input is known. Runs a failed task again at once.
-   * Calls the enqueue middleware once.
+   * Prepares the transaction that creates the child, and returns it if the input is known. A failed
+   * child that is to run again is retried right here instead. Calls the enqueue middleware once.
    */
   async prepare(): Promise<StepStart | undefined> {
     const { journal } = this.step.engine;
@@ -151,11 +165,11 @@ export class TaskWork implements StepWork {
     try {
       if (!this.#start) await journal.withRetry(prepare);
     } catch (error) {
-      // A replay might not get the same error from the store.
-      if (error instanceof StoreError || this.#failed) throw error;
-      // The handler starts it, and gets the error then.
+      // These errors end the attempt. A step may only fail with an error that a replay gets too.
+      if (error instanceof StoreError || this.#childToRerun) throw error;
+      // The step cannot be chained. The handler will start it later, and gets the error then.
       if (this.step.state.is === "blocked") return undefined;
-      // Recorded, because other tasks may hold the permits in the next attempt.
+      // A deadlock over permits is recorded, since the next attempt might not find it again.
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
       else this.step.refuse(error);
     }
@@ -174,6 +188,7 @@ export class TaskWork implements StepWork {
     }
   }
 
+  /** Adds to `waits` what this step waits for. With `wakes`, the child's end wakes the handler. */
   waitsOn(waits: Waits, wakes: boolean): void {
     const { state } = this.step;
     if (state.is === "ready" && this.#start) waits.starts.add(this.#start);
@@ -191,16 +206,19 @@ export class TaskWork implements StepWork {
     return this.step.engine.journal.tasks.get(this.step.key)?.revision ?? 0;
   }
 
+  /** Sets the step's state from a read of the child. */
   #applyRead(read: TaskRead): void {
     const { journal } = this.step.engine;
     const { seenAt, seenTime, failed, first } = read;
     journal.tasks.set(this.step.key, read);
+    // A manual retry may have discarded ("forgotten") the child's failure, so that it runs again.
     const isForgotten = ({ spec }: StoredTask) =>
       journal.retry?.forgets(this.step.key, spec.parent?.generation ?? 0);
     const reruns = failed && isForgotten(failed);
+    // If the child's undos were retried later, the history keeps the child's first end.
     const { state, revision } =
       first && !isForgotten(first) ? { state: first.state, revision: first.stateRevision } : read;
-    this.#failed = reruns ? failed : undefined;
+    this.#childToRerun = reruns ? failed : undefined;
     this.hasStarted = !reruns;
     if (!reruns) this.#showStreams();
     if (reruns) this.#awaitInput();
@@ -222,13 +240,13 @@ export class TaskWork implements StepWork {
     if (this.#hasShownStreams && !engine.isClosed) engine.host.shows?.(key, name, engine.prefix);
   }
 
-  /** Waits for the steps whose results are its input, unless these have been delivered. */
+  /** Makes the step wait for the results of its source, if it has one, and then for `check`. */
   #awaitInput(): void {
     const source = this.#source;
     this.step.state = { is: source ? "blocked" : "new" };
     const take = (results: readonly unknown[]) => {
       if (!source || this.step.state.is !== "blocked") return;
-      this.#given = madeNow(() =>
+      this.#givenInput = madeNow(() =>
         takeInput(this.#task, inputFrom(results, source), this.#inputBytesMax),
       );
       this.step.state = { is: "new" };
@@ -247,15 +265,18 @@ export class TaskWork implements StepWork {
     const input = this.step.state.is === "ready" ? this.#input : undefined;
     const declared = input && undos.begins(this.step);
     if (declared) await declared;
-    if (this.#failed) {
-      // An earlier run may have shown it, and that must be taken back before it writes again.
+    if (this.#childToRerun) {
+      // An earlier run may have passed the child's streams on to readers. Store that this has
+      // stopped before the child writes again.
       if (!this.#hasShownStreams) await host.streams?.flush();
       const draft = this.#draft?.() as EnqueueRequest;
       const { askedAfter } = this.step.facts;
       if (!input) return;
-      await redriveChild(host, this.step.key, this.#failed, input, draft, askedAfter);
+      await redriveChild(host, this.step.key, this.#childToRerun, input, draft, askedAfter);
       return this.#applyRead(NOT_READ);
     }
+    // Without its input, the step is prepared only for chaining. That is impossible if the tags, a
+    // schema, `wrap` or a limit need the input first.
     const { input: schema, wrap, limit } = this.#task;
     if (!input && tagsFollowInput(this.#task.tags)) return;
     if (!input && (schema || wrap || limitsFollowInput(limit) || this.#request)) return;
@@ -268,6 +289,7 @@ export class TaskWork implements StepWork {
       ...(!this.#source && { direct: 1 }),
     });
     const { generation } = journal;
+    // `taken` is the record to write instead if an unrelated task has the child's id.
     const taken = { ...this.step.facts, done: 1, error: idTaken(this.#id), generation };
     const task = newTask(host, childRequest(this.#request, this.#id, input), [marker.write]);
     this.#start = { ...task, marker, taken: journal.draft(this.step.key, taken).write };
@@ -279,12 +301,15 @@ export class TaskWork implements StepWork {
     this.step.end(await this.step.save({ done: 1, error, generation }));
   }
 
-  /** Whether the task starts without the handler, while that sleeps. */
+  /** Whether the child will be created while the workflow sleeps. Decides once for each `waits`. */
   #isChained(waits: Waits): boolean {
     if (this.#chained?.waits !== waits) this.#chained = { waits, is: this.#chain(waits) };
     return this.#chained.is;
   }
 
+  /**
+   * Adds the step to the chained ones of this sleep, if it can be. Returns whether it was added.
+   */
   #chain(waits: Waits): boolean {
     const { host } = this.step.engine;
     const { steps, ...joined } = this.#source as StepSource;
@@ -294,14 +319,16 @@ export class TaskWork implements StepWork {
     const isUnderWay = (task: TaskWork) =>
       task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
     if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;
+    // The worker that ends the source will create the child from this spec.
     const spec = childSpec(host, childRequest(this.#request, this.#id, {}));
-    // These times count from its start, which is not known yet.
+    // These times count from the child's creation, whose time is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
-    // The worker that ends the step before may be too old to store it in its format.
+    // That worker may be too old to store an `atMostOnce` task in its format.
     if (spec.atMostOnce) return false;
-    // Or too old to index its tags.
+    // It may also be too old to index the child's tags.
     if (ownTags(spec).length > 0) return false;
-    // Or too old to read this workflow's state. And an undo is recorded before its step starts.
+    // Or it may be too old to read a workflow that has used `again()` or undos. Besides, the
+    // handler must record an undo before its step starts.
     if (host.spec.round || host.attempt.state.undo || this.step.hasUndo) return false;
     const { kind: _kind, of: _of, ...asked } = this.step.facts;
     const running = steps.filter(({ step }) => step.state.is === "open");
@@ -310,7 +337,9 @@ export class TaskWork implements StepWork {
   }
 }
 
-/** Starts tasks while the attempt continues. */
+/**
+ * Creates the children of these steps now, rather than in the commit that puts the task to sleep.
+ */
 export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Promise<void> {
   const { host, journal } = engine;
   await journal.flush();
@@ -318,10 +347,10 @@ export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Pr
   const starts = await mapConcurrent(steps, (step) => step.prepare());
   const ready = steps.filter((_, index) => starts[index]);
   if (ready.length === 0 || engine.isClosed || host.cancel) return;
-  // The attempt may end before the answer comes, and must know that these tasks may exist.
+  // The attempt may end before the store answers, and must know that these children may exist.
   for (const { step } of ready) journal.tasks.set(step.key, NOT_READ);
-  const runs = ({ work }: Step) => work instanceof TaskWork && work.hasStarted;
-  const noneRuns = ![...engine.open].some(runs);
+  const isRunningChild = ({ work }: Step) => work instanceof TaskWork && work.hasStarted;
+  const noneRuns = ![...engine.open].some(isRunningChild);
   const tasks = starts.filter((start) => start !== undefined);
   const answers = await host.commits.start(tasks, noneRuns);
   await Promise.all(ready.map((step, index) => step.started(answers[index] as Started)));

@@ -1,4 +1,13 @@
-/** What functions and the sources of maps share: tries, with a retry policy and time limits. */
+/**
+ * Runs a step's user code with retries and time limits (rule 5). That code is the function of a
+ * `ctx.step`, or the iterable from which a `ctx.map` reads its inputs (its "source").
+ *
+ * A "try" is one call of the code. The step calls `once` for each try. If the try fails and the
+ * retry policy allows another, `once` records the failure and makes the step `paused`. The engine
+ * starts the step again when the pause is over. A step becomes `deferred` if only another attempt
+ * of the workflow may continue it, as when the worker is stopping. The numbered rules are in
+ * `worker/steps/engine/README.md`.
+ */
 
 import { AsyncResource } from "node:async_hooks";
 import { createDeferred } from "../../../base/async/deferred.ts";
@@ -33,9 +42,10 @@ class Try implements RunningTry {
   readonly retries: number;
   readonly isSource: boolean;
   readonly isUndo: boolean;
+  /** The code has returned. `hasEnded` is also true if the workflow has stopped waiting for it. */
   isOver = false;
   hasEnded = false;
-  /** Rejects when the workflow stops waiting for the call. */
+  /** Rejects, with this object, when the workflow stops waiting for the call. */
   readonly cutOff = createDeferred<never>();
   readonly timers: CancelTimer[] = [];
   readonly #abort = new AttemptAbort();
@@ -70,7 +80,10 @@ class Try implements RunningTry {
     else action();
   }
 
-  /** Listeners run in the context of whoever aborts, and `ctx.signal` depends on the context. */
+  /**
+   * Aborts within the try's async context. Abort listeners run in the context of whoever aborts,
+   * and `ctx.signal` must be this try's signal there too.
+   */
   abort(reason: AbortReason): void {
     this.within(() => this.#abort.abort(reason));
   }
@@ -78,14 +91,14 @@ class Try implements RunningTry {
 
 /** The tries of a step that runs user code in this process (rule 5). */
 export class Tries {
-  /** How often it has failed. */
+  /** How many tries have failed. */
   count = 0;
   /** The step's own options, which replace those of the task. */
   retry: RetryRecord | undefined;
   timeout: TimeoutRecord | undefined;
-  /** Whether its last try has failed, and in which call of the handler. */
+  /** Set if the last try has failed: in this call of the handler, or in an earlier one. */
   failed: "in this call" | "earlier" | undefined;
-  /** What its next record must keep of the calls so far. */
+  /** The fields about earlier tries that every new record of the step must carry on. */
   past: Pick<StepRecord, "firstAt" | "failedTries" | "cutOffs"> = {};
   readonly #step: Step;
   #try: Try | undefined;
@@ -94,7 +107,10 @@ export class Tries {
     this.#step = step;
   }
 
-  /** Tells the running try to stop. A cancel stops an undo only by ending the attempt (rule 11). */
+  /**
+   * Tells the running try to stop. A cancel does not stop an undo (rule 11), unless the attempt has
+   * ended or the cancel skips undos.
+   */
   abort(reason: AbortReason): void {
     const { host, isClosed } = this.#step.engine;
     if (this.#try?.isUndo && reason === "cancelled" && !isClosed && !host.skipsUndos) return;
@@ -112,8 +128,9 @@ export class Tries {
     call?.timers.push(this.#step.engine.host.runtime.clock.after(GRACE_MS, cutOff));
   }
 
-  /** The state in which it continues after a record that has no result. */
+  /** Restores the count of tries from the step's record, if any, and returns the step's state. */
   resumed(record: StepRecord | undefined): StepState {
+    // The generation grows with each manual retry of the workflow.
     const isCurrent = generationOf(record) === this.#step.engine.journal.generation;
     const failedTries = record?.kind === "function" ? failedTriesIn(record) : [];
     const firstAt = record?.firstAt ?? failedTries[0]?.since;
@@ -135,8 +152,9 @@ export class Tries {
   }
 
   /**
-   * Makes one try. Returns its value, or its last failure. Returns `undefined` if it will be tried
-   * again, or no longer matters; then `facts` are recorded with the pause.
+   * Makes one try. Returns its value, or its error if the failure is final. Returns `undefined` if
+   * the step will be tried again, or no longer matters. `facts` returns further fields for the
+   * record that is written before a pause.
    */
   async once<Out>(
     work: (call: RunningTry) => Promise<Out>,
@@ -153,20 +171,21 @@ export class Tries {
     } catch (error) {
       thrown = isSnooze(error) ? new Error(thrownDirectiveText(error)) : error;
     }
-    const why = call.aborted;
-    const isCutOff = !call.isUndo && (why === "preempted" || why === "shutdown");
+    const abortReason = call.aborted;
+    const isCutOff = !call.isUndo && (abortReason === "preempted" || abortReason === "shutdown");
     if (isCutOff) this.#step.engine.loop.hasCutOffFunction = true;
-    if (this.#step.engine.isClosed || (why !== undefined && why !== "timeout")) {
+    // A try that was aborted from outside, not by its time limit, does not count as failed.
+    if (this.#step.engine.isClosed || (abortReason !== undefined && abortReason !== "timeout")) {
       this.#step.state = { is: "deferred" };
       return undefined;
     }
     const end =
-      why === "timeout" ? this.#timeoutError(thrown === call ? undefined : thrown) : thrown;
+      abortReason === "timeout" ? this.#timeoutError(thrown === call ? undefined : thrown) : thrown;
     const outcome = await host.policy.judge(end, call.attempt, this.retry, call.isUndo);
     this.count = call.attempt;
     const at = host.runtime.clock.now();
     if (outcome.kind === "failed") {
-      this.#keep({ since, at, error: outcome.error });
+      this.#rememberFailure({ since, at, error: outcome.error });
       return { error: outcome.error };
     }
     if (outcome.kind !== "retry" || this.#step.engine.isClosed) {
@@ -177,7 +196,7 @@ export class Tries {
     const { delayMs, error } = outcome;
     const failing = { tries: this.count, at, error: failureSummary(error) };
     const until = failing.at + delayMs;
-    this.#keep({ since, at, until, error });
+    this.#rememberFailure({ since, at, until, error });
     const pause = { tries: this.count, until, failure: failing.error };
     await this.#step.save({ ...facts(), ...this.past, ...pause });
     const about = { id: host.attempt.id, name: host.spec.name, step: this.#step.name };
@@ -187,16 +206,20 @@ export class Tries {
     return undefined;
   }
 
-  #keep(failed: Omit<FailedTry, "attempt">): void {
+  /** Adds a failed try to those that the step's record lists. */
+  #rememberFailure(failed: Omit<FailedTry, "attempt">): void {
     if (this.#step.kind !== "function") return;
     const { firstAt = failed.since, failedTries = [] } = this.past;
     this.past = { ...this.past, firstAt, failedTries: withFailedTry(failedTries, failed) };
   }
 
+  /**
+   * Calls `work` under its time limits. The soft one aborts it; the hard one also stops waiting.
+   */
   async #call<Out>(call: Try, work: (call: RunningTry) => Promise<Out>): Promise<Out> {
     const { host } = this.#step.engine;
     const { softMs, hardMs } = this.timeout ?? host.policy.timeout ?? {};
-    const limit = (ms: number | undefined, isHard: boolean) => {
+    const startTimer = (ms: number | undefined, isHard: boolean) => {
       const exceed = () => {
         call.abort("timeout");
         if (!this.timeout) host.policy.timedOut();
@@ -204,8 +227,8 @@ export class Tries {
       };
       if (ms !== undefined) call.timers.push(host.runtime.clock.after(ms, exceed));
     };
-    limit(softMs, false);
-    limit(hardMs, true);
+    startTimer(softMs, false);
+    startTimer(hardMs, true);
     this.#try = call;
     const release = useContexts();
     const running = call.run(this.#step.scope, work).finally(() => {

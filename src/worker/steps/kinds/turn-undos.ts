@@ -1,7 +1,10 @@
 /**
- * Lets the workflow of a chat turn end even if the replay for its undos fails. Other workflows
- * pause until their code is fixed. But a turn's replay may fail because a message that its handler
- * loads was edited or deleted, and no deploy would fix that.
+ * Decides whether a workflow may end although its undos cannot be run.
+ *
+ * To undo a failed or cancelled workflow, etask replays its handler, which registers the undo
+ * functions. If that replay fails, the workflow normally pauses until a deploy fixes the code. The
+ * workflow of a chat turn (`runAgent`) is the exception. Its replay may fail because a message that
+ * the handler loads was edited or deleted, and no deploy would fix that. So it ends instead.
  */
 
 import { currentKey } from "../../../task/steps/forgotten-steps.ts";
@@ -19,7 +22,7 @@ export interface OpenUndo {
   /** The key of its step. */
   readonly key: string;
   readonly record: StepRecord;
-  /** It belongs to `runAgent`, and saves a partial answer. */
+  /** The undo belongs to `runAgent`, and saves the partial answer of a stopped turn. */
   readonly savesAnswer: boolean;
 }
 
@@ -30,7 +33,10 @@ export function openUndos(flow: Engine): OpenUndo[] {
     .map(([key, { record }]) => ({ key, record, savesAnswer: savesAnswer(flow, record) }));
 }
 
-/** Whether a chat's next turn waits for this workflow, or its undos only save partial answers. */
+/**
+ * Whether the workflow ends instead of pausing. It does if it is a chat's turn, for which the next
+ * turn waits, or if all its open undos only save partial answers.
+ */
 export function endsWithoutPause(flow: Engine): boolean {
   const { replace, tags = [] } = flow.host.spec;
   if (replace && tags.some(isChatTag)) return true;
@@ -38,6 +44,10 @@ export function endsWithoutPause(flow: Engine): boolean {
   return undos.length > 0 && undos.every((undo) => undo.savesAnswer);
 }
 
+/**
+ * Recognizes `runAgent`'s undo: its step is named `…:partial` and has `undoIfUnsure`, and the
+ * matching step `…:start` has returned a message id.
+ */
 function savesAnswer({ host, journal }: Engine, { name = "", unsure }: StepRecord): boolean {
   const start = turnStartOf(name, "partial");
   if (start === undefined || !unsure) return false;

@@ -1,7 +1,18 @@
 /**
- * The undos of steps (rule 11). Each has a record from the moment its step begins, and runs as a
- * function step under that key. Only its code comes from the handler: whether there is something
- * to undo, and the result, come from the records of its step.
+ * Runs the undos of a workflow's steps: those of all steps when the workflow fails or is cancelled,
+ * and those of a branch when it loses a race. They run one at a time, in reverse order (rule 11).
+ *
+ * An undo goes through these stages:
+ * 1. `add` registers its function in memory when the handler requests the step.
+ * 2. `begins` writes a record for the undo before the step starts, so that no crash can hide it.
+ * 3. To undo a whole workflow, a new attempt replays the handler, which registers the functions
+ *    again.
+ * 4. Each undo runs like a `ctx.step`, and stores its outcome in its record.
+ *
+ * Only an undo's code comes from the handler. Whether there is something to undo, and the result
+ * that the undo receives, come from the records of its step. A step is "cut off" if it was stopped
+ * before it had a result. `unsure` in a record stands for the option `undoIfUnsure`. The numbered
+ * rules are in `worker/steps/engine/README.md`.
  */
 
 import { createDeferred } from "../../../base/async/deferred.ts";
@@ -35,7 +46,7 @@ import { UndoReplay } from "./undo-replay.ts";
 
 /** How a step is undone. */
 export interface Undo extends Pick<StepOptions, "retry" | "timeout"> {
-  /** It also runs for a step that has failed or was cut off. */
+  /** The undo also runs for a step that has failed or was cut off. */
   readonly ifUnsure: boolean;
   run(result: unknown, step: UndoContext): unknown;
 }
@@ -43,7 +54,7 @@ export interface Undo extends Pick<StepOptions, "retry" | "timeout"> {
 /** A step that needs its undo. It has no `value` if its outcome is unknown. */
 type Undoable = { readonly value?: unknown };
 
-/** The part of a workflow that its undos use. */
+/** The members of a workflow that its undos use. */
 interface UndoWorkflow extends Engine {
   readonly open: Set<Step>;
   requestInternal(seed: Omit<StepSeed, "engine" | "scope">, create: (step: Step) => StepWork): Step;
@@ -52,8 +63,9 @@ interface UndoWorkflow extends Engine {
 /** The undos of one call of a handler. */
 export class Undos implements StepUndos {
   /**
-   * `"replay"`: the workflow is being undone, and the handler is replayed to register the undos.
-   * `"undo"`: it has done so, and is abandoned.
+   * `undefined` while the workflow runs normally. In `"replay"`, it is being undone, and the
+   * handler is replayed to register the undos. In `"undo"`, the handler is abandoned, and the undos
+   * run.
    */
   phase: "replay" | "undo" | undefined;
   /** Set in the phase `"replay"`, unless no step needs its undo. */
@@ -61,14 +73,18 @@ export class Undos implements StepUndos {
   /** The workflow has failed or was cancelled, and its handler receives no new event. */
   isEnding = false;
   readonly #flow: UndoWorkflow;
-  /** By the keys of their steps, in the order in which these were requested. */
+  /**
+   * The registered undos by the keys of their steps, in the order in which these were requested.
+   */
   readonly #registered = new Map<string, { readonly step: Step; readonly undo: Undo }>();
-  readonly #requested = new Map<string, Step>();
+  /** The internal steps that run the undos, by the keys of the steps that they undo. */
+  readonly #undoSteps = new Map<string, Step>();
+  /** One promise for each race whose losers have undos. */
   readonly #ofLosers: Promise<unknown>[] = [];
   /** The keys of steps whose undos the replay has yet to register. */
   readonly #missing = new Set<string>();
   readonly #replayed = createDeferred<void>();
-  /** A step without a record at which the replay has stopped. */
+  /** The name of a new step at which the replay got stuck, for the error message. */
   #blockedAt: string | undefined;
 
   constructor(flow: UndoWorkflow) {
@@ -80,7 +96,7 @@ export class Undos implements StepUndos {
     for (const key of this.#unfinished()) {
       const stored = journal.get(key);
       const hasResult = stored && hasSucceeded(stored, journal.tasks.get(key));
-      if (hasResult || this.#recordOf(key)?.record.unsure) this.#missing.add(key);
+      if (hasResult || this.#undoRecordOf(key)?.record.unsure) this.#missing.add(key);
     }
     if (!this.areGiven) this.replay = new UndoReplay(flow, this.#missing);
   }
@@ -112,12 +128,16 @@ export class Undos implements StepUndos {
     }
   }
 
-  /** Called before a step starts. Returns the write that must come first, if there is one. */
+  /**
+   * Called before a step starts. Writes the record of its undo, and returns that write for the step
+   * to await. Returns `undefined` if the step has no undo, or the record is there already.
+   */
   begins({ key, name, facts, hasUndo }: Step): Promise<unknown> | undefined {
     const { host, journal } = this.#flow;
-    const stored = hasUndo ? this.#recordOf(key) : undefined;
+    const stored = hasUndo ? this.#undoRecordOf(key) : undefined;
     const unsure = this.#registered.get(key)?.undo.ifUnsure ? 1 : undefined;
-    // A finished undo had nothing to do, and its step runs again after a manual retry.
+    // A record that is `done` is written anew: that undo had nothing to do, and its step now runs
+    // again after a manual retry.
     if (!hasUndo || (stored && !stored.record.done && stored.record.unsure === unsure))
       return undefined;
     host.commits.declaresUndo();
@@ -126,21 +146,24 @@ export class Undos implements StepUndos {
   }
 
   /**
-   * Undoes the steps that have lost a race; `undefined` if none of them has begun with an undo.
-   * After a retry has forgotten an undone step, its branch no longer gets to the later ones, so the
-   * `recorded` losers say whether an undo has failed.
+   * Undoes the `steps` that have lost a race. Returns `undefined` if none of them has begun with an
+   * undo.
+   *
+   * `recorded` has the losers' keys from the race's record. After a manual retry has discarded an
+   * undone step, the branch no longer gets to its later steps. Only these keys then show that the
+   * undo of such a step has failed.
    */
   ofLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined {
     const lost = new Set(steps.flatMap(({ keys }) => keys));
     const given = [...this.#registered.keys()].filter(
-      (key) => lost.has(key) && this.#recordOf(key),
+      (key) => lost.has(key) && this.#undoRecordOf(key),
     );
     const failed = recorded.filter(
-      (key) => this.#recordOf(key)?.record.error && this.#keepsFailure(key),
+      (key) => this.#undoRecordOf(key)?.record.error && this.#keepsFailure(key),
     );
     const keys = [...new Set([...given, ...failed])];
     if (keys.length === 0) return undefined;
-    const undone = this.#inReverse(keys);
+    const undone = this.#undoInReverse(keys);
     this.#ofLosers.push(undone.catch(() => {}));
     return undone;
   }
@@ -150,11 +173,14 @@ export class Undos implements StepUndos {
     return this.#ofLosers.length > 0 ? Promise.all(this.#ofLosers) : undefined;
   }
 
-  /** Stops the functions that have an undo. Awaits their records, and those of running undos. */
+  /**
+   * Stops the running functions that have an undo, and running undos. Resolves when they have
+   * ended.
+   */
   stop(): Promise<unknown> {
     this.isEnding = true;
     const steps = [...this.#registered.values()].map(({ step }) => step);
-    const stopping = [...steps, ...this.#requested.values()].map(({ work }) => {
+    const stopping = [...steps, ...this.#undoSteps.values()].map(({ work }) => {
       if (!(work instanceof FunctionWork)) return undefined;
       work.stop();
       return work.running;
@@ -170,7 +196,7 @@ export class Undos implements StepUndos {
     const isNew = ({ stored, kind }: Step) => !stored && kind !== "race";
     this.#blockedAt = [...this.#flow.open].find(isNew)?.name;
     this.#flow.open.clear();
-    this.#requested.clear();
+    this.#undoSteps.clear();
     this.#replayed.resolve();
   }
 
@@ -186,10 +212,11 @@ export class Undos implements StepUndos {
     this.endReplay();
     const open = this.#unfinished();
     const known = [...this.#registered.keys()].filter((key) => open.includes(key));
-    return this.#inReverse([...new Set([...known, ...open])]);
+    return this.#undoInReverse([...new Set([...known, ...open])]);
   }
 
-  #recordOf(key: string): StoredStep | undefined {
+  /** The record of the undo of the step `key`. */
+  #undoRecordOf(key: string): StoredStep | undefined {
     return this.#flow.journal.get(attachedKey(key, "undo"));
   }
 
@@ -199,30 +226,33 @@ export class Undos implements StepUndos {
     return keptIn(host.spec, journal.generation)?.includes(attachedKey(key, "undo")) === true;
   }
 
+  /** The keys of the steps whose undos have not run yet, or have failed. */
   #unfinished(): string[] {
     const undos = [...undosIn(this.#flow.journal.recordsOf(""))];
     return undos.filter(([, { record }]) => !record.done || record.error).map(([key]) => key);
   }
 
-  async #inReverse(keys: readonly string[]): Promise<void> {
+  /** Runs the undos of these steps, the last first. A failed undo does not stop the others. */
+  async #undoInReverse(keys: readonly string[]): Promise<void> {
     const { phase } = this;
     for (const key of keys.toReversed()) {
-      // A race that is replayed leaves the rest of its losers to `all`.
+      // If the replay has ended meanwhile, this call is for a replayed race. `all` takes over.
       if (phase !== this.phase) return new Promise(() => {});
-      const step = this.#requested.get(key) ?? this.#request(key);
+      const step = this.#undoSteps.get(key) ?? this.#request(key);
       const isNew = !step.hasEnded;
       await step.promise.catch(() => {});
       if (isNew) this.#report(key);
     }
-    const records = keys.map((key) => (this.#recordOf(key) as StoredStep).record);
+    const records = keys.map((key) => (this.#undoRecordOf(key) as StoredStep).record);
     const failed = records.filter(({ error }) => error);
     const names = failed.map(({ name }) => name).join(", ");
     if (failed[0]) throw new UndoFailedError(this.#flow.host.attempt.id, names, failed[0].error);
   }
 
+  /** Creates the internal step that runs the undo of the step `key`. */
   #request(key: string): Step {
     const { host, journal } = this.#flow;
-    const last = this.#recordOf(key) as StoredStep;
+    const last = this.#undoRecordOf(key) as StoredStep;
     const { name = key, error, unsure } = last.record;
     const generation = generationOf(last.record);
     // A manual retry runs a failed undo again; a replay needs its failure first.
@@ -241,52 +271,56 @@ export class Undos implements StepUndos {
     };
     const policy = this.#registered.get(key)?.undo ?? {};
     const step = this.#flow.requestInternal(seed, (own) => new FunctionWork(own, run, policy));
-    // It is awaited even if the running code has inherited the scope of a loser.
+    // Mark the step as awaited for good. A plain `await` would not count if this code has inherited
+    // the async context of a branch that has lost its race.
     step.listeners.add({ isGone: false });
-    this.#requested.set(key, step);
+    this.#undoSteps.set(key, step);
     return step;
   }
 
   #report(key: string): void {
     const { attempt, spec } = this.#flow.host;
-    const { name = key, result, error } = (this.#recordOf(key) as StoredStep).record;
+    const { name = key, result, error } = (this.#undoRecordOf(key) as StoredStep).record;
     const about = { id: attempt.id, name: spec.name, step: name };
     if (error) publish("etask:task:undo-failed", { ...about, failure: error });
     if (result === "undone" || result === "cut-off")
       publish("etask:task:undo", { ...about, result });
   }
 
+  /**
+   * Calls the user's undo function. Returns "undone", or a directive of its own such as a snooze.
+   */
   async #call(key: string, end: Undoable, context: StepContext): Promise<unknown> {
     const { spec } = this.#flow.host;
-    const given = this.#registered.get(key);
+    const registered = this.#registered.get(key);
     const hasResult = "value" in end;
-    if (!given || !(hasResult || given.undo.ifUnsure)) {
-      const name = this.#recordOf(key)?.record.name ?? key;
-      throw undoMissing(name, hasResult, given ? undefined : this.#blockedAt);
+    if (!registered || !(hasResult || registered.undo.ifUnsure)) {
+      const name = this.#undoRecordOf(key)?.record.name ?? key;
+      throw undoMissing(name, hasResult, registered ? undefined : this.#blockedAt);
     }
-    const isTask = given.step.facts.kind === "task";
+    const isTask = registered.step.facts.kind === "task";
     const stepId = isTask
       ? childId(spec.id, key)
       : idempotencyKeyOf(spec, { is: "function", step: key });
     const stepIdempotencyKey = isTask ? await this.#keyOfTask(stepId) : stepId;
     if (!(await this.#begin(key))) return snooze(0, "the end of its task");
     const undo = () =>
-      given.undo.run(copyJson(end.value), { ...context, stepId, stepIdempotencyKey });
+      registered.undo.run(copyJson(end.value), { ...context, stepId, stepIdempotencyKey });
     const returned = await runAsUndo(undo);
     return isDirective(returned) ? returned : "undone";
   }
 
   /**
-   * Records that an undo begins, so that a cancel without undos can show it as in doubt. Resolves
-   * to false if such a cancel has come first.
+   * Records that an undo begins, so that a later cancel without undos can show that it may have
+   * run. Resolves to false if such a cancel has already ended this task or an ancestor.
    */
   async #begin(key: string): Promise<boolean> {
     const { host, journal } = this.#flow;
-    const { record } = this.#recordOf(key) as StoredStep;
+    const { record } = this.#undoRecordOf(key) as StoredStep;
     const { at: _at, fence: _fence, generation: _old, ...facts } = record;
     const isFirst = !hasUndoBegun(record);
     if (isFirst) await journal.write(attachedKey(key, "undo"), { ...facts, begun: 1 });
-    // That write has shown that this attempt holds its task, and there is none above it.
+    // That write has proved that the attempt holds its task. Without ancestors, that is enough.
     if (isFirst && possibleMarkers(host.spec).length === 0) return true;
     return !(await host.isTerminated?.());
   }
@@ -300,15 +334,20 @@ export class Undos implements StepUndos {
     return spec ? idempotencyKeyOf(spec, { is: "task" }) : id;
   }
 
-  /** How a step has ended; `undefined` if it is still running. */
+  /**
+   * Finds out how a step has ended. Returns an object if its undo must run, with the step's result
+   * if that is known. Returns "needless" if there is nothing to undo, "cut-off" if the step was
+   * stopped and has no `undoIfUnsure`, and `undefined` if the step is still running.
+   */
   async #endOf(key: string): Promise<Undoable | UndoResult | undefined> {
     const { host, journal } = this.#flow;
     const { work } = this.#registered.get(key)?.step ?? {};
     const record = journal.get(key)?.record;
-    const isUnsure = this.#recordOf(key)?.record.unsure === 1;
+    const isUnsure = this.#undoRecordOf(key)?.record.unsure === 1;
     if (record?.done && !record.error) return { value: record.result };
     if ((record ?? work)?.kind !== "task") {
       if (work instanceof FunctionWork && work.running) return undefined;
+      // For `ctx.transaction`, the database knows whether the step has committed.
       if (work instanceof FunctionWork && work.effect) {
         const settled = await work.effect.settle();
         if (settled === "undecided") return undefined;
@@ -321,9 +360,11 @@ export class Undos implements StepUndos {
     if (!record || record.error) return "needless";
     const { state } = await journal.readTask(key);
     if (!state || !isFinal(state.state)) return undefined;
+    // The child is a workflow whose own undo has failed.
     if (isUndoing(state) && state.error)
       throw new UndoFailedError(`${host.attempt.id}/${key}`, "its steps", state.error.cause);
     if (state.state === "succeeded") return { value: state.result };
+    // The child never began, or has returned after its cancel and then undone its own steps.
     if (!hasBegun(state) || state.cancel?.returned) return "needless";
     if (isUnsure) return {};
     return state.state === "cancelled" && state.undo !== UNDO.done ? "cut-off" : "needless";

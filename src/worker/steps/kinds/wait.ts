@@ -1,4 +1,14 @@
-/** `ctx.sleep` and `ctx.waitFor`: a step that ends with its timer, or with a signal before that. */
+/**
+ * Implements `ctx.sleep` and `ctx.waitFor`: a step that ends when its timer is due, or when a
+ * signal comes before that.
+ *
+ * The deadline is computed at the first request and stored in the step's record, so replays keep it
+ * (rule 2). For a `ctx.waitFor`, the engine calls `read` to look for an unread signal ("mail"). It
+ * then decides whether the timer or the signal came first, and calls `record`.
+ *
+ * The "generation" is 1 plus the number of manual retries. `tell` adds to the "story" that
+ * `etask worker --watch` prints. The numbered rules are in `worker/steps/engine/README.md`.
+ */
 import { isStoryFollowed, tell } from "../../../base/events/story.ts";
 import { PART_OPS_MAX } from "../../../store/limits.ts";
 import { del, keyUnchanged, type Write } from "../../../store/part.ts";
@@ -19,7 +29,7 @@ const MAIL_MAX = 100;
 
 /** Where a wait gets its signals. */
 export interface Mailbox {
-  /** The signals of which it takes the oldest. */
+  /** Reads the unread signals of one name. The wait takes the oldest. */
   unread(host: StepsHost, signal: string): Promise<RangePage>;
   /** The writes that consume a signal. */
   consume(mail: Entry): Write[];
@@ -31,13 +41,18 @@ const ALL_SIGNALS: Mailbox = { unread: unreadSignals, consume: ({ key }) => [del
 export class WaitWork implements StepWork {
   readonly step: Step;
   readonly kind: "time" | "signal";
+  /** The name of the signal; `undefined` for a sleep. */
   readonly #signal: string | undefined;
   readonly #mailbox: Mailbox;
   readonly #warnMs: number | undefined;
+  /** When the wait began, which may be in an earlier attempt. */
   readonly #since: number;
   readonly #requestedAt: number = 0;
   readonly #due: number | undefined;
-  /** Set if a manual retry has kept its deadline, which keeps its position among the events too. */
+  /**
+   * The revision at which the deadline was first stored, if a manual retry has kept it. That
+   * revision orders the timer among the other events.
+   */
   #storedAt: Revision | undefined;
   /** The oldest unread signal, in state `arrived`. */
   #mail: Entry | undefined;
@@ -59,19 +74,22 @@ export class WaitWork implements StepWork {
     this.#signal = signal;
     const record = stored?.record;
     const isCurrent = generationOf(record) === journal.generation;
-    const keeps =
+    // After a manual retry, a wait gets its whole timeout again, except in a race that is repeated
+    // or that it has lost. A sleep always keeps its deadline.
+    const keepsDeadline =
       record && (isCurrent || signal === undefined || journal.retry?.keepsDeadline(key));
-    this.#since = keeps ? (record.since ?? record.at) : host.runtime.clock.now();
+    this.#since = keepsDeadline ? (record.since ?? record.at) : host.runtime.clock.now();
     if (stored?.record.done) {
       step.end(stored);
       return;
     }
-    this.#due = keeps ? record.until : dueOf();
+    this.#due = keepsDeadline ? record.until : dueOf();
     this.#requestedAt = host.runtime.clock.now();
-    if (keeps) this.#storedAt = record.storedAt ?? (isCurrent ? undefined : stored?.revision);
+    if (keepsDeadline)
+      this.#storedAt = record.storedAt ?? (isCurrent ? undefined : stored?.revision);
     if (!record || (!isCurrent && signal !== undefined)) this.#store();
     if (signal !== undefined) this.step.state = UNREAD;
-    if (isStoryFollowed() && !keeps) this.#tellStart();
+    if (isStoryFollowed() && !keepsDeadline) this.#tellStart();
   }
 
   #tellStart(): void {
@@ -82,7 +100,7 @@ export class WaitWork implements StepWork {
     tell(attempt, signal === undefined ? { is: "sleep", ms: ms ?? 0 } : { is: "wait", signal, ms });
   }
 
-  /** Rule 6: no timer starts in a closed scope, or a manual retry would find it expired. */
+  /** No timer is stored once the workflow is ending, or a manual retry would find it expired. */
   get #mayStart(): boolean {
     const { host, undos, isClosed } = this.step.engine;
     return !isClosed && !host.cancel && !undos.phase;
@@ -98,10 +116,12 @@ export class WaitWork implements StepWork {
     return this.#due !== undefined && this.#due <= this.#requestedAt;
   }
 
+  /** Whether a signal does not wake the workflow, because no code awaits this wait now. */
   get isDeaf(): boolean {
     return this.step.interest !== "awaited";
   }
 
+  /** Stores the timer again, so that every event that is stored by now comes before it. */
   postpone(): void {
     this.#storedAt = undefined;
     this.#store();
@@ -128,10 +148,12 @@ export class WaitWork implements StepWork {
       : { is: "open", seenAt: revision, seenTime: time };
   }
 
-  /** Rule 4: the commit that records a signal also consumes it. */
+  /**
+   * Records the wait's end. The same commit deletes its signal, so it is delivered once (rule 4).
+   */
   async record(cause: "timer" | "arrival", position: Position): Promise<void> {
     const mail = cause === "arrival" ? this.#mail : undefined;
-    // A signal without a value must differ from a timeout.
+    // A signal without a value becomes `true`, because `undefined` means a timeout.
     const { value = true, at = this.#since, ask } = (mail && readOr(mail, decodeMail)) ?? {};
     const end = mail
       ? { result: value, time: at, ...(ask !== undefined && { ask }) }
@@ -143,12 +165,14 @@ export class WaitWork implements StepWork {
       const { attempt } = this.step.engine.host;
       tell(attempt, { is: "wait-ended", signal: this.#signal, timedOut: !mail });
     }
+    // Other waits that have found the same signal must read again.
     for (const other of mail ? this.step.engine.open : []) {
       const hasSame = other.work instanceof WaitWork && other.work.#mail?.key === mail?.key;
       if (hasSame && other.state.is === "arrived") other.state = UNREAD;
     }
   }
 
+  /** Called before the handler gets the result. Lets `ctx.answer` find the signal. */
   delivering(): undefined {
     const { engine, key } = this.step;
     const hasSignal = engine.journal.get(key)?.record.result !== undefined;
@@ -169,6 +193,7 @@ export async function unreadSignals(host: StepsHost, signal: string): Promise<Ra
   const { id, fence } = host.attempt;
   for (;;) {
     const page = await store.range(mailRange(id, signal), { limit: MAIL_MAX });
+    // `fence` is the revision at which this attempt began. Newer signals cannot be leftovers.
     if (page.entries.every(({ createRevision }) => createRevision > fence)) return page;
     const spec = await store.get(taskKey(id, "spec"));
     const taskCreated = spec?.createRevision ?? 0;

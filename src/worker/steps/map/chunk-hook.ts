@@ -1,6 +1,9 @@
 /**
- * A chunk runs no `onFailed` hook, so a task that has one cannot be chunked. `childDraft` checks
- * the task's definition. This file covers tasks whose definition the workflow does not have.
+ * Refuses the option `chunk` of `ctx.map` for a task that has an `onFailed` hook. A chunk is one
+ * task that runs several inputs, and it runs no hook when an input fails.
+ *
+ * Usually the workflow has the task's definition, and `childDraft` checks that. This file covers a
+ * workflow that has only a declaration, which lacks the handler and the hook.
  */
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
@@ -10,9 +13,10 @@ import { FinalError } from "../../../task/failure.ts";
 import type { StepsDeps } from "../engine/host.ts";
 
 /**
- * Checks a declaration before its map starts a task.
+ * Called in the workflow before the map starts a task. For a declaration, reads the options that
+ * the task's workers have published in the store.
  *
- * @throws StepMisusedError (`STEP_MISUSED`) if the workers of the task have published a hook.
+ * @throws StepMisusedError (`STEP_MISUSED`) if these include a hook.
  */
 export async function requireNoPublishedHook(
   { store, runtime, giveUp }: StepsDeps,
@@ -24,9 +28,9 @@ export async function requireNoPublishedHook(
 }
 
 /**
- * Checks the definition before a chunk runs: its map may have begun before any worker had the hook.
+ * Called in the worker before a chunk runs, since its map may have begun before the hook was added.
  *
- * @throws FinalError if it has a hook.
+ * @throws FinalError if the task has a hook.
  */
 export function requireNoHook({ name, onFailed }: RegisteredTask): void {
   if (onFailed) throw new FinalError(refusal(name));

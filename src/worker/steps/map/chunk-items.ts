@@ -1,8 +1,10 @@
 /**
- * The results of a chunk's inputs.
+ * Stores and reads the results of a chunk: a task that runs several inputs of a `ctx.map`. The
+ * outcome of one input is called an "item".
  *
- * Usually their list is the result of the chunk's task. If they exceed the payload limit together,
- * each is stored under a key of its own, and the task's result only says so.
+ * Usually the list of items is the result of the chunk's task. If the items together exceed the
+ * payload limit, each is stored under a key of its own, and the task's result is the placeholder
+ * `STORED_SEPARATELY`.
  */
 import { RecordMalformedError } from "../../../base/errors.ts";
 import { decodeJson } from "../../../base/values/json.ts";
@@ -18,7 +20,7 @@ import type { StepsDeps } from "../engine/host.ts";
 /** Most items read at once; each may be as large as a payload. */
 const PAGE_ITEMS = 50;
 
-/** Result of one input: a list with the returned value, if any, or the failure. */
+/** The outcome of one input: `[value]`, `[]` if the handler returned nothing, or `{ error }`. */
 export type ChunkItem = readonly [result?: unknown] | { readonly error: TaskFailure };
 
 /** The failure of an input of a chunk; `undefined` if it succeeded. */

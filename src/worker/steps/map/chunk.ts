@@ -1,20 +1,25 @@
 /**
- * Calls a handler for each input of a chunk (`ctx.map` with `chunk`), as if each had its own task.
+ * Runs a chunk: one task that calls its handler for several inputs of a `ctx.map`, one after
+ * another, as if each input had its own task. The outcome of one input is an "item", and the list
+ * of items is the task's result.
  *
  * Progress is recorded as a whole every {@link PERIOD_MS}, and at the end of the attempt, whatever
  * ends it. So the next attempt continues where this one stopped, and fast inputs cost next to
- * nothing. A failed input is retried by the task's policy, and a snoozed one runs when its time has
- * come; meanwhile the others continue. If an input fails for good, that is its result. When the
- * workflow is retried by hand, only failed inputs run again.
+ * nothing. Items that together exceed the payload limit are stored one by one (`chunk-items.ts`).
+ * The record then has only a number for each, which says whether it succeeded.
  *
- * Results that exceed the payload limit together are stored one by one (`chunk-items.ts`), and the
- * record only says which inputs have one.
+ * A failed input is retried by the task's policy, and a snoozed one runs when its time has come.
+ * Both happen in a later attempt; meanwhile the other inputs continue. If an input fails for good,
+ * the error is its item. When the workflow is retried manually, only failed inputs run again. If an
+ * input's error pauses the task's limit, the other inputs wait for the end of that pause, too.
  *
- * If an input's error pauses the limit of the task, the others wait for the end of that pause, too.
+ * Once the attempt is told to stop, no further input starts. If it has reached its time limit, the
+ * remaining inputs run in another attempt. The interrupted input counts as too slow only if it was
+ * the attempt's first, and so had the whole time for itself.
  *
- * Once the attempt is to stop, no further input starts. If it has reached its time limit, the
- * remaining inputs run in another attempt, and the one that was cut off does not count against the
- * task: only an input that had the whole time for itself was too slow.
+ * `steps` is the attempt, and its `options.verdict` applies the retry policy to an error. An
+ * input's handler may use steps too: `steps.workflow` has those of the current input. Rule 6 says
+ * that they stop when the input ends; the rules are in `worker/steps/engine/README.md`.
  */
 
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
@@ -43,7 +48,7 @@ const RECORD_BYTES_MAX = 1_100_000;
 /** Upper estimate of what the record needs for an input, besides its result. */
 const INPUT_BYTES = 64;
 
-/** What is known of one input; `null` if it has no result. */
+/** An input's item, a number if the item is stored separately, or `null` if it has none yet. */
 type InputResult = ChunkItem | (typeof STORED)[keyof typeof STORED] | null;
 
 /** An input that has started and has no result yet. */
@@ -56,12 +61,13 @@ interface PendingInput {
   readonly calls?: number;
 }
 
+/** The recorded progress of a chunk. */
 interface ChunkRecord {
   /** By index of the input. */
   readonly items: readonly InputResult[];
   /** Failures of the first input without a result; compat(data): older versions read only this. */
   readonly tries: number;
-  /** By index of the input. */
+  /** The inputs that wait for a retry or the end of a snooze, by index. */
   readonly later?: Readonly<Record<string, PendingInput>>;
 }
 
@@ -69,8 +75,12 @@ interface ChunkRecord {
 type Pause = Outcome & { readonly kind: "retry" | "snoozed" };
 
 /**
- * Runs the inputs that have no result yet, and returns the result of the task. Never resolves if
- * some inputs are left to another attempt.
+ * Runs the inputs that have no result yet, and returns the result of the task. If some inputs are
+ * left for another attempt, this ends the attempt and never resolves.
+ *
+ * `run` calls the handler for one input; `prefix` keeps that input's steps apart from the others.
+ * Through `steps.chunk`, the worker gets the progress to write with the attempt's outcome, and lets
+ * `cut` replace that outcome if the attempt is ended from outside.
  */
 export async function runChunk(
   steps: Steps,
@@ -83,17 +93,17 @@ export async function runChunk(
   const progress = new ChunkProgress(steps, inputs.length, journal.get(chunkKey(steps.spec)));
   let savedAt = runtime.clock.monotonic();
   let pause: Pause | undefined;
-  let begun = 0;
+  let startedCount = 0;
   let current = 0;
   const cut = (outcome: Outcome) => {
     if (!isTimeLimit(outcome)) return outcome;
-    // The handler ignores its signal, and its result will be lost.
-    if (begun === 1 && progress.isDue(current)) {
+    // The handler has ignored its abort signal, and its result will be lost.
+    if (startedCount === 1 && progress.isDue(current)) {
       const tries = progress.triesOf(current) + 1;
       const verdict = steps.options.verdict(signal.reason, tries, undefined);
       progress.note(current, endFor(verdict, signal.reason));
     }
-    return begun === 0 ? outcome : progress.pause(cutOff(steps));
+    return startedCount === 0 ? outcome : progress.pause(cutOff(steps));
   };
   const leave = (outcome: Outcome) => {
     steps.chunk = { writes: () => progress.writes(), cut: (own) => own };
@@ -105,34 +115,35 @@ export async function runChunk(
     if (signal.aborted) break;
     if (!progress.isDue(index)) continue;
     if (steps.cancel) return leave(CANCELLED);
-    begun += 1;
+    startedCount += 1;
     current = index;
     // The handler may have steps itself, with the same names for each input.
-    const got = await runInput(steps, () => run(input, `${index}.`));
-    if (steps.streams) await steps.streams.end("instead" in got ? "failed" : "succeeded");
+    const ran = await runInput(steps, () => run(input, `${index}.`));
+    if (steps.streams) await steps.streams.end("instead" in ran ? "failed" : "succeeded");
     const scope = steps.endCall();
-    const isPaused = "instead" in got && (await steps.policy.pausesLimit(got.instead));
-    const end = "instead" in got ? await judged(steps, got.instead, progress.triesOf(index)) : got;
+    const isLimitPaused = "instead" in ran && (await steps.policy.pausesLimit(ran.instead));
+    const end =
+      "instead" in ran ? await applyRetryPolicy(steps, ran.instead, progress.triesOf(index)) : ran;
     if (!end) return leave({ kind: "released" });
-    // Interrupted without having had the whole time: it runs again as if it had not started.
-    if (signal.aborted && begun > 1 && !Array.isArray(end)) break;
+    // A later input was interrupted, so it runs again as if it had not started.
+    if (signal.aborted && startedCount > 1 && !Array.isArray(end)) break;
     if ("kind" in end) pause = moreInformative(pause, end);
-    else if ("instead" in got) scope?.failedBy(got.instead);
+    else if ("instead" in ran) scope?.failedBy(ran.instead);
     progress.note(index, end);
-    const left = "kind" in end ? [] : runningIn(scope);
+    const openSteps = "kind" in end ? [] : runningIn(scope);
     const isFull = progress.isFull;
     if (isFull) await progress.storeItems();
-    if (isFull || left.length > 0 || runtime.clock.monotonic() >= savedAt + PERIOD_MS) {
+    if (isFull || openSteps.length > 0 || runtime.clock.monotonic() >= savedAt + PERIOD_MS) {
       await progress.save();
       savedAt = runtime.clock.monotonic();
     }
-    // Rule 6: the input's result has closed its scope.
-    if (scope && left.length > 0) await cancelTasks(scope, left);
-    if (isPaused) break;
+    // The input has its result, so cancel the child tasks that it leaves running (rule 6).
+    if (scope && openSteps.length > 0) await cancelTasks(scope, openSteps);
+    if (isLimitPaused) break;
   }
   if (!progress.isWhole) {
     // An attempt that starts no input counts against the task, or this could go on forever.
-    if (signal.aborted && begun === 0) throw signal.reason;
+    if (signal.aborted && startedCount === 0) throw signal.reason;
     return leave(progress.pause(signal.aborted ? cutOff(steps) : pause));
   }
   const isStored = progress.isFull || progress.items.some((item) => typeof item === "number");
@@ -142,7 +153,7 @@ export async function runChunk(
   return isStored ? STORED_SEPARATELY : progress.items;
 }
 
-/** The result of one input, or what the handler threw or returned in its place. */
+/** Runs one input. Returns its item, or as `instead` the error or directive (such as a snooze). */
 async function runInput(
   steps: Steps,
   run: () => unknown,
@@ -167,10 +178,11 @@ function runningIn(scope: Workflow | undefined): string[] {
 }
 
 /**
- * Decides about an end without a result, after `tries` failures. `undefined` if a stop signal may
- * have caused it: the input then runs again as if it had not started.
+ * Applies the retry policy to what an input has thrown or returned in place of a result, after
+ * `tries` earlier failures. Returns its final item, or a pause. Returns `undefined` if a stop
+ * signal may have caused the error: the input then runs again as if it had not started.
  */
-async function judged(
+async function applyRetryPolicy(
   steps: Steps,
   end: unknown,
   tries: number,
@@ -194,14 +206,18 @@ function isTimeLimit(outcome: Outcome): boolean {
   return outcome.kind === "failed" && outcome.reason === "timeout";
 }
 
-/** Ends the attempt between two inputs. @throws the abort reason, unless it is the time limit. */
+/**
+ * The outcome that continues at once in a new attempt, after this one has reached its time limit.
+ *
+ * @throws the abort reason if the attempt was stopped for another cause.
+ */
 function cutOff({ run: { signal }, options }: Steps): Pause {
   const outcome = options.verdict(signal.reason, 1, undefined);
   if (outcome.kind !== "retry" && outcome.kind !== "failed") throw signal.reason;
   return { kind: "retry", error: outcome.error, delayMs: 0, outcome: "timeout" };
 }
 
-/** The more informative pause: a wait for an agent, then a failure, then any other. */
+/** Picks the pause that the task shows: a wait for an agent, else a failure, else any other. */
 function moreInformative(one: Pause | undefined, other: Pause): Pause {
   const rank = (pause: Pause) => (pause.kind === "retry" ? 1 : pause.calls ? 2 : 0);
   return one && rank(one) >= rank(other) ? one : other;
@@ -212,15 +228,16 @@ class ChunkProgress {
   readonly items: InputResult[];
   /** Size as JSON of the items that are not stored separately, each with its comma. */
   #bytes = 0;
-  readonly #later = new Map<number, PendingInput>();
+  readonly #pending = new Map<number, PendingInput>();
   readonly #steps: Steps;
-  /** The outcome of the attempt has the record. */
+  /** The record is part of the attempt's outcome already, so it must not be written again. */
   #isWritten = false;
 
   constructor(steps: Steps, count: number, stored: StoredStep | undefined) {
     this.#steps = steps;
     const { record } = stored ?? {};
     const before = record?.result as ChunkRecord | undefined;
+    // A record of another generation is from before a manual retry, so its failures run again.
     const isOld = record?.generation !== steps.journal.generation;
     this.items = Array.from({ length: count }, (_, index) => {
       const item = before?.items[index] ?? null;
@@ -228,16 +245,18 @@ class ChunkProgress {
     });
     for (const item of this.items) this.#bytes += bytesOf(item);
     if (isOld || !before) return;
-    if (before.tries > 0) this.#later.set(this.#next, { tries: before.tries, until: 0 });
+    if (before.tries > 0)
+      this.#pending.set(this.#firstUnfinished, { tries: before.tries, until: 0 });
     for (const [index, later] of Object.entries(before.later ?? {})) {
-      // A manual retry ends the backoffs with this field (`broker/retry/backoffs.ts`).
+      // A manual retry ends the inputs' backoffs by setting `until` in the record.
       const isDue = record.until !== undefined && later.tries > 0;
-      this.#later.set(Number(index), isDue ? { ...later, until: 0 } : later);
+      this.#pending.set(Number(index), isDue ? { ...later, until: 0 } : later);
     }
   }
 
+  /** Whether every input has a result. */
   get isWhole(): boolean {
-    return this.#next < 0;
+    return this.#firstUnfinished < 0;
   }
 
   /** Whether the items in memory are too large for the task's result, or for the record. */
@@ -262,31 +281,33 @@ class ChunkProgress {
     await this.#steps.journal.write(chunkKey(this.#steps.spec), this.#facts());
   }
 
+  /** Whether an input has no result and may run now. */
   isDue(index: number): boolean {
-    const { until = 0, calls } = this.#later.get(index) ?? {};
+    const { until = 0, calls } = this.#pending.get(index) ?? {};
     return !this.items[index] && (calls === 1 || until <= this.#now);
   }
 
   triesOf(index: number): number {
-    return this.#later.get(index)?.tries ?? 0;
+    return this.#pending.get(index)?.tries ?? 0;
   }
 
+  /** Notes an input's item, or the pause (which has a `kind`) after which it runs again. */
   note(index: number, end: ChunkItem | Pause): void {
     if (!("kind" in end)) {
       this.items[index] = end;
       this.#bytes += bytesOf(end);
-      this.#later.delete(index);
+      this.#pending.delete(index);
       return;
     }
     const tries = this.triesOf(index) + (end.kind === "retry" ? 1 : 0);
     const calls = end.kind === "snoozed" && end.calls ? { calls: 1 } : undefined;
-    this.#later.set(index, { tries, until: this.#now + end.delayMs, ...calls });
+    this.#pending.set(index, { tries, until: this.#now + end.delayMs, ...calls });
   }
 
-  /** The pause until the next input is due. */
+  /** Returns `pause` with the delay until the next input is due. A retry carries the record too. */
   pause(pause: Pause = { kind: "snoozed", delayMs: 0 }): Pause {
     const open = [...this.items.keys()].filter((index) => !this.items[index]);
-    const times = open.map((index) => this.#later.get(index)?.until ?? 0);
+    const times = open.map((index) => this.#pending.get(index)?.until ?? 0);
     const delayMs = open.length === 0 ? 0 : Math.max(0, Math.min(...times) - this.#now);
     if (pause.kind !== "retry") return { ...pause, delayMs };
     const [step] = this.writes();
@@ -295,9 +316,10 @@ class ChunkProgress {
     return { ...pause, delayMs, step };
   }
 
+  /** The fields of the record that stores the progress. */
   #facts(): StepFacts {
-    const tries = this.triesOf(this.#next);
-    const later = this.#later.size > 0 && { later: Object.fromEntries(this.#later) };
+    const tries = this.triesOf(this.#firstUnfinished);
+    const later = this.#pending.size > 0 && { later: Object.fromEntries(this.#pending) };
     const result: ChunkRecord = { items: [...this.items], tries, ...later };
     return { kind: "function", generation: this.#steps.journal.generation, result };
   }
@@ -312,7 +334,7 @@ class ChunkProgress {
     return this.#bytes + this.items.length * INPUT_BYTES <= RECORD_BYTES_MAX;
   }
 
-  get #next(): number {
+  get #firstUnfinished(): number {
     return this.items.indexOf(null);
   }
 

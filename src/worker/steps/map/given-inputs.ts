@@ -1,6 +1,10 @@
 /**
- * Reads the inputs given to `ctx.map`. A list is taken as it is at the call, like the input of a
- * single task; a generator or a query is read when the inputs are to be stored.
+ * Turns the inputs that a handler passes to `ctx.map` into one checked input per child task.
+ *
+ * To "take" an input is to copy it as JSON and check its size; the task's schema, if any, validates
+ * it afterwards. An array is taken at the call, so later changes to it have no effect. Any other
+ * iterable (a "source"), such as a generator or a query, is read only when the inputs are to be
+ * stored. With the option `chunk`, several inputs are grouped into one list per task.
  */
 
 import { onAbort } from "../../../base/async/aborted.ts";
@@ -8,10 +12,10 @@ import type { BytesMax } from "../../../base/values/payload.ts";
 import { type TakenInput, takeChunk, takeInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 
-/** How to take inputs. */
+/** The settings for taking a map's inputs. */
 export interface Taking {
   readonly task: RegisteredTask;
-  /** Number of inputs per task, as a list; `undefined`: a single one. */
+  /** The number of inputs that each task gets as a list; `undefined` if each gets a single one. */
   readonly chunk: number | undefined;
   readonly bytesMax: BytesMax;
 }
@@ -27,7 +31,7 @@ export function countOf(inputs: unknown, chunk = 1): number | undefined {
   return isList(inputs) ? Math.ceil(inputs.length / chunk) : undefined;
 }
 
-/** Takes the inputs. */
+/** Takes an array's inputs now, or prepares to read a source. Returns an iterator factory. */
 export function takeInputs(
   inputs: Iterable<unknown> | AsyncIterable<unknown>,
   { task, chunk, bytesMax }: Taking,
@@ -52,13 +56,14 @@ function isList(inputs: unknown): inputs is readonly unknown[] {
   return Array.isArray(inputs) && !inputs.some((input) => input instanceof Promise);
 }
 
-/** Checks inputs that have a schema; the others are ready. */
+/** Yields the taken inputs. One that has a schema comes as a function, which validates it. */
 async function* checked(
   all: Iterable<ReturnType<typeof takeInput>> | AsyncIterable<ReturnType<typeof takeInput>>,
 ): AsyncGenerator<TakenInput, void> {
   for await (const taken of all) yield typeof taken === "function" ? await taken() : taken;
 }
 
+/** Takes the values of a source as they come, skipping those before the index `first`. */
 async function* takenLater(source: AsyncIterable<unknown>, take: Take, first: number) {
   let index = 0;
   for await (const given of source) {
@@ -83,35 +88,36 @@ async function* chunksOf(inputs: AsyncIterable<unknown>, size: number) {
 
 /**
  * Yields the values of a source until `signal` aborts. Then it throws the reason immediately,
- * however long the next value takes. Closes the source then, and when the caller wants no more
- * values.
+ * however long the next value takes. The source is closed on an abort, and when the caller stops
+ * iterating.
  */
 async function* untilAborted<T>(
   source: Iterable<T> | AsyncIterable<T>,
   signal: AbortSignal,
 ): AsyncGenerator<T, void> {
-  const all = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : awaited(source);
+  const iterator =
+    Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : awaited(source);
   let isOpen = true;
-  let stop = (_reason: unknown) => {};
+  let rejectPending = (_reason: unknown) => {};
   const close = async () => {
     if (!isOpen) return;
     isOpen = false;
     try {
-      await all.return?.();
+      await iterator.return?.();
     } catch {
       // The reason for closing matters more than this error.
     }
   };
-  const forget = onAbort(signal, (reason) => {
-    stop(reason);
+  const removeListener = onAbort(signal, (reason) => {
+    rejectPending(reason);
     close();
   });
   try {
     for (;;) {
       signal.throwIfAborted();
       const next = await new Promise<IteratorResult<T, void>>((resolve, reject) => {
-        stop = reject;
-        all.next().then(resolve, (error) => {
+        rejectPending = reject;
+        iterator.next().then(resolve, (error) => {
           isOpen = false;
           reject(error);
         });
@@ -121,7 +127,7 @@ async function* untilAborted<T>(
       yield next.value;
     }
   } finally {
-    forget();
+    removeListener();
     await close();
   }
 }

@@ -1,14 +1,15 @@
 /**
- * The inputs of a step with many tasks (`ctx.map`). All of them are read and stored before the
- * first task starts, because a repeated query may return other rows.
+ * Stores the inputs of a `ctx.map`, and reads them back as its child tasks start. All inputs are
+ * read and stored before the first task starts, because a repeated query may return other rows.
  *
- * They are stored in pages, next to the other records of the task's steps. The part that writes the
- * last page also writes the number of tasks into the step's record, and this makes the inputs
- * final. If the process dies before that, the next attempt deletes the stored pages and reads the
- * source again; afterwards, the source is never read again. A task that has started has its input
- * in its own spec, so a page is deleted in the part that records that all of its inputs have tasks.
+ * The inputs are stored in pages, next to the records of the workflow's steps. The commit that
+ * writes the last page also writes the number of tasks into the map's record, and this makes the
+ * inputs final. If the process dies before that, the next attempt deletes the stored pages and
+ * reads the user's iterable again. Afterwards, the iterable is never read again.
  *
- * Inputs that fit one part are written with that record and need not be read back.
+ * A task that has started holds its own input. So a page is deleted in the commit which records
+ * that all of the page's inputs have tasks. Inputs that fit one commit stay in memory, and need not
+ * be read back.
  */
 import { RecordMalformedError } from "../../../base/errors.ts";
 import { decodeJson } from "../../../base/values/json.ts";
@@ -24,7 +25,8 @@ import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
-const HEAD = WITH_STEPS.encode({ inputs: [] }).toString().slice(0, -2);
+/** The text of an empty page without its closing `]}`, so that inputs can be appended as text. */
+const PAGE_PREFIX = WITH_STEPS.encode({ inputs: [] }).toString().slice(0, -2);
 
 /** Most tasks of one step. */
 export const MANY_MAX = 10_000;
@@ -32,13 +34,17 @@ export const MANY_MAX = 10_000;
 /** Most bytes of all inputs of one step, as JSON. */
 const INPUTS_BYTES_MAX = 64 * 1_048_576;
 
+/** The size at which a new page begins. */
 const PAGE_BYTES = 150_000;
-/** Most bytes of inputs in one part, beside the record; a larger input goes alone. */
-const TOGETHER_BYTES = 600_000;
-/** Most pages in memory; the part that deletes them must also fit a record. */
+/** The most bytes of inputs in one commit, beside the record. A larger input goes alone. */
+const COMMIT_BYTES_MAX = 600_000;
+/**
+ * The most pages that are read at once. One commit must be able to delete them and write a record.
+ */
 const PAGES_MAX = 20;
 
 interface Page {
+  /** The index of the page's first input. */
   readonly first: number;
   readonly inputs: TakenInput[];
 }
@@ -57,14 +63,15 @@ export class MapInputs {
 
   /**
    * Stores the inputs from index `first` on. Returns the total number, with those before `first`.
-   * `factsOf` returns the step's record, without that number and then with it.
+   * `recordFields` returns the fields of the map's record, which each commit writes too. Only for
+   * the last commit is it given the total.
    *
-   * @throws StepMisusedError (`STEP_MISUSED`) if they are too many, or too large together.
+   * @throws StepMisusedError (`STEP_MISUSED`) if the inputs are too many, or too large together.
    */
   async store(
     inputs: Iterable<TakenInput> | AsyncIterable<TakenInput>,
     first: number,
-    factsOf: (of?: number) => Partial<StepFacts>,
+    recordFields: (total?: number) => Partial<StepFacts>,
   ): Promise<number> {
     const { host, journal } = this.#engine;
     const step = this.#step;
@@ -75,24 +82,26 @@ export class MapInputs {
       pages.map((page, at) =>
         put(inputsKey(host.attempt.id, step.key, page.first), encodeInputs(texts[at] ?? [])),
       );
+    // The bytes so far: overall, in this commit, and in this page. The page starts out as full, so
+    // that the first input opens a new one.
     const size = { all: 0, together: 0, page: PAGE_BYTES };
-    let of = first;
-    let isWhole = true;
+    let total = first;
+    let fitsOneCommit = true;
     for await (const input of inputs) {
-      if (of === MANY_MAX) throw tooManyTasks(step.name);
+      if (total === MANY_MAX) throw tooManyTasks(step.name);
       const text = JSON.stringify(input);
       const bytes = Buffer.byteLength(text) + 1;
       size.all += bytes;
-      if (size.all > INPUTS_BYTES_MAX) throw tooLarge(step.name, of - first);
-      if (size.together + bytes > TOGETHER_BYTES) {
-        await step.save(factsOf(), pageWrites());
+      if (size.all > INPUTS_BYTES_MAX) throw tooLarge(step.name, total - first);
+      if (size.together + bytes > COMMIT_BYTES_MAX) {
+        await step.save(recordFields(), pageWrites());
         pages.length = 0;
         texts.length = 0;
         Object.assign(size, { together: 0, page: PAGE_BYTES });
-        isWhole = false;
+        fitsOneCommit = false;
       }
       if (size.page + bytes > PAGE_BYTES) {
-        pages.push({ first: of, inputs: [] });
+        pages.push({ first: total, inputs: [] });
         texts.push([]);
         size.page = 0;
       }
@@ -100,11 +109,11 @@ export class MapInputs {
       texts.at(-1)?.push(text);
       size.page += bytes;
       size.together += bytes;
-      of += 1;
+      total += 1;
     }
-    await step.save(factsOf(of), pageWrites());
-    this.#pages = isWhole ? pages : [];
-    return of;
+    await step.save(recordFields(total), pageWrites());
+    this.#pages = fitsOneCommit ? pages : [];
+    return total;
   }
 
   /** Deletes the pages of an attempt that ended before all inputs were stored. */
@@ -137,7 +146,7 @@ export class MapInputs {
     );
   }
 
-  /** Whether the pages in memory hold no more inputs after the first `begun`. */
+  /** Whether the pages in memory have no input left once the first `begun` tasks have started. */
   isUsedUp(begun: number): boolean {
     return this.#pages.every((page) => endOf(page) <= begun);
   }
@@ -145,10 +154,10 @@ export class MapInputs {
   /** Records that the first `begun` tasks have started, and deletes pages that are used up. */
   async begun(begun: number, facts: Partial<StepFacts>): Promise<void> {
     const { id } = this.#engine.host.attempt;
-    const past = this.#pages.filter((page) => endOf(page) <= begun);
-    const gone = past.map(({ first }) => del(inputsKey(id, this.#step.key, first)));
-    await this.#step.save(facts, gone);
-    this.#pages = this.#pages.slice(past.length);
+    const usedUp = this.#pages.filter((page) => endOf(page) <= begun);
+    const deletes = usedUp.map(({ first }) => del(inputsKey(id, this.#step.key, first)));
+    await this.#step.save(facts, deletes);
+    this.#pages = this.#pages.slice(usedUp.length);
   }
 
   async #read(): Promise<void> {
@@ -186,7 +195,7 @@ function tooLarge(name: string, count: number): StepMisusedError {
 
 /** Encodes a page of inputs, each of which is already JSON text. */
 function encodeInputs(texts: readonly string[]): Buffer {
-  return Buffer.from(`${HEAD}${texts.join(",")}]}`, "utf8");
+  return Buffer.from(`${PAGE_PREFIX}${texts.join(",")}]}`, "utf8");
 }
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not such a record. */

@@ -1,3 +1,12 @@
+/**
+ * Reads the results of a `ctx.map`. They are not copied into the workflow's history: the handler
+ * gets a `MapResults`, which reads them from the map's child tasks as it iterates.
+ *
+ * The children of the map "row" have the ids `{workflow id}/row.00000`, `…/row.00001` and so on, so
+ * a range read returns them in order. With the option `chunk`, a child has several inputs. The
+ * outcome of one input is an "item": `[value]`, `[]` for no value, or `{ error }`.
+ */
+
 import { copyJson } from "../../../base/values/json.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PageReader } from "../../../store/page-reader.ts";
@@ -50,8 +59,9 @@ export async function* readMany(
       giveUp,
     );
     for (const { id, entries } of groups) {
-      const isOne = /^\d{5}$/.test(id.slice(prefix.length));
-      const task = isOne ? joinTask(entries, revision) : undefined;
+      // The range also has the children's own descendants, and steps with similar names.
+      const isMapChild = /^\d{5}$/.test(id.slice(prefix.length));
+      const task = isMapChild ? joinTask(entries, revision) : undefined;
       if (task?.spec.parent?.id === parent) yield task;
     }
     range = rest;
@@ -81,6 +91,7 @@ export class MapResults implements StepResults<unknown> {
   readonly count: number;
   readonly failed: number;
   readonly #deps: StepsDeps;
+  /** Makes the engine wait during each read, which keeps replays deterministic. */
   readonly #reads: Engine["reads"];
   readonly #read: () => AsyncGenerator<StoredTask, void>;
 
@@ -116,6 +127,7 @@ export class MapResults implements StepResults<unknown> {
 
   async *#failures(): AsyncGenerator<StepFailedError, void> {
     for await (const current of this.#read()) {
+      // If a child's undos were retried later, its first end still counts.
       const task = atFirstEnd(current) ?? current;
       let index = 0;
       for await (const item of itemsOf(this.#deps, task)) {

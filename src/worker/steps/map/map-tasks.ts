@@ -1,4 +1,14 @@
-/** Follows the tasks of one `ctx.map`. There is no counter: their states tell which have ended. */
+/**
+ * Tracks the child tasks of one `ctx.map`: which are still open, and how the others have ended.
+ *
+ * The store has no counter for a map. Instead, each `read` fetches the children that were open at
+ * the last one, and counts those that have ended. The counts can be saved in the map's record as a
+ * "tally", so that a replay need not read the ended children again.
+ *
+ * With the option `chunk`, a child has several inputs, and may succeed although some of them fail.
+ * After a manual retry of the workflow, failed children are not counted but listed in `again`. The
+ * handler may then pass corrected inputs for them, provided that the other inputs are unchanged.
+ */
 import { isDeepStrictEqual } from "node:util";
 import type { Revision } from "../../../store/store.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
@@ -39,7 +49,7 @@ interface MapFailure {
 /** What one read has found. */
 export interface MapRead {
   readonly open: readonly OpenTask[];
-  /** None of those had ended by this revision. */
+  /** None of the open tasks had ended by this revision. */
   readonly seenAt: Revision;
   /** Whether one of them has not started. */
   readonly hasUnstarted: boolean;
@@ -47,21 +57,24 @@ export interface MapRead {
 
 /** The tasks of one map. Each is read until it has ended, and then counted. */
 export class MapTasks {
-  /** Inputs of the ended tasks, and the failed ones among them; a chunk has several. */
+  /** The number of inputs of the ended tasks. `failed` counts the failed ones among them. */
   inputs: number;
   failed: number;
-  /** The end of the last task. */
+  /** The revision and time at which the latest task ended. */
   last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
-  /** Whether the handler still passes the same inputs for all that need not run again. */
+  /** Whether the handler still passes the same inputs for all work that does not run again. */
   isSame = true;
   /** Tasks that failed before a manual retry and have not been started again, in order. */
   readonly again: StoredTask[] = [];
   readonly #engine: Engine;
   readonly #key: string;
-  /** The indexes below `#known` of the tasks that are not counted yet. */
+  /** The indexes below `#known` of the tasks that have not been seen to end. */
   readonly #open: Set<number>;
-  #known: number;
-  /** The first failure, by the revision of its task's end, and the first that needs attention. */
+  /** The number of tasks, from index 0 on, that are known to have been created. */
+  #createdCount: number;
+  /**
+   * The earliest failure by revision, and the earliest one that is neither `noAlert` nor a cancel.
+   */
   #first: MapFailure | undefined;
   #firstAlerting: MapFailure | undefined;
 
@@ -69,34 +82,45 @@ export class MapTasks {
     this.#engine = engine;
     this.#key = key;
     this.#open = new Set(tally?.open);
-    this.#known = tally?.known ?? 0;
+    this.#createdCount = tally?.known ?? 0;
     this.inputs = tally?.inputs ?? 0;
     this.failed = tally?.failed ?? 0;
   }
 
-  /** The first failure, except that one with `noAlert` does not hide another. */
+  /**
+   * The failure that the map reports: the first, unless that has `noAlert` and a later one has not.
+   */
   get failure(): MapFailure | undefined {
     return (this.#first?.error.noAlert && this.#firstAlerting) || this.#first;
   }
 
   get ended(): number {
-    return this.#known - this.#open.size - this.again.length;
+    return this.#createdCount - this.#open.size - this.again.length;
   }
 
   /** The counts to record, so that a replay need not read the ended tasks again. */
   get tally(): MapTally | undefined {
     if (this.ended === 0 || this.again.length > 0) return undefined;
     if (this.#open.size > LISTED_MAX) return undefined;
-    return { known: this.#known, open: [...this.#open], inputs: this.inputs, failed: this.failed };
+    return {
+      known: this.#createdCount,
+      open: [...this.#open],
+      inputs: this.inputs,
+      failed: this.failed,
+    };
   }
 
-  /** Reads those of the first `begun` tasks that had not ended. `given`: the inputs, if known. */
+  /**
+   * Reads those of the first `begun` tasks that were still open. `given` has the inputs that the
+   * handler passes now, or is empty if they are not known.
+   */
   async read(begun: number, given: readonly TakenInput[]): Promise<MapRead> {
-    for (; this.#known < begun; this.#known += 1) this.#open.add(this.#known);
+    for (; this.#createdCount < begun; this.#createdCount += 1) this.#open.add(this.#createdCount);
     const open: OpenTask[] = [];
     let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
     for (const [from, to] of rangesOf([...this.#open].sort((one, other) => one - other))) {
       for await (const current of readMany(this.#engine.host, this.#key, from, to)) {
+        // If a child's undos were retried later, its first end still counts.
         const task = (!this.#runsAgain(current) && atFirstEnd(current)) || current;
         if (!this.#open.has(indexInStep(task))) continue;
         if (isFinal(currentState(task.spec, task.state).state)) {
@@ -147,13 +171,14 @@ export class MapTasks {
     this.inputs += inputs;
     this.failed += failures.length;
     this.isSame &&= isDeepStrictEqual(given[indexInStep(task)]?.input, spec.input);
+    // Returns whichever came first: the failure known so far, or this task's.
     const earlier = (known: MapFailure | undefined, own: typeof first) => {
       if (!own || (known && known.revision <= revision)) return known;
       const input = task.state?.state === "succeeded" && { input: nameOfInput(task, own.index) };
       return { error: own.error, revision, ...input };
     };
     this.#first = earlier(this.#first, first);
-    // The map itself cancels the tasks that have not started when one fails.
+    // Cancels need no alert: when one task fails, the map itself cancels those not yet started.
     const alerting = failures.find(
       ({ error }) => !error.noAlert && error.code !== "TASK_CANCELLED",
     );
@@ -162,7 +187,10 @@ export class MapTasks {
     return true;
   }
 
-  /** Whether a list has the inputs that succeeded before a chunk was cancelled or failed. */
+  /**
+   * For a chunk that was cancelled or has failed: whether the new `list` of inputs still has, at
+   * the same indexes, every input that had succeeded.
+   */
   async #keepsSuccesses({ id, spec }: StoredTask, list: unknown): Promise<boolean> {
     const { host, journal } = this.#engine;
     if (isDeepStrictEqual(list, spec.input)) return true;

@@ -1,9 +1,21 @@
 /**
- * `ctx.map`: a task for each input, or for each chunk of inputs.
+ * Implements `ctx.map`: one step that runs a child task for each input, or for each chunk of
+ * inputs.
  *
- * The inputs are stored first (`map-inputs.ts`). Then the tasks start in the order of their inputs,
- * with at most `open` of them unfinished at a time. Their ids follow from their index, so no
- * attempt starts a task twice. When the last one has ended, the map's event is recorded.
+ * The engine drives it through these methods:
+ * 1. `check` validates the inputs if they are an array. Any other iterable (a "source") is read
+ *    later, with retries like a `ctx.step`.
+ * 2. `start` stores all inputs, and creates children in the order of their inputs, until `open` of
+ *    them are unfinished. Ids follow from the index, so no attempt creates a child twice.
+ * 3. `read` counts the children that have ended, and schedules another `start` if more may begin.
+ * 4. `record` stores the map's end when the last child has ended.
+ *
+ * By default, the first failure stops the map: children that have not started are cancelled. With
+ * `failures: "collect"`, all run. After a manual retry, which raises the workflow's "generation",
+ * the failed children run again.
+ *
+ * `madeNow(fn)` calls `fn` at once, and returns a getter that gives its result or throws its error.
+ * The numbered rules are in `worker/steps/engine/README.md`.
  */
 
 import { AsyncResource } from "node:async_hooks";
@@ -47,7 +59,7 @@ import { indexInStep, MapResults, nameOfOne } from "./map-results.ts";
 import { MapTasks, type OpenTask } from "./map-tasks.ts";
 
 /** Most tasks that are prepared at once. */
-const BLOCK = 1_000;
+const BLOCK_SIZE = 1_000;
 
 /** A step that consists of many tasks. */
 export class MapWork implements StepWork {
@@ -62,19 +74,22 @@ export class MapWork implements StepWork {
   /** Number of inputs per task, if several. */
   readonly #chunk: number | undefined;
   /** Number of tasks, if the inputs are a list. */
-  readonly #count: number | undefined;
+  readonly #listTaskCount: number | undefined;
   /** The generation of its stored inputs, if a manual retry has come since. Its record keeps it. */
   readonly #retriedFrom: number | undefined;
   /** The request for each task, without its input. */
   #draft: (() => EnqueueRequest) | undefined;
+  /** The inputs that the handler has passed. Unset if the stored ones suffice. */
   #given: (() => GivenInputs) | undefined;
   /** The checked inputs, if they are a list. Once stored, they only serve a manual retry. */
   #list: readonly TakenInput[] = [];
   /** Number of tasks, once the inputs are stored. */
   #total: number | undefined;
-  #begun: number;
+  /** The number of children that have been created. */
+  #createdCount: number;
+  /** The children that were unfinished at the last read. */
   #open: readonly OpenTask[] = [];
-  /** What it does when it is started. */
+  /** What the next call of `start` does: create children, or cancel them after a failure. */
   #next: () => Promise<unknown> = () => this.#startTasks();
   /** It has lost a race. */
   #isStopped = false;
@@ -96,15 +111,18 @@ export class MapWork implements StepWork {
     const record = stored?.record;
     const { done, error, failed, tally } = record ?? {};
     const generation = generationOf(record);
+    // Called only to throw now if the children's ids would be invalid.
     childId(host.attempt.id, nameOfOne(key, 0));
     this.#inputs = new MapInputs(engine, step);
     this.#tries = new Tries(step);
     this.#tasks = new MapTasks(engine, key, generation === journal.generation ? tally : undefined);
     this.#openMax = open;
     this.#collects = failures === "collect";
-    this.#begun = record?.begun ?? 0;
-    this.#total = record?.total ?? (record?.all === 1 ? this.#begun : undefined);
+    this.#createdCount = record?.begun ?? 0;
+    this.#total = record?.total ?? (record?.all === 1 ? this.#createdCount : undefined);
     this.#chunk = this.#total === undefined ? chunk : record?.chunk;
+    // Whether a manual retry repeats the failures. A map that has thrown (`error`) is judged like
+    // any failed step, and one that has collected its failures by `redoes`.
     const reruns = failed && journal.retry?.[error ? "forgets" : "redoes"](key, generation);
     if (stored && done && !reruns) {
       this.#end(stored);
@@ -112,33 +130,35 @@ export class MapWork implements StepWork {
     }
     requireOptions(task, { open, failures, ...(chunk !== undefined && { chunk }) });
     this.#draft = madeNow(() => childDraft(task, host, options, this.#chunk !== undefined));
-    this.#count = countOf(inputs, this.#chunk);
+    this.#listTaskCount = countOf(inputs, this.#chunk);
     // After a manual retry, a list of the same length may replace what has not succeeded.
     const isRetried = journal.retry?.redoes(key, generation);
     this.#retriedFrom = isRetried && this.#total !== undefined ? generation : undefined;
-    const needsInputs = this.#total === undefined || (isRetried && this.#count === this.#total);
+    const needsInputs =
+      this.#total === undefined || (isRetried && this.#listTaskCount === this.#total);
     if (needsInputs) {
       this.#given = madeNow(() => {
-        if ((this.#count ?? 0) > MANY_MAX) throw tooManyTasks(this.step.name);
+        if ((this.#listTaskCount ?? 0) > MANY_MAX) throw tooManyTasks(this.step.name);
         return takeInputs(inputs, { task, chunk: this.#chunk, bytesMax: host.resultBytesMax });
       });
     }
-    const isSource = needsInputs && this.#count === undefined;
+    const isSource = needsInputs && this.#listTaskCount === undefined;
     this.step.state = isSource ? this.#tries.resumed(record) : needsInputs ? { is: "new" } : UNREAD;
   }
 
+  /** For the workflow's progress: the number of children, and how many of them count as done. */
   tally(): { readonly known: number; readonly ended: number } {
     if (this.#failedRecord && !this.#isStopped) {
-      const ended = this.#begun * successRate(this.#failedRecord);
-      return { known: this.#total ?? this.#begun, ended };
+      const ended = this.#createdCount * successRate(this.#failedRecord);
+      return { known: this.#total ?? this.#createdCount, ended };
     }
-    if (this.step.hasEnded) return { known: this.#begun, ended: this.#begun };
-    const known = this.#total ?? this.#count ?? Number.POSITIVE_INFINITY;
+    if (this.step.hasEnded) return { known: this.#createdCount, ended: this.#createdCount };
+    const known = this.#total ?? this.#listTaskCount ?? Number.POSITIVE_INFINITY;
     // A failure that stops the map is no progress, nor are the tasks that it cancels.
     return { known, ended: this.#tasks.ended * (this.#collects ? 1 : successRate(this.#tasks)) };
   }
 
-  /** A list that is wrong fails in the same way in every call, so that needs no record. */
+  /** Validates an array of inputs. A failure needs no record, since every replay finds it again. */
   async check(): Promise<void> {
     try {
       this.#draft?.();
@@ -173,15 +193,16 @@ export class MapWork implements StepWork {
 
   async read({ time }: Reading): Promise<void> {
     const tasks = this.#tasks;
-    const { open, seenAt, hasUnstarted } = await tasks.read(this.#begun, this.#list);
+    const { open, seenAt, hasUnstarted } = await tasks.read(this.#createdCount, this.#list);
     this.#open = open;
     if (!tasks.isSame) this.#list = [];
-    // A stopping worker starts no task, but must still see the open ones fail in time (rule 3).
-    const remaining = this.step.engine.host.isStopping ? 1 : this.#openMax;
+    // A stopping worker creates no child. The map then stays `open` while any child is, so that a
+    // failure is still seen in the right order (rule 3).
+    const openLimit = this.step.engine.host.isStopping ? 1 : this.#openMax;
     if (this.#isFailing && hasUnstarted) {
       const reason = `Another task of the step ${this.step.name} has failed`;
-      this.#later(() => cancelUnstarted(this.step.engine, this.step.key, reason));
-    } else if (this.#hasMore && open.length < remaining) this.#later(() => this.#startTasks());
+      this.#schedule(() => cancelUnstarted(this.step.engine, this.step.key, reason));
+    } else if (this.#hasMore && open.length < openLimit) this.#schedule(() => this.#startTasks());
     else if (open.length > 0) this.step.state = { is: "open", seenAt, seenTime: time };
     else this.step.state = { is: "arrived", ...tasks.last };
   }
@@ -195,17 +216,18 @@ export class MapWork implements StepWork {
     await this.#finish(error ? { ...end, failed: Math.max(1, failed), error, ...failedAt } : end);
   }
 
+  /** Adds to `waits` the children whose end must wake the workflow. */
   waitsOn(waits: Waits, wakes: boolean): void {
     if (this.step.state.is !== "open") return;
     if ((!this.#collects && !this.#isFailing) || this.#usesBell) waits.failures = true;
     // The task of a chunk succeeds even if an input fails, so only its end reveals that failure.
     const mayFailSilently = this.#chunk !== undefined && !this.#collects;
-    // Any end lets another task start. Otherwise only the last end matters.
+    // While children remain to be created, any end lets one start. Otherwise only the last matters.
     const needsEnd = wakes || this.#isFailing || mayFailSilently;
     const last = needsEnd && !this.#hasMore ? waits.pick(this.#open) : undefined;
     const tasks = this.#hasMore ? this.#open.slice(0, TASKS_MAX) : last ? [last] : [];
     for (const { id, revision } of tasks) waits.tasks.set(id, revision);
-    const count = this.#begun === 1 ? "1 task" : `${this.#begun} tasks`;
+    const count = this.#createdCount === 1 ? "1 task" : `${this.#createdCount} tasks`;
     if (tasks.length === 0) return;
     const name = `${this.step.name} (${count})`;
     waits.names.add(name);
@@ -218,7 +240,7 @@ export class MapWork implements StepWork {
   }
 
   get #hasTasksLeft(): boolean {
-    return this.#begun < (this.#total ?? 0) || this.#tasks.again.length > 0;
+    return this.#createdCount < (this.#total ?? 0) || this.#tasks.again.length > 0;
   }
 
   /** Whether further tasks will start. */
@@ -226,7 +248,10 @@ export class MapWork implements StepWork {
     return this.#hasTasksLeft && !this.#isFailing && !this.#isStopped;
   }
 
-  /** More tasks are open than a sleep can list, so their ends write the bell key to wake it. */
+  /**
+   * Whether more children may be open than a sleeping workflow can list. Each child then wakes the
+   * workflow when it ends, by writing the workflow's notification key (its "bell").
+   */
   get #usesBell(): boolean {
     return this.#hasMore && this.#openMax > TASKS_MAX && this.#openMax < (this.#total ?? 0);
   }
@@ -235,8 +260,11 @@ export class MapWork implements StepWork {
     return new StepFailedError(this.step.name, lostItsRace(this.step.name));
   }
 
-  /** Does something once all known events have been delivered, which may make it needless. */
-  #later(next: () => Promise<unknown>): void {
+  /**
+   * Schedules `next` as a pause of no length. The engine delivers all known events first, which may
+   * make the work needless.
+   */
+  #schedule(next: () => Promise<unknown>): void {
     this.#next = next;
     this.step.state = { is: "paused", until: 0 };
   }
@@ -247,11 +275,12 @@ export class MapWork implements StepWork {
       if (this.#isStopped) await cancelTasks(this.step.engine, [this.step.key]);
       if (this.step.state.is === "working") this.step.state = UNREAD;
     } catch (error) {
-      // A replay might not get the same error from the store.
+      // These errors end the attempt. A step may only fail with an error that a replay gets too.
       if (error instanceof StoreError || this.step.engine.isClosed) throw error;
-      // A later attempt may have used the inputs up. Then this write ends the present one.
+      // Inputs are also missing if a later attempt has taken over and used them up. In that case
+      // this write is refused, which ends the present attempt instead of failing the map.
       if (error instanceof RecordMalformedError) await this.step.save(this.#facts());
-      // Recorded, because other tasks may hold the permits in the next attempt.
+      // Misuse such as a deadlock over permits is recorded, since a replay might not find it again.
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
       else this.step.refuse(error);
     }
@@ -259,24 +288,31 @@ export class MapWork implements StepWork {
 
   /** Stores the inputs, unless that was done, and starts as many tasks as `open` allows. */
   async #startTasks(): Promise<void> {
-    if (this.#chunk !== undefined && this.#begun === 0) {
+    if (this.#chunk !== undefined && this.#createdCount === 0) {
       await requireNoPublishedHook(this.step.engine.host, this.#task);
     }
     this.#total ??= await this.#storeInputs();
     const remaining = this.#openMax - this.#open.length;
     if (this.#tasks.again.length > 0) return this.#startAgain(this.#tasks.takeAgain(remaining));
-    const end = Math.min(this.#begun + remaining, this.#total ?? 0);
-    while (this.#begun < end && !this.#isStopped && !this.step.engine.isClosed) {
-      const stored = await this.#inputs.from(this.#begun, Math.min(end - this.#begun, BLOCK));
-      const inputs = stored.map((input, at) => this.#list[this.#begun + at] ?? input);
+    const end = Math.min(this.#createdCount + remaining, this.#total ?? 0);
+    while (this.#createdCount < end && !this.#isStopped && !this.step.engine.isClosed) {
+      const stored = await this.#inputs.from(
+        this.#createdCount,
+        Math.min(end - this.#createdCount, BLOCK_SIZE),
+      );
+      const inputs = stored.map((input, at) => this.#list[this.#createdCount + at] ?? input);
       if (!(await this.#startBlock(inputs))) return;
-      this.#begun += inputs.length;
-      const continues = this.#begun < end && !this.#isStopped;
-      if (continues && !this.#inputs.isUsedUp(this.#begun)) continue;
-      await this.#inputs.begun(this.#begun, this.#facts());
+      this.#createdCount += inputs.length;
+      // Record the progress at the end, and whenever the pages of inputs in memory are used up.
+      const continues = this.#createdCount < end && !this.#isStopped;
+      if (continues && !this.#inputs.isUsedUp(this.#createdCount)) continue;
+      await this.#inputs.begun(this.#createdCount, this.#facts());
     }
   }
 
+  /**
+   * Runs failed children again after a manual retry, with the handler's new input if it has one.
+   */
   async #startAgain(tasks: readonly StoredTask[]): Promise<void> {
     const { host } = this.step.engine;
     await mapConcurrent(tasks, async (task) => {
@@ -287,10 +323,10 @@ export class MapWork implements StepWork {
 
   /** Returns the number of tasks; `undefined` if the source has failed. */
   async #storeInputs(): Promise<number | undefined> {
-    const first = this.#begun;
+    const first = this.#createdCount;
     const store = (inputs: Iterable<TakenInput> | AsyncIterable<TakenInput>) =>
       this.#inputs.store(inputs, first, this.#facts);
-    if (this.#count !== undefined) {
+    if (this.#listTaskCount !== undefined) {
       const list = this.#list.slice(first);
       this.#list = [];
       return store(list);
@@ -303,7 +339,7 @@ export class MapWork implements StepWork {
     return end && "value" in end ? end.value : undefined;
   }
 
-  /** Returns whether all of the tasks exist now. */
+  /** Creates the children for the next inputs. Returns whether all of them exist now. */
   async #startBlock(inputs: readonly TakenInput[]): Promise<boolean> {
     const { host } = this.step.engine;
     const plain = this.#draft?.() as EnqueueRequest;
@@ -311,7 +347,8 @@ export class MapWork implements StepWork {
     const parent = { ...(plain.parent as NonNullable<typeof plain.parent>), ...wakes };
     const draft = { ...plain, parent, ...(this.#chunk !== undefined && { chunk: true as const }) };
     const above = new PermitsAbove(host);
-    // Usually no permit is held above, and there may be thousands of inputs.
+    // Check for deadlocks and budgets only where needed: there may be thousands of inputs, and
+    // usually no ancestor holds a permit.
     const hasBudget = ({ limits = draft.options.settings.limits }: TakenInput) =>
       limits?.some(isBudget);
     for (const input of parent.held ? inputs : inputs.filter(hasBudget)) {
@@ -319,10 +356,10 @@ export class MapWork implements StepWork {
     }
     const request = await surrounded(host, draft, inputs.length);
     const idOf = (at: number) =>
-      childId(host.attempt.id, nameOfOne(this.step.key, this.#begun + at));
+      childId(host.attempt.id, nameOfOne(this.step.key, this.#createdCount + at));
     if (host.cancel || this.step.engine.isClosed || this.#isStopped) return false;
     const taskOf = (input: TakenInput, at: number) =>
-      newTask(host, this.#stopping(childRequest(request, idOf(at), input)), []);
+      newTask(host, this.#withPermitsKept(childRequest(request, idOf(at), input)), []);
     const answers = await host.commits.start(inputs.map(taskOf));
     const taken = answers.findIndex(({ is }) => is === "taken");
     if (taken >= 0) throw new StepMisusedError(idTaken(idOf(taken)).message);
@@ -331,8 +368,11 @@ export class MapWork implements StepWork {
     return !isFull;
   }
 
-  /** Makes a failed task keep its permits until the map has stopped. */
-  #stopping(request: EnqueueRequest): EnqueueRequest {
+  /**
+   * Marks a child so that, if it fails, it keeps its permits until the map has stopped. Otherwise a
+   * sibling could take them and start after the failure.
+   */
+  #withPermitsKept(request: EnqueueRequest): EnqueueRequest {
     const { limits = [] } = request.options.settings;
     const held = limits.filter(hasHolders);
     if (this.#collects || held.length === 0 || !request.parent) return request;
@@ -343,21 +383,21 @@ export class MapWork implements StepWork {
     return isShared ? request : { ...request, parent: { ...request.parent, stops: 1 } };
   }
 
-  /** The step's record until it is over. */
+  /** The fields of the map's record while it runs. */
   readonly #facts = (total = this.#total): Partial<StepFacts> => {
     const { tally } = this.#tasks;
     return {
       ...(total === undefined ? this.#tries.count > 0 && { tries: this.#tries.count } : { total }),
       ...(total !== undefined && this.#chunk !== undefined && { chunk: this.#chunk }),
-      begun: this.#begun,
-      ...(total === this.#begun && { all: 1 }),
+      begun: this.#createdCount,
+      ...(total === this.#createdCount && { all: 1 }),
       ...(tally && { tally }),
       ...(this.#retriedFrom !== undefined && { generation: this.#retriedFrom }),
     };
   };
 
   #fail(error: TaskFailure): Promise<void> {
-    return this.#finish({ inputs: this.#begun, failed: 1, error });
+    return this.#finish({ inputs: this.#createdCount, failed: 1, error });
   }
 
   async #finish(end: Partial<StepFacts>): Promise<void> {

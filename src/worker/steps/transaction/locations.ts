@@ -1,21 +1,24 @@
 /**
- * Keeps a transaction from committing on top of a failover that the store's driver has not noticed.
+ * Keeps a `ctx.transaction` from committing after a failover that the store has not noticed yet.
  *
- * A transaction uses the application's connections, and may reach a promoted replica before any
- * call of the store does. So each one reports its *location*: the start of its server, and its
- * database. At a new location, it is rolled back before its function is called, and repeated once
- * the store has checked for lost writes (`store/epochs.ts`).
+ * The transaction uses the application's own connections, so it may reach a promoted replica before
+ * any call of the store does. That replica may lack writes that the workflow relies on. So each
+ * transaction reports its "location": the start time of its server, and its database. At an unknown
+ * location, the caller rolls back before it calls the step's function, calls `prove`, and repeats
+ * the transaction.
+ *
+ * An "epoch" is a period in which the store has lost no writes. A proof holds until the epoch ends.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { StepsHost } from "../engine/host.ts";
 
 const LOCATIONS_MAX = 1_000;
 
-/** The checked locations of each epoch (a time without lost writes), by its end signal. */
+/** The proven locations of each epoch, by the signal that aborts at its end. */
 const proven = new WeakMap<AbortSignal, Map<string, true>>();
 
 /**
- * Whether a transaction at `location` may go on.
+ * Whether a transaction at `location` may go on. A store without epochs needs no proof.
  *
  * @throws HistoryLostError (`HISTORY_LOST`) when the epoch of the attempt has ended.
  */

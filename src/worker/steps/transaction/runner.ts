@@ -1,4 +1,11 @@
-/** Opens transactions with the user's database library or function (the "runner"). */
+/**
+ * Opens the database transaction of `ctx.transaction(name, db, fn)`.
+ *
+ * The user's `db` may be a pool of `pg`, the object of a library such as Knex, Drizzle or Prisma,
+ * or a function. `openerOf` recognizes it by its methods, and returns a "runner": a function that
+ * calls its argument in a new transaction and commits. `transact` uses a runner without trusting
+ * it, since user code may swallow errors, retry, or return too early.
+ */
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
 import { requirePostgres, transactionOf } from "../../../store/postgres/transaction.ts";
@@ -16,7 +23,8 @@ interface PooledClient extends Pick<NodeJS.EventEmitter, "on" | "off"> {
 const USAGE = "as in (work) => db.transaction(work)";
 
 /**
- * Looks at `source` without calling it, because a wrong call may leave a transaction open.
+ * Returns the runner for the user's `db`. Only inspects `source`, because a trial call of the wrong
+ * method may leave a transaction open.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it can open a transaction.
  */
@@ -32,16 +40,17 @@ export function openerOf(source: unknown): OpenTransaction {
     (has("$queryRawUnsafe") && !has("$connect")) || // Prisma
     (has("transactional", "getTransactionContext") && db.getTransactionContext()); // MikroORM
   if (isTransaction) throw wrongSource("an open transaction, which the step could not commit");
+  // Drizzle has its driver in `$client`. A numeric `totalCount` identifies a pool of `pg`.
   const pool = db.$client ?? db;
   if (typeof pool.totalCount === "number") guardPg(pool);
   if (has("transactional", "fork")) return (work) => db.fork().transactional(work);
-  // Kysely's method of that name returns a builder.
+  // Kysely's `transaction` returns a builder.
   if (has("selectFrom", "transaction")) return (work) => db.transaction().execute(work);
   if (has("$transaction")) return (work) => db.$transaction(work);
   if (has("transaction") && pool !== db && typeof pool.totalCount === "number")
     return (work) => releasing(pool, () => db.transaction(work));
   if (has("transaction")) return (work) => db.transaction(work);
-  // Beside `commit`, a `begin` takes no function.
+  // An object that also has `commit` has a `begin` that takes no function.
   if (has("begin") && !has("commit")) return (work) => db.begin(work);
   if (typeof db === "function" && !has("unsafe")) return db;
   if (typeof db.totalCount === "number") return async (work) => onClient(await db.connect(), work);
@@ -56,6 +65,7 @@ function wrongSource(got: string): InvalidOptionsError {
   );
 }
 
+/** Runs `work` in a transaction on a client of a `pg` pool, and releases the client. */
 async function onClient(client: PooledClient, work: (tx: unknown) => Promise<unknown>) {
   let isBroken = false;
   const broke = () => {
@@ -65,6 +75,7 @@ async function onClient(client: PooledClient, work: (tx: unknown) => Promise<unk
   try {
     await client.query("BEGIN");
     const receipt = await work(client);
+    // PostgreSQL answers the COMMIT of a failed transaction with ROLLBACK, not with an error.
     return (await client.query("COMMIT")).command === "COMMIT" ? receipt : undefined;
   } catch (error) {
     await client.query("ROLLBACK").catch(broke);
@@ -83,8 +94,11 @@ export function runnerMisused(what: string, cause?: unknown): InvalidOptionsErro
 }
 
 /**
- * Runs `act` in a transaction, and throws what it throws even if the runner does not. Without
- * `isConfirmed`, the runner may have swallowed an error of the commit.
+ * Runs `act` in a transaction, and throws what `act` throws even if the runner swallows it. `act`
+ * gets `sql` for etask's own statements, and the library's `tx` for the user.
+ *
+ * `isConfirmed` says that the runner has returned the very object that its callback returned. If
+ * not, it may have swallowed an error of the commit, so the caller must check the database.
  */
 export async function transact<Out>(
   open: OpenTransaction,
@@ -96,7 +110,8 @@ export async function transact<Out>(
   let isOver = false;
   try {
     returned = await open(async (tx) => {
-      // The step may have failed by now.
+      // The runner calls back after it has returned. The step may have failed by now, so do
+      // nothing.
       if (isOver) return undefined;
       last = undefined;
       try {

@@ -1,13 +1,19 @@
 /**
- * The tables of `ctx.transaction` in the user's database. A step's row commits with its writes.
+ * The SQL that creates the tables of `ctx.transaction` in the user's database.
  *
- * A row is `open` only within its transaction: a trigger refuses to commit an open row. `done` has
- * the result. `closed` is a tombstone for all attempts up to its fence (the revision at which an
- * attempt took the task).
+ * Each such step writes one row, in the same transaction as the user's own writes. So after a
+ * crash, the row tells whether the step has committed. The function `put` sets the row's state:
+ * - `open` is written first, and exists only within the transaction: a trigger refuses to commit
+ *   it.
+ * - `done` replaces it before the commit, and has the step's result.
+ * - `closed` is a tombstone, written before a step fails for good. It keeps every attempt up to its
+ *   `fence` (the revision at which an attempt took the task) from committing later.
  *
- * A missing row may have been removed. A store's `horizon` is a revision at which all removed rows
- * were obsolete, so an attempt that has held its task since then has lost none. It is read after
- * the insert. With an older snapshot, the insert into `stores` is a serialization failure.
+ * Obsolete rows are removed from time to time, so a missing row does not prove that the step never
+ * committed. The table `stores` has one row per etask store, whose `horizon` is a revision at which
+ * all removed rows were obsolete. An attempt that has held its task since that revision has lost no
+ * row. `put` reads the horizon after it has inserted the step's row. If the transaction's snapshot
+ * is too old to show the latest horizon, the insert into `stores` causes a serialization failure.
  *
  * Rows are written by upserts, which take no predicate locks under SERIALIZABLE.
  */

@@ -1,13 +1,16 @@
 /**
- * Makes libraries safe against a server that ends the session of a transaction.
+ * Works around the ways in which database libraries misbehave when PostgreSQL ends the session of a
+ * `ctx.transaction`, as in a restart or failover.
+ * - `pg` emits an error, which ends the process unless something listens. Drizzle and Kysely do not
+ *   listen, so `guardPg` and `guardKysely` do.
+ * - postgres.js 3 reconnects, and sends the rest of the transaction to the new session.
+ *   `guardPostgresJs` rejects those statements.
+ * - MikroORM 7 never returns a connection to the pool if its ROLLBACK fails (`forgiveRollback`),
+ *   and Drizzle does not if its BEGIN fails (`releasing`).
  *
- * `pg` emits an error then, which ends the process unless something listens; Drizzle and Kysely do
- * not. postgres.js 3 reconnects, and sends the rest of the transaction to the new session.
- * MikroORM 7 never returns a connection to the pool if its ROLLBACK fails, and Drizzle if its BEGIN
- * does.
- *
- * After a move, a pool keeps its connections to the former server if that stays up, read-only. Few
- * libraries can be told to drop a connection, but all drop one whose session has ended.
+ * There is also the opposite problem. After a failover, a pool keeps its connections to the former
+ * primary if that stays up, read-only. Few libraries can be told to drop a connection, but all drop
+ * one whose session has ended. So `endReadOnlySession` ends it.
  */
 import { EventEmitter } from "node:events";
 import { messageOf } from "../../../base/errors.ts";
@@ -23,18 +26,23 @@ interface PgPool {
   connect(...given: unknown[]): Promise<{ release(isBroken: boolean): void }> | undefined;
 }
 
-/** The parts of postgres.js 3 that are used. Each scope of a transaction has its own `handler`. */
+/**
+ * The members of postgres.js 3 that are used here. A "scope" is a transaction or a savepoint. Each
+ * has its own `sql`, and all queries of that `sql` share one `handler`.
+ */
 interface ScopedSql {
   unsafe(text: string, values: [], options?: object): PromiseLike<unknown> & { handler: object };
   savepoint?(...given: unknown[]): unknown;
 }
+/** A connection of postgres.js 3. */
 interface Connection {
   /** Differs for each transaction. */
   readonly reserved: unknown;
   execute(query: { readonly handler: object; reject(error: Error): void }): unknown;
 }
 
-const AWAY = [
+/** Error codes that mean that the server is unreachable, or has ended the session. */
+const SESSION_LOST_CODES = [
   "57P01",
   "57P02",
   "57P03",
@@ -57,7 +65,8 @@ const AWAY = [
   "P1002",
   "P1017", // Prisma
 ];
-const CLOSED = [
+/** Messages with the same meaning, from errors that have no code. */
+const SESSION_LOST_MESSAGES = [
   /Connection terminated unexpectedly|connection error and is not queryable/, // pg
   /query runner (was )?already released/i, // TypeORM
   /the server has closed its session/, // `ended`
@@ -68,21 +77,26 @@ const IN_FAILED_TRANSACTION = "25P02";
 /** Whether the server has made the transaction read-only, rather than its runner. */
 export const IS_READ_ONLY_SESSION = `current_setting('transaction_read_only')::boolean
   and (pg_is_in_recovery() or current_setting('default_transaction_read_only')::boolean)`;
-/** Only the role that has logged in is sure to have this right. */
+/**
+ * Ends the own session. Switches to the login role first, since only that is sure to be allowed.
+ */
 const END_SESSION = `select case when set_config('role', 'none', true) = 'none'
   then pg_terminate_backend(pg_backend_pid()) end::text as answer`;
 
+/** The pools, clients and connections that have been patched already. */
 const guarded = new WeakSet<object>();
 /** By the handler of a scope: whether its transaction has lost the connection. */
 const scopes = new WeakMap<object, () => boolean>();
 
-const isNew = (each: object) => !guarded.has(each) && Boolean(guarded.add(each));
+/** Returns true only the first time that it is called with an object. */
+const markGuarded = (each: object) => !guarded.has(each) && Boolean(guarded.add(each));
 const ended = () => new Error("The transaction has ended, or the server has closed its session.");
 
 /** Whether the server is away or has ended the session. pg has no code for a closed socket. */
 export function isSessionLost(error: unknown): boolean {
-  const isClosed = (cause: object) => CLOSED.some((text) => text.test(messageOf(cause)));
-  return hasSqlState(error, ...AWAY) || [...causesOf(error)].some(isClosed);
+  const isClosed = (cause: object) =>
+    SESSION_LOST_MESSAGES.some((text) => text.test(messageOf(cause)));
+  return hasSqlState(error, ...SESSION_LOST_CODES) || [...causesOf(error)].some(isClosed);
 }
 
 /**
@@ -111,14 +125,18 @@ export async function endReadOnlySession(sql: CallerTransaction): Promise<Error>
   return Object.assign(new Error(message), { code: READ_ONLY });
 }
 
-/** Listens for errors of a pool or client of pg. Their statements still fail. */
+/** Keeps errors of a `pg` pool or client from ending the process. Their statements still fail. */
 export function guardPg(given: unknown): void {
-  if (!(given instanceof EventEmitter) || !isNew(given)) return;
+  if (!(given instanceof EventEmitter) || !markGuarded(given)) return;
   given.on("error", () => {});
   if ("totalCount" in given) given.on("acquire", guardPg);
 }
 
-/** Calls `open`, which takes a client of `pool` at once, and releases it if `open` does not. */
+/**
+ * Calls `open`, which synchronously asks `pool` for a client. If `open` rejects without having
+ * released that client, it is released here. To see the client, `pool.connect` is replaced for the
+ * duration of the synchronous call.
+ */
 export async function releasing(pool: PgPool, open: () => PromiseLike<unknown>): Promise<unknown> {
   const { connect } = pool;
   const isOwn = Object.hasOwn(pool, "connect");
@@ -142,26 +160,26 @@ export async function releasing(pool: PgPool, open: () => PromiseLike<unknown>):
   });
 }
 
-/** Call before the first statement in `tx`. */
+/** Applies the workaround for the library of a transaction. Call it before the first statement. */
 export async function guardSession(given: unknown): Promise<void> {
   const tx = Object(given);
   // Drizzle has the client of its driver there.
   const client = Object(tx.session?.client ?? tx);
-  const ofMikroOrm = tx.getTransactionContext?.();
-  const kysely = ofMikroOrm ?? tx;
+  const mikroOrmContext = tx.getTransactionContext?.();
+  const kysely = mikroOrmContext ?? tx;
   if (client.connectionParameters) guardPg(client);
-  // `batch` came with version 4.
+  // This is postgres.js 3: `batch` came with version 4.
   else if (client.unsafe && client.file && !client.batch) await guardPostgresJs(client);
   else if (kysely.selectFrom && kysely.getExecutor) {
     await kysely.getExecutor().provideConnection(async (connection: KyselyConnection) => {
-      if (connection.constructor.name !== "PostgresConnection" || !isNew(connection)) return;
-      if (ofMikroOrm) forgiveRollback(connection);
+      if (connection.constructor.name !== "PostgresConnection" || !markGuarded(connection)) return;
+      if (mikroOrmContext) forgiveRollback(connection);
       await guardKysely(connection);
     });
   }
 }
 
-/** A session that has ended has rolled back. */
+/** Makes a ROLLBACK succeed if the session has ended, since that has rolled back anyway. */
 function forgiveRollback(kysely: KyselyConnection): void {
   const execute = kysely.executeQuery.bind(kysely);
   kysely.executeQuery = (query, ...rest) =>
@@ -172,8 +190,12 @@ function forgiveRollback(kysely: KyselyConnection): void {
 }
 
 /**
- * Kysely keeps its client private. But pg hands the client's connection to a query that submits
- * itself, and the client emits its errors within events of that connection.
+ * Keeps the errors of Kysely's `pg` client from ending the process.
+ *
+ * Kysely keeps the client private, so no listener can be added. But `pg` passes the client's
+ * connection to any query object that has a `submit` method. So a fake query is sent, which never
+ * reaches the server. The client emits its errors from within events of that connection, so the
+ * fake query wraps the connection's `emit` and catches them there.
  */
 async function guardKysely(kysely: KyselyConnection): Promise<void> {
   const submit = (connection: EventEmitter): Error => {
@@ -200,12 +222,16 @@ async function guardKysely(kysely: KyselyConnection): Promise<void> {
   await kysely.executeQuery(compiled).catch(() => {});
 }
 
-/** Once the transaction is over, the connection refuses its statements, even its ROLLBACK. */
+/**
+ * Patches the transaction's connection so that it rejects the transaction's statements, even its
+ * ROLLBACK, once the connection is no longer reserved for it. A dummy query's `onexecute` option
+ * gives access to the connection.
+ */
 async function guardPostgresJs(sql: ScopedSql): Promise<void> {
   const onexecute = (connection: Connection) => {
     const { reserved, execute } = connection;
     if (reserved) noteScope(sql, () => connection.reserved !== reserved);
-    if (!isNew(connection)) return true;
+    if (!markGuarded(connection)) return true;
     connection.execute = (query) => {
       if (!scopes.get(query.handler)?.()) return execute(query);
       query.reject(ended());
@@ -216,8 +242,9 @@ async function guardPostgresJs(sql: ScopedSql): Promise<void> {
   await sql.unsafe("select", [], { onexecute });
 }
 
+/** Registers `isOver` for the queries of this scope, and of all savepoints within it. */
 function noteScope(sql: ScopedSql, isOver: () => boolean): ScopedSql {
-  // A query is not sent unless it is awaited.
+  // This query only reveals the scope's `handler`. It is not sent, because it is not awaited.
   scopes.set(sql.unsafe("", []).handler, isOver);
   const { savepoint } = sql;
   const noting = (given: unknown) =>

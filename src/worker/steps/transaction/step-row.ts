@@ -1,4 +1,22 @@
-/** `ctx.transaction`: commits the function of a step together with its row. See `schema.ts`. */
+/**
+ * Makes the function of a `ctx.transaction` take effect exactly once, by committing a row with its
+ * result in the same PostgreSQL transaction as the user's writes.
+ *
+ * Normally `run` opens a transaction, inserts the step's row as `open`, calls the function, sets
+ * the row to `done` with the result, and commits. If the row is `done` already, an earlier try has
+ * committed, and its result is returned without calling the function. Before the step fails for
+ * good, `settle` writes the row as `closed`, a tombstone that keeps a slow try from committing
+ * later. The tables are in `schema.ts`, and are created at the first use.
+ *
+ * Two checks guard against a missing row. Old rows are swept away, and the "horizon" is the store's
+ * revision at the last sweep: an attempt that began before it must confirm that it still holds its
+ * task. And a failover may lose rows, so a transaction at an unknown "location" (server and
+ * database) is repeated after the store has checked for lost writes.
+ *
+ * The SQL states used here are 42501 (no permission), 55P03 (lock timeout), 3F000 and 42883 (no
+ * such schema or function), 25P02 (the transaction has failed) and ETS01 (raised by our own
+ * schema).
+ */
 import { InvalidOptionsError, messageOf } from "../../../base/errors.ts";
 import { digestOf } from "../../../base/values/digest.ts";
 import { encodeJson, fieldsIn } from "../../../base/values/json.ts";
@@ -23,9 +41,11 @@ import { createStepRowsSql } from "./schema.ts";
 import { hasLostSession, isSessionLost } from "./sessions.ts";
 import { sweepStepRows } from "./sweep.ts";
 
-/** The store's name, cached per lease of a worker, which ends if the store is emptied. */
+/**
+ * The store's random name, cached for each lease of a worker. Emptying the store ends the lease.
+ */
 const identities = new WeakMap<object, Promise<string>>();
-/** Most transactions in a row without a pause. */
+/** The most transactions that one try runs in a row before it pauses. */
 const REPEATS_MAX = 5;
 
 const PUT = `select json_build_array(${LOCATION_SQL}, etask_transactions.put($1::text::uuid, $2::text,
@@ -33,7 +53,7 @@ const PUT = `select json_build_array(${LOCATION_SQL}, etask_transactions.put($1:
 const COUNT = "select count(*)::text as answer from etask_transactions";
 const HAS_STORE = `${COUNT}.stores where store = $1::text`;
 const HAS_ROW = `${COUNT}.steps where id = $1::text::uuid and state = $2::text`;
-const INCOMPLETE =
+const INCOMPLETE_SCHEMA_MESSAGE =
   "The schema etask_transactions lacks its function put. Create it as in " +
   "docs/guides/transactional-steps.md.";
 const GRANTS =
@@ -42,12 +62,20 @@ const GRANTS =
 /** A wrong password or role, and a missing database. */
 const NO_LOGIN = ["28000", "28P01", "3D000"];
 
+/**
+ * What the SQL function `put` returns. `sweeps` says that a sweep of old rows is due. `new store`
+ * says that it has only registered this store, so the transaction must be repeated.
+ */
 type Row =
   | { readonly is: "open"; readonly horizon: number; readonly sweeps: boolean }
   | { readonly is: "done"; readonly result: string }
   | { readonly is: "closed" | "new store" };
 
-/** Rolls a transaction back for a reason that is no failure. */
+/**
+ * Thrown to roll a transaction back for a reason that is no failure: another transaction has locked
+ * the row, the schema is missing, the location is new ("new place"), the horizon has risen, or the
+ * function has returned a snooze.
+ */
 class Rollback extends Error {
   readonly why: "locked" | "no schema" | "new place" | { readonly horizon: number } | Snooze;
 
@@ -60,13 +88,14 @@ class Rollback extends Error {
 /** The row of one step, for one attempt. */
 export class StepRow implements AtomicEffect {
   readonly #step: Step;
-  readonly #open: OpenTransaction;
-  #store = "";
+  readonly #openTransaction: OpenTransaction;
+  /** The store's name, which keeps apart the rows of several stores in one database. */
+  #storeName = "";
   /** Where the last transaction ran; see `locations.ts`. */
   #location = "";
-  /** No sweep up to this revision has removed the row; see `horizon` in `schema.ts`. */
+  /** A revision at which this attempt held its task, so no sweep up to it has removed the row. */
   #horizon: number;
-  #sweeps = false;
+  #isSweepDue = false;
   /** How far the function has come in the last transaction. */
   #functionState: "not called" | "called" | "failed" | "cut off" = "not called";
   /** The schema was created just now, so nothing of it should be missing. */
@@ -76,12 +105,13 @@ export class StepRow implements AtomicEffect {
 
   constructor(step: Step, open: OpenTransaction) {
     this.#step = step;
-    this.#open = open;
+    this.#openTransaction = open;
     this.#horizon = step.engine.host.attempt.fence;
   }
 
+  /** Makes one try. Resolves to the step's result, or to a snooze if it must wait. */
   async run(call: EffectTry): Promise<unknown> {
-    this.#store = await storeIdentity(this.#step.engine.host);
+    this.#storeName = await storeIdentity(this.#step.engine.host);
     for (let count = 0; count < REPEATS_MAX; count += 1) {
       this.#functionState = "not called";
       call.signal.throwIfAborted();
@@ -117,9 +147,13 @@ export class StepRow implements AtomicEffect {
     return snooze(call.pauseMs(), "another transaction to end");
   }
 
+  /**
+   * After a failed try: returns the result if the step has committed after all. Otherwise writes
+   * the tombstone and returns "none", or returns "undecided" if that is not possible now.
+   */
   async settle(): Promise<SettledEffect> {
     if (this.#step.engine.host.epochEnded?.aborted) return "undecided";
-    this.#store = await storeIdentity(this.#step.engine.host);
+    this.#storeName = await storeIdentity(this.#step.engine.host);
     try {
       const row = await this.#ownRow((id) => this.#close(id));
       if (!row) return "undecided";
@@ -132,24 +166,28 @@ export class StepRow implements AtomicEffect {
     try {
       await this.#createSchema();
     } catch (error) {
-      // Then no try can create it either.
+      // The role may not create the schema, so no try can have committed or will commit.
       if (hasSqlState(error, "42501")) return "none";
       throw error;
     }
     return this.#hasCreated ? this.settle() : "undecided";
   }
 
+  /** After a success, removes obsolete rows of other steps if that is due. */
   async tidy(): Promise<void> {
-    if (this.#sweeps) await sweepStepRows(this.#step.engine.host, this.#open, this.#store);
+    if (this.#isSweepDue)
+      await sweepStepRows(this.#step.engine.host, this.#openTransaction, this.#storeName);
   }
 
   /**
-   * Calls `write` with each id of the step, until its row is not that of other work. Returns
-   * `undefined` if a row must be read again.
+   * Calls `write` with the id of the step's row, and returns the row. Usually the first id is
+   * right. But a task that was created again with another input, after a restore, finds the
+   * finished row of its predecessor there, and goes on to the next id. Returns `undefined` if the
+   * row may have been lost in a failover, and must be read again.
    */
   async #ownRow(write: (id: string) => Promise<Row>): Promise<Row | undefined> {
     const { engine, key, name } = this.#step;
-    for (const id of rowIdsOf(engine.host.spec, key, this.#store)) {
+    for (const id of rowIdsOf(engine.host.spec, key, this.#storeName)) {
       const row = await this.#atProvenLocation(() => write(id));
       if (row.is !== "done") return row;
       if (!this.#mayTrustRow(id)) return undefined;
@@ -182,6 +220,7 @@ export class StepRow implements AtomicEffect {
     return store.upkeep?.sawStepRow?.(this.#location, id, commits.dependOnRow?.()) !== false;
   }
 
+  /** Whether a stored result is for this task's input, and not for that of a predecessor. */
   async #isOwnResult(result: string): Promise<boolean> {
     const own = this.#workKey;
     if (own === undefined || result === ERASED_RESULT) return true;
@@ -189,7 +228,10 @@ export class StepRow implements AtomicEffect {
     return ((await this.#step.engine.host.coder?.decode(work)) ?? work) === own;
   }
 
-  /** For a task that may be created again: the step's key, which depends on all inputs. */
+  /**
+   * The step's idempotency key, which depends on all inputs. It is stored with the result, but only
+   * for a task with a `seed`, since only such a task may be created again.
+   */
   get #workKey(): string | undefined {
     const { engine, key } = this.#step;
     const { spec } = engine.host;
@@ -221,34 +263,43 @@ export class StepRow implements AtomicEffect {
     }
   }
 
+  /** The normal transaction: opens the row, calls the function, and stores its result. */
   async #commit(id: string, call: EffectTry): Promise<Row> {
-    const { value, isConfirmed } = await transact(this.#open, async (sql, tx): Promise<Row> => {
-      const row = await this.#put(sql, id, "open");
-      if (row.is !== "open") return row;
-      if (row.horizon > this.#horizon) throw new Rollback(row);
-      this.#sweeps = row.sweeps;
-      call.signal.throwIfAborted();
-      const result = await this.#callFunction(call, sql, tx);
-      if (isSnooze(result)) throw new Rollback(result);
-      call.signal.throwIfAborted();
-      await this.#put(sql, id, "done", result);
-      return { is: "done", result };
-    });
+    const { value, isConfirmed } = await transact(
+      this.#openTransaction,
+      async (sql, tx): Promise<Row> => {
+        const row = await this.#put(sql, id, "open");
+        if (row.is !== "open") return row;
+        if (row.horizon > this.#horizon) throw new Rollback(row);
+        this.#isSweepDue = row.sweeps;
+        call.signal.throwIfAborted();
+        const result = await this.#callFunction(call, sql, tx);
+        if (isSnooze(result)) throw new Rollback(result);
+        call.signal.throwIfAborted();
+        await this.#put(sql, id, "done", result);
+        return { is: "done", result };
+      },
+    );
     if (!isConfirmed) await this.#requireStored(id, value);
     return value;
   }
 
+  /** Writes the tombstone, unless the row is `done`. */
   async #close(id: string): Promise<Row> {
-    const { value, isConfirmed } = await transact(this.#open, (sql) =>
+    const { value, isConfirmed } = await transact(this.#openTransaction, (sql) =>
       this.#put(sql, id, "closed"),
     );
     if (!isConfirmed && value.is !== "done") await this.#requireStored(id, value);
     return value;
   }
 
+  /**
+   * Checks in a new transaction that the last one has committed, if its runner left that unclear.
+   */
   async #requireStored(id: string, { is }: Row): Promise<void> {
-    const [query, ...values] = is === "new store" ? [HAS_STORE, this.#store] : [HAS_ROW, id, is];
-    const { value: count } = await transact(this.#open, (sql) => sql.run(query, values));
+    const [query, ...values] =
+      is === "new store" ? [HAS_STORE, this.#storeName] : [HAS_ROW, id, is];
+    const { value: count } = await transact(this.#openTransaction, (sql) => sql.run(query, values));
     if (count !== "1") throw runnerMisused("has not committed");
   }
 
@@ -259,7 +310,7 @@ export class StepRow implements AtomicEffect {
     result = "",
   ): Promise<Row> {
     const { id: task, fence } = this.#step.engine.host.attempt;
-    const values = [id, this.#store, task, this.#step.key, String(fence), state, result];
+    const values = [id, this.#storeName, task, this.#step.key, String(fence), state, result];
     const hasCreated = this.#hasCreated;
     this.#hasCreated = false;
     try {
@@ -272,14 +323,16 @@ export class StepRow implements AtomicEffect {
       const isMissing = hasSqlState(error, "3F000", "42883");
       if (isMissing && !hasCreated) throw new Rollback("no schema");
       if (hasSqlState(error, "55P03")) throw new Rollback("locked");
-      this.#refusal = isMissing ? new Error(INCOMPLETE, { cause: error }) : withAdvice(error);
+      this.#refusal = isMissing
+        ? new Error(INCOMPLETE_SCHEMA_MESSAGE, { cause: error })
+        : withAdvice(error);
       throw this.#refusal;
     }
   }
 
   async #createSchema(): Promise<void> {
     try {
-      await transact(this.#open, (sql) => sql.execute(createStepRowsSql()));
+      await transact(this.#openTransaction, (sql) => sql.execute(createStepRowsSql()));
       this.#hasCreated = true;
     } catch (error) {
       if (!hasSqlState(error, "55P03") && !isSqlConflict(error)) throw withAdvice(error);
@@ -309,6 +362,7 @@ export class StepRow implements AtomicEffect {
   }
 }
 
+/** Replaces a database error that the user can fix by one that says how. */
 function withAdvice(cause: unknown): unknown {
   if (hasSqlState(cause, "ETS01")) {
     const what =

@@ -1,4 +1,17 @@
-/** Removes the rows of removed tasks and forgotten steps. `schema.ts` says why that is safe. */
+/**
+ * Removes obsolete rows of `ctx.transaction` from the user's database.
+ *
+ * Each such step leaves a row that proves its commit. The row is obsolete once its task has been
+ * removed, or a retry or `again()` has discarded ("forgotten") the step. Only a step has a
+ * connection to that database, so a step that has just succeeded does the sweep, normally once a
+ * minute.
+ *
+ * A sweep lists the rows that are due for a check, looks up their tasks in the store, deletes the
+ * obsolete rows, and postpones the next check of the others. It also raises the "horizon" to the
+ * revision at which it read the store. An attempt that began before the horizon must confirm that
+ * it still holds its task before it trusts that a row is missing. A row's `fence` is the revision
+ * at which the attempt that wrote it began.
+ */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { within } from "../../../base/async/within.ts";
 import { publish } from "../../../base/events/events.ts";
@@ -18,7 +31,7 @@ const ROWS_MAX = 1_000;
 const WAIT_MS_MAX = 5_000;
 
 /** Locks other sweeps out for a minute, and lists the rows that are due by task. */
-const DUE = `with turn as (
+const LIST_DUE_ROWS = `with turn as (
   update etask_transactions.stores set sweep_at = now() + interval '1 minute'
   where store = (select store from etask_transactions.stores
     where store = $1::text and sweep_at <= now() for update skip locked)
@@ -32,10 +45,15 @@ const DUE = `with turn as (
   from due group by task
 ) select coalesce(json_agg(tasks), '[]')::text as answer from tasks`;
 
+/** SQL that selects and locks the rows with these comma-separated ids, skipping locked ones. */
 const unlocked = (ids: string) => `select id from etask_transactions.steps
   where id = any(string_to_array(${ids}::text, ',')::uuid[]) for update skip locked`;
 
-/** The horizon rises with every removal, even if a restored store has lower revisions. */
+/**
+ * Deletes the rows in $1, and postpones the check of those in $2 by their age, between an hour and
+ * a day. The horizon rises to $3, and at least by one, since a restored store may have lower
+ * revisions. After a full batch, the next sweep is due at once.
+ */
 const REMOVE = `with removed as (
   delete from etask_transactions.steps where id in (${unlocked("$1")}) returning id
 ), kept as (
@@ -59,7 +77,10 @@ interface DueTask {
 /** The stores whose rows this process is checking. */
 const sweeping = new Set<string>();
 
-/** Checks one batch of rows, unless another step does. Never rejects. */
+/**
+ * Checks one batch of rows, unless another step is doing so. `store` is the store's name in the
+ * database. Never rejects.
+ */
 export async function sweepStepRows(
   host: StepsHost,
   open: OpenTransaction,
@@ -74,9 +95,11 @@ export async function sweepStepRows(
   sweeping.delete(store);
 }
 
-/** Reads the store between two transactions, because it may need the same pooled connection. */
+/** Reads the store between two transactions, not within one: both may need the same connection. */
 async function sweep(host: StepsHost, open: OpenTransaction, store: string): Promise<void> {
-  const due: DueTask[] = JSON.parse((await transact(open, (sql) => sql.run(DUE, [store]))).value);
+  const due: DueTask[] = JSON.parse(
+    (await transact(open, (sql) => sql.run(LIST_DUE_ROWS, [store]))).value,
+  );
   if (due.length === 0) return;
   const obsolete: string[] = [];
   const kept: string[] = [];
@@ -88,6 +111,7 @@ async function sweep(host: StepsHost, open: OpenTransaction, store: string): Pro
     horizon = Math.max(horizon, revision);
     const isGone = entries.length === 0 && !(await mayBeCreatedAgain(source, task));
     for (const [id, key, fence] of steps) {
+      // A row whose id the task can no longer have is from an earlier task with the same id.
       const isObsolete = spec
         ? ![...rowIdsOf(spec, key, store)].includes(id) || (!spec.chunk && isForgotten(spec, key))
         : isGone;
@@ -100,8 +124,9 @@ async function sweep(host: StepsHost, open: OpenTransaction, store: string): Pro
 }
 
 /**
- * Whether a missing task is a current step of a workflow that exists. Steps are removed with their
- * workflow, so a restore has lost it, and with a seed it needs its rows again.
+ * Whether a missing task is a child that an existing workflow still needs. Children are removed
+ * only with their workflow, so a restore must have lost it. If the store uses seeds, the child is
+ * created again with the same row ids, and so still needs its rows.
  */
 async function mayBeCreatedAgain(store: Store, id: string): Promise<boolean> {
   if (!usesSeeds(store)) return false;
