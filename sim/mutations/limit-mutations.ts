@@ -91,8 +91,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/task/records/next-state.ts",
-        find: "const NOT_TO_SCHEDULED = allBut(",
-        replace: 'const NOT_TO_SCHEDULED = allBut("permits", ',
+        find: "const DROPPED_IF_SCHEDULED = ownFieldsExcept(",
+        replace: 'const DROPPED_IF_SCHEDULED = ownFieldsExcept("permits", ',
       },
     ],
     caughtBy: ["I3"],

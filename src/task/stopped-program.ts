@@ -1,6 +1,11 @@
 /**
- * How a program ended after it was told to stop. It may have finished its work or only cleaned up,
- * so its attempt records the exit code and the last output for a person to judge.
+ * A task may run an external program, as `commandTask` does. If the task is cancelled or times out,
+ * the program is told to stop, and may then finish its work or only clean up. So the attempt
+ * records the program's *exit*, its exit code and last output, for a person to judge.
+ *
+ * An exit is represented as a failure named {@link STOPPED_PROGRAM}, and this file merges it into
+ * the attempt's error. A *late* exit is one that became known only after the attempt had ended.
+ * `factsIn` picks the structured fields of a failure, such as `exitCode`.
  */
 import type { TaskFailure } from "./failure.ts";
 import { factsIn } from "./failure-facts.ts";
@@ -15,35 +20,35 @@ export function exitIn(failure: TaskFailure | undefined): TaskFailure | undefine
   return exitOf(failure);
 }
 
-/** What an attempt keeps of a program's failure. */
+/** Reduces a program's failure to an exit: its message, exit code and signal. */
 export function exitOf({ message, exitCode, signal }: TaskFailure): TaskFailure {
   const facts = factsIn({ exitCode, signal });
   return { name: STOPPED_PROGRAM, message, code: "COMMAND_FAILED", ...facts };
 }
 
-/** The error of an attempt, with the exit of its program. */
+/** Adds an exit to the error of an attempt: its fields, and its message as a further sentence. */
 export function withExit(error: TaskFailure | undefined, exit: TaskFailure): TaskFailure {
   if (!error) return exit;
-  const isSaid = error.message.includes(exit.message);
+  const isAlreadyIncluded = error.message.includes(exit.message);
   // The message may end with a command, which must not run into the next sentence.
   const stop = /[^.!?]$/.test(error.message) ? "." : "";
-  const message = isSaid ? error.message : `${error.message}${stop} ${exit.message}`;
+  const message = isAlreadyIncluded ? error.message : `${error.message}${stop} ${exit.message}`;
   return { ...error, ...factsIn(exit), message };
 }
 
-/** The same for an exit after the end of the attempt. */
+/** Like {@link withExit}, for a late exit. `outcome` says how the attempt has ended. */
 export function withLateExit(
   error: TaskFailure | undefined,
   outcome: string,
   late: TaskFailure,
 ): TaskFailure {
-  // The error of a cancelled task is that of an earlier attempt.
+  // If a cancelled task has an error, that is from an earlier attempt, so it is left out.
   return withExit(outcome === "cancelled" ? undefined : error, exitIn(late) ?? exitOf(late));
 }
 
 /**
- * Adds a late exit to the record of its attempt. compat(data): plain output is stored in `error`.
- * Encoded failures cannot be joined.
+ * Adds a late exit to the record of its attempt. compat(data): normally it is merged into `error`.
+ * If a codec has encrypted either of them, they cannot be merged, so the exit is stored beside it.
  */
 export function attemptWithExit(record: AttemptRecord, lateExit: LateExit): AttemptRecord {
   if (record.error?.encoded || lateExit.error.encoded) return { ...record, lateExit };

@@ -1,7 +1,14 @@
 /**
- * Tags name what a task is about, such as a tenant or an order. A task never loses one. Those from
- * its definition also decide which enqueues with its id or key may join it, so that tenants never
- * mix.
+ * Validates and combines *tags*: strings that say what a task is about, such as `tenant:acme`. A
+ * task gets them from its parent, from its definition, and from the enqueue (the *call*), and never
+ * loses one. In the stored fields:
+ *
+ * - `tags` has all of them, and its first `parentTags` are inherited;
+ * - `definedTags` are those from the definition, and `inputTags` says that they depend on the
+ *   input.
+ *
+ * A call whose id or `unique` key is already in use *joins* the existing task instead of creating
+ * one. The definition's tags decide whether it may, so that one tenant never gets another's task.
  */
 import { EtaskError, InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
@@ -24,6 +31,7 @@ export class TagMismatchError extends EtaskError {
 function isTag(given: unknown): given is string {
   if (typeof given !== "string" || given === "") return false;
   if (given.length <= TAG_LENGTH_MAX) return true;
+  // The limit counts code points, each of which may take two UTF-16 units.
   return given.length <= 2 * TAG_LENGTH_MAX && [...given].length <= TAG_LENGTH_MAX;
 }
 
@@ -36,7 +44,12 @@ export function requireTag(given: unknown, option = "tag"): string {
   );
 }
 
-/** Copies a list of tags without repetitions. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+/**
+ * Validates a list of tags, and copies it without repetitions. `of` is added to the option's name
+ * in messages, as in `" of task send"`.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`)
+ */
 export function requireTags(given: unknown, of = ""): readonly string[] {
   if (!Array.isArray(given)) {
     throw new InvalidOptionsError(
@@ -46,11 +59,11 @@ export function requireTags(given: unknown, of = ""): readonly string[] {
   const wrong = given.findIndex((tag) => !isTag(tag));
   if (wrong >= 0) requireTag(given[wrong], `tags[${wrong}]${of}`);
   const tags = [...new Set<string>(given)];
-  requireFew(tags);
+  requireTagCount(tags);
   return tags;
 }
 
-function requireFew(tags: readonly string[]): void {
+function requireTagCount(tags: readonly string[]): void {
   if (tags.length <= TAGS_MAX) return;
   throw new InvalidOptionsError(
     `A task can have at most ${TAGS_MAX} tags, including those of its definition and of ` +
@@ -105,7 +118,7 @@ export function withTags<T extends Tagged>(task: T, added: Tagged | undefined): 
   const { tags: had = [], parentTags = 0 } = task;
   const first = [...had.slice(0, parentTags), ...(added.definedTags ?? [])];
   const tags = [...new Set([...first, ...had, ...added.tags])];
-  requireFew(tags.slice(parentTags));
+  requireTagCount(tags.slice(parentTags));
   return { ...task, ...added, tags };
 }
 
@@ -120,7 +133,10 @@ export function ownTags({ tags = [], parentTags = 0 }: Tagged): readonly string[
   return tags.slice(parentTags);
 }
 
-/** The tags of a task whose input a call replaces: its own, and as many of the call's as fit. */
+/**
+ * The tags of a task after a call has replaced its input: its own, and as many of the call's as
+ * fit.
+ */
 export function tagsAfter(task: Tagged, call: Tagged): Tagged {
   if (!task.tags && !call.tags) return {};
   const { definedTags, inputTags } = task.definedTags ? task : call;
@@ -130,8 +146,9 @@ export function tagsAfter(task: Tagged, call: Tagged): Tagged {
 }
 
 /**
- * Whether each has the tags that the other got from its definition. A task without any may be older
- * than the definition's tags, so it accepts every call. A join also needs `tagMismatch`.
+ * Whether a call may join a task: each must have all tags that the other got from its definition. A
+ * task without tags may have been enqueued before its definition had any, so it accepts every call.
+ * This is only the first check of a join; `tagMismatch` has the rest.
  */
 export function mayJoin(call: Tagged, task: Tagged): boolean {
   const covers = ({ tags }: Tagged, { definedTags = [] }: Tagged) =>

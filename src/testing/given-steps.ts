@@ -1,4 +1,13 @@
-/** Steps whose results a test has given to `runHandler`. */
+/**
+ * `runHandler` runs a workflow's handler without a worker, so no child task runs and no signal
+ * arrives. Instead the test passes the results of such steps by name, as in `runHandler(order,
+ * input, { steps: { charge: "receipt" } })`. This file feeds these *given* results into the real
+ * workflow engine.
+ *
+ * For each step that the handler requests, the engine asks {@link GivenSteps.substitute} for the
+ * object that carries the step out (its `StepWork`). Sleeps, and functions without a given result,
+ * get the real one. The other steps get a `GivenWork`.
+ */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { checkGetters } from "../base/events/lost-getters.ts";
 import { outputOf } from "../base/values/payload.ts";
@@ -11,13 +20,18 @@ import type { Substitute } from "../worker/steps/engine/methods.ts";
 import type { Step, StepWork } from "../worker/steps/engine/step.ts";
 import type { Result } from "../worker/steps/engine/step-state.ts";
 
-const MISSING: Readonly<Record<string, string>> = {
+/** Describes each kind of step in the error about a missing result. */
+const KIND_TEXTS: Readonly<Record<string, string>> = {
   signal: "a signal, which runHandler does not send",
   task: "a task, which runHandler does not run",
   tasks: "several tasks, which runHandler does not run",
 };
 
-/** A step that ends as soon as its result is computed, before any timer. */
+/**
+ * A step that ends as soon as its given result is computed, before any timer. The engine drives it
+ * by `step.state`: it is `blocked` until `give` makes it `ready`. The engine then calls `start`,
+ * and `record` once the result has `arrived`.
+ */
 class GivenWork implements StepWork {
   readonly step: Step;
   readonly kind = "function";
@@ -29,7 +43,7 @@ class GivenWork implements StepWork {
     step.state = { is: "blocked" };
   }
 
-  /** Lets it end with what `compute` returns, once `input` has resolved. */
+  /** Makes the step ready once `input` has resolved. It will end with what `compute` returns. */
   give(input: unknown, compute: (input: never) => Promise<unknown>): void {
     const ready = (take: () => Promise<unknown>) => {
       this.#compute = take;
@@ -52,10 +66,14 @@ class GivenWork implements StepWork {
         (value) => ({ value }),
         (error) => ({ error }),
       );
+      // The lowest revision and time put this result before all timers.
       this.step.state = { is: "arrived", revision: 1, time: 0 };
     });
   }
 
+  /**
+   * Called when the handler gets the result. Notes a signal, so that `ctx.answer` can answer it.
+   */
   delivering(): undefined {
     const { engine, facts, key } = this.step;
     const hasSignal =
@@ -63,9 +81,10 @@ class GivenWork implements StepWork {
     if (hasSignal) engine.answers.received(this.step, facts.of ?? key);
   }
 
+  /** Ends the step at this position in the workflow's history. */
   async record(_cause: unknown, position: Position | undefined): Promise<void> {
     const time = this.step.engine.host.runtime.clock.now();
-    // An undo takes the result from the step's record.
+    // Only a step with an undo needs a stored record, from which the undo takes the result.
     if (await this.step.engine.undos.begins(this.step)) {
       const given = this.#result;
       const end =
@@ -77,51 +96,62 @@ class GivenWork implements StepWork {
   }
 }
 
-/** Replaces tasks, maps and signals by given results, and functions if they have one. */
+/** The step results of one call of `runHandler`. */
 export class GivenSteps {
   readonly #steps: Readonly<Record<string, unknown>>;
-  /** Steps that do not end by themselves, with their kinds. */
-  readonly #open = new Map<GivenWork, string>();
+  /** The steps that have no result to end with, and so stay blocked, with their kinds. */
+  readonly #withoutResult = new Map<GivenWork, string>();
 
   constructor(steps: Readonly<Record<string, unknown>>) {
     this.#steps = steps;
   }
 
+  /** Chooses the work for a requested step. `create` makes the real work. */
   readonly substitute: Substitute = (step: Step, input, create) => {
     const { name, facts } = step;
     const { kind } = facts;
     const isGiven = Object.hasOwn(this.#steps, name);
     const given = this.#steps[name];
     if (kind === "time" || (kind === "function" && !isGiven)) return create();
-    // This checks the arguments.
+    // Creating the real work validates the step's arguments, even if it is not used.
     const real = kind === "task" ? undefined : create();
+    // A signal given as `undefined` never comes. A wait with a timeout then really times out.
     const neverComes = kind === "signal" && given === undefined;
     if (isGiven && neverComes && real?.timer) return real;
     const work = new GivenWork(step);
-    if (!isGiven || neverComes) this.#open.set(work, kind);
+    if (!isGiven || neverComes) this.#withoutResult.set(work, kind);
     else if (kind === "tasks") work.give(input, (call) => resultsOf(step, given, call));
     else work.give(input, (value) => resultOf(step, given, value));
     return work;
   };
 
-  /** Called when nothing else can happen. @throws InvalidOptionsError naming the missing result. */
+  /**
+   * Called when the handler waits and nothing else can happen. A wait whose signal was given as
+   * `undefined` now ends with that value. Otherwise the test has left out a result.
+   *
+   * @throws InvalidOptionsError naming the missing result.
+   */
   readonly stuck = (): void => {
-    const awaited = [...this.#open].filter(
+    const awaited = [...this.#withoutResult].filter(
       ([{ step }]) => step.interest === "awaited" && step.state.is === "blocked",
     );
-    const [silent] = awaited.find(([{ step }]) => Object.hasOwn(this.#steps, step.name)) ?? [];
-    if (silent) return void silent.give(undefined, async () => undefined);
+    const [waitWithoutSignal] =
+      awaited.find(([{ step }]) => Object.hasOwn(this.#steps, step.name)) ?? [];
+    if (waitWithoutSignal) return void waitWithoutSignal.give(undefined, async () => undefined);
     const [work, kind = ""] = awaited[0] ?? [];
     const name = work?.step.name;
     const names = Object.keys(this.#steps).join(", ") || "none";
     throw new InvalidOptionsError(
-      `The handler is waiting for the step ${name}, ${MISSING[kind]}. Pass its result to ` +
+      `The handler is waiting for the step ${name}, ${KIND_TEXTS[kind]}. Pass its result to ` +
         `runHandler, as in { steps: { ${JSON.stringify(name)}: … } }; given: ${names}.`,
     );
   };
 }
 
-/** A result after a round trip through the store. `snooze` and `retryAt` pass unchanged. */
+/**
+ * A result as it would be after a round trip through the store, that is, through JSON. What
+ * `snooze` and `retryAt` return passes unchanged. `task` and `of` name the result in errors.
+ */
 export function arrived(value: unknown, task: string, of: string = task): unknown {
   if (isDirective(value)) return value;
   return outputOf(
@@ -136,6 +166,7 @@ function arrivedFrom({ name, engine }: Step, value: unknown): unknown {
   return arrived(value, task, `step ${name} of ${task}`);
 }
 
+/** The given result of one step. A function is called with the input, and may fail the step. */
 async function resultOf(step: Step, given: unknown, input: unknown): Promise<unknown> {
   try {
     return arrivedFrom(step, typeof given === "function" ? await given(input) : given);
@@ -144,6 +175,7 @@ async function resultOf(step: Step, given: unknown, input: unknown): Promise<unk
   }
 }
 
+/** The given results of a `ctx.map`: a list, or a function that is called for each input. */
 async function resultsOf(
   step: Step,
   given: unknown,

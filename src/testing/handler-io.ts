@@ -1,11 +1,15 @@
 /**
- * Finds out whether a branch of a handler waits for real I/O, so that a test does not skip time
- * past it. In production the handler's awake timeout covers that, but a test's clock stands still.
+ * A test's clock jumps ahead whenever a workflow waits for its steps. But another branch of the
+ * handler may be waiting for real I/O outside of any step, and the clock must not jump past that.
+ * In production the handler simply stays in memory for a while. In a test, the engine asks
+ * {@link HandlerIo.doesIo} instead.
  *
- * Node reports timers, files, programs and connections to an async hook, and `fetch` to its
- * diagnostics channels. It does not report a request on a pooled connection, so `write` of sockets
- * is wrapped while a handler is observed. Each wait is bounded, because a handler may leave a timer
- * behind that nothing awaits.
+ * I/O is detected in three ways. Node reports timers, files, child processes and new connections to
+ * an async hook. It reports `fetch` to diagnostics channels. It does not report a request on a
+ * pooled connection, so `write` of sockets is wrapped while a handler is observed.
+ *
+ * Each operation counts only for a limited time, because a handler may leave a timer behind that
+ * nothing awaits.
  */
 import { AsyncLocalStorage, createHook } from "node:async_hooks";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
@@ -16,48 +20,57 @@ import type { ObservedCall } from "../worker/steps/rehearsal.ts";
 
 /** Longest wait for one operation. Timers that are set for longer do not count. */
 const WAIT_MS_MAX = 10_000;
-/** The same for the answer on a socket: there may be none. */
+/** Longest wait for a reply after a write to a socket. It is shorter, because there may be none. */
 const ANSWER_MS_MAX = 3_000;
-/** One operation often leads to the next only after a few turns of the event loop. */
-const BETWEEN_MS = 25;
+/**
+ * A handler still counts as busy for this long after its last operation, because the next one often
+ * begins only a few turns of the event loop later.
+ */
+const GRACE_MS = 25;
 
 /** The types of resources whose callback is called once. */
 const ONE_SHOT = /^(FSREQ|FILEHANDLECLOSEREQ|GET\w+REQWRAP|QUERYWRAP|\w+CONNECTWRAP|PROCESSWRAP)/;
 
+/** Node's private fields of a timer. */
 interface NodeTimer extends NodeJS.Timeout {
   readonly _destroyed: boolean;
   readonly _idleTimeout: number;
   readonly _repeat: number | null;
 }
 
-const CALLS = new AsyncLocalStorage<HandlerIo>();
+const CURRENT_IO = new AsyncLocalStorage<HandlerIo>();
 /** The operations that have not ended, by their async id or their object. */
 const unfinished = new Set<unknown>();
+/** The number of `HandlerIo` objects in use. The hooks are installed while there is one. */
 let observers = 0;
-let restore = () => {};
+let stopObserving = () => {};
 
 /** The I/O of one call of a handler, outside of the functions of its steps. */
 export class HandlerIo implements ObservedCall {
+  /** The operations that it has begun, each with the time until which it counts at most. */
   #pending: { readonly isOpen: () => boolean; readonly until: number }[] = [];
   #quietAt = 0;
   #isOver = false;
 
   constructor() {
     observers += 1;
-    if (observers === 1) restore = observeProcess();
+    if (observers === 1) stopObserving = observeProcess();
   }
 
+  /** Runs the handler, so that the I/O which it begins is attributed to this object. */
   around<Out>(handler: () => Out): Out {
-    return CALLS.run(this, handler);
+    return CURRENT_IO.run(this, handler);
   }
 
+  /** Whether the handler has an unfinished operation, or had one just now. */
   get doesIo(): boolean {
     const now = systemClock.monotonic();
-    if (this.#pending.length > 0) this.#quietAt = now + BETWEEN_MS;
+    if (this.#pending.length > 0) this.#quietAt = now + GRACE_MS;
     this.#pending = this.#pending.filter(({ isOpen, until }) => now < until && isOpen());
     return now < this.#quietAt;
   }
 
+  /** Tracks an operation until `isOpen` returns false, for at most `ms`. */
   add(isOpen: () => boolean, ms: number = WAIT_MS_MAX): void {
     if (!this.#isOver) this.#pending.push({ isOpen, until: systemClock.monotonic() + ms });
   }
@@ -67,33 +80,37 @@ export class HandlerIo implements ObservedCall {
     this.#isOver = true;
     this.#pending = [];
     observers -= 1;
-    if (observers === 0) restore();
+    if (observers === 0) stopObserving();
   }
 }
 
-/** The call whose own code is running. Time stands still for the function of a step anyway. */
-function observer(): HandlerIo | undefined {
-  const io = CALLS.getStore();
+/**
+ * The tracker of the handler whose code is running. Returns `undefined` within the function of a
+ * step (`call`), because the test's clock stands still for that anyway.
+ */
+function currentHandlerIo(): HandlerIo | undefined {
+  const io = CURRENT_IO.getStore();
   return io && !currentContext()?.call ? io : undefined;
 }
 
-function begin(operation: unknown): void {
-  const io = observer();
+function trackOperation(operation: unknown): void {
+  const io = currentHandlerIo();
   if (io) unfinished.add(operation);
   io?.add(() => unfinished.has(operation));
 }
 
-/** Returns the function that undoes it. */
+/** Installs the hooks, and returns the function that removes them. */
 function observeProcess(): () => void {
   const hook = createHook({
     init(id, type, _trigger, resource) {
       if (type === "PROMISE") return;
-      if (ONE_SHOT.test(type)) begin(id);
-      else if (type === "Timeout") observer()?.add(() => isDue(resource as NodeTimer));
+      if (ONE_SHOT.test(type)) trackOperation(id);
+      else if (type === "Timeout")
+        currentHandlerIo()?.add(() => isTimerPending(resource as NodeTimer));
     },
     after: (id) => void unfinished.delete(id),
   }).enable();
-  const sent = (message: unknown) => begin(Object(message).request);
+  const sent = (message: unknown) => trackOperation(Object(message).request);
   const answered = (message: unknown) => void unfinished.delete(Object(message).request);
   const channels = { create: sent, trailers: answered, error: answered };
   for (const [name, hear] of Object.entries(channels)) subscribe(`undici:request:${name}`, hear);
@@ -101,7 +118,9 @@ function observeProcess(): () => void {
   Socket.prototype.write = function (this: Socket, ...given: Parameters<typeof write>) {
     const { bytesRead, connecting, remotePort } = this;
     const isUnanswered = () => !this.destroyed && this.bytesRead === bytesRead;
-    if (connecting || remotePort !== undefined) observer()?.add(isUnanswered, ANSWER_MS_MAX);
+    // Only network sockets count, not pipes such as stdout.
+    if (connecting || remotePort !== undefined)
+      currentHandlerIo()?.add(isUnanswered, ANSWER_MS_MAX);
     return write.apply(this, given);
   } as typeof write;
   return () => {
@@ -110,10 +129,13 @@ function observeProcess(): () => void {
       unsubscribe(`undici:request:${name}`, hear);
     Socket.prototype.write = write;
     unfinished.clear();
-    CALLS.disable();
+    CURRENT_IO.disable();
   };
 }
 
-function isDue(timer: NodeTimer): boolean {
+/**
+ * Whether a timer has yet to fire, and is worth waiting for: referenced, short and not repeating.
+ */
+function isTimerPending(timer: NodeTimer): boolean {
   return !timer._destroyed && timer.hasRef() && !timer._repeat && timer._idleTimeout <= WAIT_MS_MAX;
 }

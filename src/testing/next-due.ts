@@ -1,3 +1,5 @@
+/** Tells a test's virtual clock how far it can jump without skipping anything that is due. */
+
 import type { App } from "../app/app.ts";
 import { nextCapacityAt } from "../broker/limits/limit-view.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
@@ -18,20 +20,22 @@ import { currentState, ownDueAt } from "../task/records/current.ts";
  */
 export async function nextDue(app: App, now: number, until: number): Promise<number | undefined> {
   const times = await Promise.all([
-    nextTask(app, now, until),
+    nextDueTask(app, now, until),
     nextDeadline(app, now, until),
-    nextRun(app, now),
+    nextScheduleRun(app, now),
     nextCapacityAt(app.checkedStore, now),
   ]);
   const next = Math.min(...times.map((at) => at ?? Number.POSITIVE_INFINITY));
   return next > until ? undefined : next;
 }
 
-async function nextTask(app: App, now: number, until: number): Promise<number | undefined> {
+/** The first time under `due/`, the index of scheduled tasks, at which a task really continues. */
+async function nextDueTask(app: App, now: number, until: number): Promise<number | undefined> {
   const range = laterDueRange(now, until);
   for await (const key of keysOf(app, range)) {
     const id = idOfDueKey(key);
-    // Without a time, a task sleeps until something happens, and is only checked now and then.
+    // A workflow that sleeps until an event also has a due time, but that is only a routine check
+    // by the Beat, and is skipped. The time of a task that waits for an agent (`calls`) counts.
     const task = id === undefined ? undefined : await readTask(app.checkedStore, id);
     const state = task && currentState(task.spec, task.state);
     if (state?.state !== "scheduled") continue;
@@ -41,6 +45,7 @@ async function nextTask(app: App, now: number, until: number): Promise<number | 
   return undefined;
 }
 
+/** The first time under `deadline/`, at which the Beat checks a time limit. */
 async function nextDeadline(app: App, now: number, until: number): Promise<number | undefined> {
   const range = { start: deadlineRange(now).end, end: deadlineRange(until).end };
   for await (const key of keysOf(app, range)) {
@@ -51,7 +56,7 @@ async function nextDeadline(app: App, now: number, until: number): Promise<numbe
   return undefined;
 }
 
-async function nextRun(app: App, now: number): Promise<number | undefined> {
+async function nextScheduleRun(app: App, now: number): Promise<number | undefined> {
   let next: number | undefined;
   for (let cursor: string | undefined; ; ) {
     const page = await app.schedules.list(cursor === undefined ? {} : { cursor });

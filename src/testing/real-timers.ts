@@ -5,7 +5,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
  *   the store and the worker would stand still, and the test would hang.
  */
 export function requireRealTimers(): void {
-  // Those of Vitest and Jest have a clock, those of Node are bound.
+  // The fake timers of Vitest and Jest have a property `clock`. Node's are bound functions.
   const isFake = (timer: object & { name: string }) =>
     "clock" in timer || timer.name.startsWith("bound ");
   if (!isFake(setImmediate) && !isFake(setTimeout)) return;

@@ -1,6 +1,10 @@
 /**
- * Warns of an enqueue outside of a step that a replay repeats. An enqueue is identified by its task
- * type and its number within the call of the handler, because its input may differ in a replay.
+ * A workflow's handler is replayed from its start, so an enqueue outside of a step creates another
+ * task in each replay. `testApp` uses this class to warn of that mistake.
+ *
+ * It remembers each enqueue that created a task, and warns if a replay creates the same one again.
+ * An enqueue is identified by its task type and its number within the call of the handler, and not
+ * by its input, which may differ in a replay.
  */
 import { remember } from "../base/collections/remember.ts";
 import { publish } from "../base/events/events.ts";
@@ -12,22 +16,30 @@ import type { HandlerCall, ObservedCall } from "../worker/steps/rehearsal.ts";
 const PER_CALL_MAX = 1_000;
 const ENQUEUES_MAX = 100_000;
 
-const open = new Set<RepeatedEnqueues>();
+/** The instances that are not closed. They share the async context `ENQUEUE_OBSERVER`. */
+const openInstances = new Set<RepeatedEnqueues>();
 
 /** The enqueues of the handlers in one test. */
 export class RepeatedEnqueues {
+  /** The enqueues that have created a task, oldest first. */
   readonly #created = new Map<string, true>();
+  /** The pairs of workflow type and enqueued type that have had their one warning. */
   readonly #warned = new Set<string>();
-  /** An enqueue that a step does not await is confirmed after that step has ended. */
+  /**
+   * Keeps the async contexts of steps enabled for the whole test. An enqueue that a step does not
+   * await is confirmed after that step has ended, and must still count as inside of it.
+   */
   readonly #releaseContexts = useContexts();
 
   constructor() {
-    open.add(this);
+    openInstances.add(this);
   }
 
-  /** Extends `observed` to the enqueues of that call. */
+  /**
+   * Wraps `observed`, the hooks around one call of a handler, so that they also see its enqueues.
+   */
   observe(call: HandlerCall, observed: ObservedCall): ObservedCall {
-    if (!open.has(this)) return observed;
+    if (!openInstances.has(this)) return observed;
     const observer = this.#observerOf(call);
     return {
       around: (handler) => ENQUEUE_OBSERVER.run(observer, () => observed.around(handler)),
@@ -40,15 +52,16 @@ export class RepeatedEnqueues {
 
   /** Stops observing. Idempotent. */
   close(): void {
-    open.delete(this);
+    openInstances.delete(this);
     this.#releaseContexts();
-    if (open.size === 0) ENQUEUE_OBSERVER.disable();
+    if (openInstances.size === 0) ENQUEUE_OBSERVER.disable();
   }
 
   #observerOf(call: HandlerCall): EnqueueObserver {
     const counts = new Map<string, number>();
     return (enqueued, created) => {
-      if (!open.has(this) || currentContext()?.call) return;
+      // `call` is set within the function of a step, where an enqueue is fine.
+      if (!openInstances.has(this) || currentContext()?.call) return;
       const count = (counts.get(enqueued) ?? 0) + 1;
       counts.set(enqueued, count);
       if (!created || count > PER_CALL_MAX) return;

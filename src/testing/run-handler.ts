@@ -1,3 +1,8 @@
+/**
+ * `runHandler` unit-tests a handler. It builds a `ctx` from the test's options and defaults, and
+ * runs the handler on the real workflow engine, with a store in memory and a clock that jumps.
+ */
+
 import { onAbort } from "../base/async/aborted.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
@@ -32,7 +37,8 @@ export interface HandlerOptions
   readonly steps?: Readonly<Record<string, unknown>>;
 }
 
-const CONTEXT = [
+/** The fields of `ctx` that a test may set. */
+const CONTEXT_FIELDS = [
   "id",
   "name",
   "queue",
@@ -68,31 +74,34 @@ export function runHandler<In, Out>(
   input: In,
   options?: HandlerOptions,
 ): Promise<Out>;
+// Within the function of a step, `workflow.call` is the current try, so `ctx.attempt` and
+// `ctx.signal` are those of that try. If the handler throws, the results that need an undo are
+// recorded, and then the undos run. `arrived` copies the result through JSON, as the store would.
 export async function runHandler(
   task: BaseTask,
   input?: unknown,
   options: HandlerOptions = {},
 ): Promise<unknown> {
-  requireKnownKeys("runHandler", options, ["steps", ...CONTEXT]);
+  requireKnownKeys("runHandler", options, ["steps", ...CONTEXT_FIELDS]);
   const { steps = {}, attempt = 1, signal = new AbortController().signal, ...fields } = options;
-  const own = await parseWith(task.input, `input of ${task.name}`, storedInput(input));
+  const parsedInput = await parseWith(task.input, `input of ${task.name}`, throughJson(input));
   const { name, queue = "default", priority = 5 } = task;
   const identity = { id: fields.id ?? "test", name, queue, priority };
   const given = new GivenSteps(steps);
-  const alone = {
+  const standalone = {
     task,
-    spec: { ...identity, input: storedInput(input), createdAt: systemClock.now() },
+    spec: { ...identity, input: throughJson(input), createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: given.stuck,
   };
   let percent = 0;
   const stopPrinting = printGetterWarnings();
-  return runStandalone(alone, async (workflow) => {
+  return runStandalone(standalone, async (workflow) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
       ...identity,
-      idempotencyKey: idempotencyKeyOf(alone.spec, { is: "task" }),
+      idempotencyKey: idempotencyKeyOf(standalone.spec, { is: "task" }),
       headers: {},
       tags: [],
       fence: 1,
@@ -102,9 +111,9 @@ export async function runHandler(
       store: createMemoryStorage().open(),
       ...fields,
       progress: (first: unknown, ...rest: unknown[]) => {
-        const [own, detail] = reportIn(first, rest[0]);
-        percent = own ?? percent;
-        fields.progress?.(percent, ...(own === undefined ? [detail] : rest));
+        const [reportedPercent, detail] = reportIn(first, rest[0]);
+        percent = reportedPercent ?? percent;
+        fields.progress?.(percent, ...(reportedPercent === undefined ? [detail] : rest));
       },
       stream: (stream) => streams.writer(stream),
       get app() {
@@ -112,6 +121,7 @@ export async function runHandler(
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);
       },
       ...stepMethods(workflow, given.substitute),
+      // too.
       get attempt() {
         return attempt + (workflow.call?.attempt ?? 1) - 1;
       },
@@ -123,7 +133,7 @@ export async function runHandler(
       await workflow.host.streams?.requireHandled();
       return result;
     };
-    const running = runTask(task, own, context).then(handled);
+    const running = runTask(task, parsedInput, context).then(handled);
     const result = await running.catch(async (error) => {
       await workflow.fails();
       workflow.hasReturned = false;
@@ -138,18 +148,21 @@ export async function runHandler(
   }).finally(stopPrinting);
 }
 
-function storedInput(input: unknown): unknown {
+function throughJson(input: unknown): unknown {
   return input === undefined ? undefined : decodeJson(encodeJson(input));
 }
 
-const signals = new WeakMap<RunningTry, AbortSignal>();
+const signalsByTry = new WeakMap<RunningTry, AbortSignal>();
 
-/** The signal of a try, which also follows `given`. Its listeners run in the try's context. */
+/**
+ * The `ctx.signal` for one try of a step. It aborts when the try's own signal does, or `given`, the
+ * test's. Its listeners run in the async context of the try.
+ */
 function signalOf(call: RunningTry, given: AbortSignal): AbortSignal {
-  const known = signals.get(call);
+  const known = signalsByTry.get(call);
   if (known) return known;
   const both = new AbortController();
-  signals.set(call, both.signal);
+  signalsByTry.set(call, both.signal);
   for (const each of [given, call.signal]) {
     onAbort(each, (reason) => call.within(() => both.abort(reason)));
   }

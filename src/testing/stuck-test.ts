@@ -1,12 +1,20 @@
+/**
+ * Explains why a test with `testApp` hangs. Its clock moves only when the test says so, so a test
+ * that awaits a task may wait forever: for a sleep, a signal, or a worker that lacks the task.
+ *
+ * If no task has changed for 2 s of real time, {@link StuckTest} prints what the awaited tasks wait
+ * for, and how to fix that.
+ */
+
 import type { App } from "../app/app.ts";
 import { consoleLogger } from "../base/events/event-log.ts";
 import { systemClock } from "../base/time/clock.ts";
 import type { TaskTree, WhyCode } from "../index.ts";
 import type { TimeSkipper } from "./time-skipper.ts";
 
-/** Test runners end a test that takes 5 s, and then nobody knows why it hung. */
+/** Shorter than the 5 s after which test runners end a test without saying why it hung. */
 const HINT_MS = 2_000;
-const NAMED_MAX = 3;
+const NAMED_TASKS_MAX = 3;
 
 const REMEDIES: Partial<Record<WhyCode, string>> = {
   "unknown-kind": "List it in testApp({ tasks }).",
@@ -20,7 +28,7 @@ const REMEDIES: Partial<Record<WhyCode, string>> = {
 export async function whyAwaited(apps: readonly App[]): Promise<string> {
   const app = apps.at(-1) as App;
   const texts: string[] = [];
-  for (const id of apps.flatMap(({ services }) => services.awaited).slice(0, NAMED_MAX)) {
+  for (const id of apps.flatMap(({ services }) => services.awaited).slice(0, NAMED_TASKS_MAX)) {
     const tree = await app.tasks.tree(id);
     const { task } = tree ? deepestOpen(tree) : {};
     if (!task) continue;
@@ -34,7 +42,9 @@ export async function whyAwaited(apps: readonly App[]): Promise<string> {
   return texts.join(" ");
 }
 
-/** The task that keeps this one from ending: itself, or a step of a step. */
+/**
+ * Follows unfinished steps down to the task that keeps this one from ending, which may be itself.
+ */
 function deepestOpen(tree: TaskTree): TaskTree {
   const open = tree.steps.filter(({ state }) => state === "open").flatMap(({ tasks }) => tasks);
   const [first] = open.filter(({ task }) => task.finishedAt === undefined);
@@ -48,25 +58,28 @@ export class StuckTest {
   readonly #closed = new AbortController();
   /** The real time of the last change. */
   #changedAt = 0;
-  #watches = false;
+  #isWatching = false;
   #lastHint = "";
 
-  /** `apps` grows with each restart. */
+  /**
+   * `apps` are the test's apps; the list grows with each restart. `time` moves the test's clock.
+   */
   constructor(apps: readonly App[], time: TimeSkipper) {
     this.#apps = apps;
     this.#time = time;
   }
 
+  /** Called whenever a task changes. Restarts the wait for the hint. */
   changed(): void {
     this.#changedAt = systemClock.monotonic();
-    if (!this.#watches) this.#watch().catch(() => {});
+    if (!this.#isWatching) this.#watch().catch(() => {});
   }
 
   /** Also prints the hint if `moving`, which advances the clock, takes long. */
   async during<T>(moving: Promise<T>): Promise<T> {
     const ended = new AbortController();
     const late = systemClock.sleep(HINT_MS, ended.signal);
-    late.then(() => this.#check()).catch(() => {});
+    late.then(() => this.#printHint()).catch(() => {});
     try {
       return await moving;
     } finally {
@@ -78,25 +91,29 @@ export class StuckTest {
     this.#closed.abort();
   }
 
-  /** Checks once no task has changed for a while. Until then its timer keeps the process alive. */
+  /**
+   * Prints the hint once no task has changed for a while. Until then its timer keeps the process
+   * alive.
+   */
   async #watch(): Promise<void> {
     const { signal } = this.#closed;
     const leftMs = () => this.#changedAt + HINT_MS - systemClock.monotonic();
-    this.#watches = true;
+    this.#isWatching = true;
     while (leftMs() > 0 && !signal.aborted) await systemClock.sleep(leftMs(), signal);
-    this.#watches = false;
-    if (!signal.aborted) await this.#check();
+    this.#isWatching = false;
+    if (!signal.aborted) await this.#printHint();
   }
 
-  async #check(): Promise<void> {
-    const text = this.#time.active > 0 ? await this.#whoRuns() : await this.#whoWaits();
+  /** `active` counts the running handlers, for which the clock stands still. */
+  async #printHint(): Promise<void> {
+    const text = this.#time.active > 0 ? await this.#runningHint() : await this.#waitingHint();
     if (text === this.#lastHint) return;
     this.#lastHint = text;
     consoleLogger.warn?.(text, {});
   }
 
-  async #whoRuns(): Promise<string> {
-    const { items } = await this.#time.app.tasks.list({ state: "running", limit: NAMED_MAX });
+  async #runningHint(): Promise<string> {
+    const { items } = await this.#time.app.tasks.list({ state: "running", limit: NAMED_TASKS_MAX });
     const names = items.map(({ name, id }) => `${name} (${id})`).join(", ");
     return (
       `The test clock is paused while a handler runs, and the handler of ${names} has been ` +
@@ -105,7 +122,7 @@ export class StuckTest {
     );
   }
 
-  async #whoWaits(): Promise<string> {
+  async #waitingHint(): Promise<string> {
     const why = await whyAwaited(this.#apps);
     if (why === "" || this.#time.moving) return why;
     return `${why} The test clock is paused: advance it with t.skip("1h") or t.until(task.result()).`;

@@ -1,3 +1,13 @@
+/**
+ * `testApp` runs a real app and worker on a store in memory and a virtual clock. {@link TestApp} is
+ * what the test holds. It delegates to three helpers: `TimeSkipper` moves the clock and collects
+ * errors that must fail the test, `StuckTest` explains a test that hangs, and `RepeatedEnqueues`
+ * warns of enqueues outside of steps.
+ *
+ * The worker replays a workflow after every step, which production may do at any step. So a test
+ * also shows whether the handler is deterministic.
+ */
+
 import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { OPEN_TESTS, type OpenTest } from "../app/open-tests.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../base/errors.ts";
@@ -76,7 +86,11 @@ export class TestApp implements AsyncDisposable {
   readonly #time: TimeSkipper;
   readonly #stuck: StuckTest;
   readonly #enqueues: RepeatedEnqueues;
-  readonly #open: OpenTest;
+  /**
+   * This test in `OPEN_TESTS`, through which other apps find its store. Those that open on that
+   * store are its `guests`, and close with the test.
+   */
+  readonly #registration: OpenTest;
   #options: TestDeps["options"];
 
   /** @internal Use {@link testApp}. */
@@ -88,7 +102,7 @@ export class TestApp implements AsyncDisposable {
     this.#time = time;
     this.#stuck = stuck;
     this.#enqueues = enqueues;
-    this.#open = {
+    this.#registration = {
       store,
       clock,
       guests: new Map(),
@@ -96,7 +110,7 @@ export class TestApp implements AsyncDisposable {
         return time.app;
       },
     };
-    OPEN_TESTS.add(this.#open);
+    OPEN_TESTS.add(this.#registration);
   }
 
   /** The app itself, for everything else: `t.app.schedules`, `t.app.queues` … */
@@ -112,7 +126,7 @@ export class TestApp implements AsyncDisposable {
    */
   async restart(changes: RestartOptions = {}): Promise<void> {
     refuseOptions(changes, ["store", "clock"], "restart reuses the test's store and clock");
-    const { worker, ...options } = withDefinition({ ...this.#options, ...changes });
+    const { worker, ...options } = withAppDefaults({ ...this.#options, ...changes });
     const { clock } = this;
     const app = await createApp({ ...options, alerts: undefined, clock, store: this.#store });
     this.#apps.push(app);
@@ -160,7 +174,8 @@ export class TestApp implements AsyncDisposable {
   run<In, Out>(task: BaseTask<In, Out>, input: In, options?: DelayOptions): Promise<Out>;
   async run(task: BaseTask, input?: unknown, options?: DelayOptions): Promise<unknown> {
     if ("wrap" in task) {
-      // No app lists a canvas, and only its `delay` adds the plan to the input.
+      // This is a canvas, a composition of tasks. No app lists it, and only its own `delay` adds
+      // the plan to the input. `runFor` directs that call to this test's app.
       const canvas = await runFor(this.app.host, () => task.delay(input, options));
       return this.until(canvas.result());
     }
@@ -213,9 +228,11 @@ export class TestApp implements AsyncDisposable {
   async close(): Promise<void> {
     this.#stuck.close();
     this.#enqueues.close();
-    const guests = await Promise.allSettled(this.#open.guests.values());
+    const guests = await Promise.allSettled(this.#registration.guests.values());
     const apps = guests.flatMap((guest) => (guest.status === "fulfilled" ? [guest.value] : []));
-    await this.#time.close([...this.#apps, ...apps]).finally(() => OPEN_TESTS.delete(this.#open));
+    await this.#time
+      .close([...this.#apps, ...apps])
+      .finally(() => OPEN_TESTS.delete(this.#registration));
     await this.#store.close();
     this.#time.failures.workerStopped();
     this.#time.failures.throwPending();
@@ -244,16 +261,18 @@ export class TestApp implements AsyncDisposable {
 export async function testApp(options: TestAppOptions): Promise<TestApp> {
   const { clock = createVirtualClock(), ...given } = Object(options) as TestAppOptions;
   refuseOptions(given, ["store"], "testApp has its own in-memory store");
-  const { worker, ...rest } = withDefinition(given);
+  const { worker, ...rest } = withAppDefaults(given);
   if (!(clock instanceof VirtualClock)) {
     throw new InvalidOptionsError(`clock must come from createVirtualClock; got ${shown(clock)}.`);
   }
   requireRealTimers();
   let changed = () => {};
-  const store = new KeptStore(createMemoryStorage({ clock }).open(), () => changed());
+  const store = new RetainingStore(createMemoryStorage({ clock }).open(), () => changed());
   let t: TestApp | undefined;
-  // Before the first `await`, where this still is the async context of the test.
+  // Make `delay()` in the calling test use this app. That must happen before the first `await`,
+  // while this still is the async context of the test.
   enterHost(() => t?.app.host);
+  // Create the store with the newest format, so that all features are available.
   await ensureLayout(store, clock, [{ feature: "testApp", layout: LAYOUT_MAX }]);
   const app = await createApp({ ...rest, alerts: undefined, clock, store });
   const time = new TimeSkipper(app, clock);
@@ -266,8 +285,9 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
   const enqueues = new RepeatedEnqueues();
   t = new TestApp({ options: given, clock, store, apps, time, stuck, enqueues });
   try {
-    // Also for an app whose Beat runs elsewhere: here is nobody else to make delayed tasks ready.
-    // It declares nothing, because it outlasts `deploy`.
+    // Always start a Beat, even for an app whose Beat runs elsewhere in production: nobody else
+    // here would queue delayed tasks. It declares no schedules or limits, because it outlasts
+    // `restart`.
     app.addBeat().start();
     await startWorker(time, enqueues, worker, "app" in given);
     return t;
@@ -278,7 +298,7 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
 }
 
 /** The options of a test, with those of its `app` as defaults. */
-function withDefinition(options: TestDeps["options"]): TestDeps["options"] {
+function withAppDefaults(options: TestDeps["options"]): TestDeps["options"] {
   const { app, ...given } = options;
   if (!("app" in options)) return given;
   const definition = appDefinitionOf(app);
@@ -289,7 +309,10 @@ function withDefinition(options: TestDeps["options"]): TestDeps["options"] {
   return { ...definition, ...given, worker, [DEFINITION]: definition };
 }
 
-/** Handlers are replayed after each step, as they may be anywhere, unless they stay `awake`. */
+/**
+ * Starts the test's worker, unless there is nothing to run. It replays handlers after each step,
+ * unless the test's worker options set `awake`.
+ */
 async function startWorker(
   { app, failures }: TimeSkipper,
   enqueues: RepeatedEnqueues,
@@ -307,14 +330,15 @@ function refuseOptions(options: object, names: readonly string[], why: string): 
   if (name !== undefined) throw new InvalidOptionsError(`${why}: remove the ${name} option.`);
 }
 
-const TASKS = tasksRange("").start;
-const ENDED = expireRange(0).start;
+const TASKS_PREFIX = tasksRange("").start;
+const EXPIRE_START = expireRange(0).start;
 
 /**
- * A store whose ended tasks stay, so that a test can look at them after any time: whoever would
- * remove them finds none. Calls `changed` with each change of a task.
+ * A store that never removes ended tasks, so that a test can look at them after any time. Retention
+ * finds tasks through the index `expire/`, which this store shows as empty. It also calls `changed`
+ * for each commit that writes a task.
  */
-class KeptStore extends PassingStore {
+class RetainingStore extends PassingStore {
   readonly #changed: () => void;
 
   constructor(below: Store, changed: () => void) {
@@ -327,26 +351,29 @@ class KeptStore extends PassingStore {
   }
 
   override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    if (!range.start.startsWith(ENDED)) return super.range(range, options);
-    return super.range({ start: ENDED, end: ENDED }, options);
+    if (!range.start.startsWith(EXPIRE_START)) return super.range(range, options);
+    return super.range({ start: EXPIRE_START, end: EXPIRE_START }, options);
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
-    if (keys.some((key) => key.startsWith(TASKS) && !isHeartbeatKey(key))) this.#changed();
+    if (keys.some((key) => key.startsWith(TASKS_PREFIX) && !isHeartbeatKey(key))) this.#changed();
     return super.commit(parts);
   }
 }
 
 /**
- * A replay passes through all earlier steps. So that a test's cost grows linearly, a handler with
- * more steps than this is replayed only whenever their number has doubled.
+ * Each replay passes through all earlier steps. So that a test's cost grows linearly, a handler
+ * with more steps than this is replayed only whenever their number has doubled.
  */
-const EVERY_STEP_MAX = 100;
-/** For that, it has to stay awake while its tasks run. */
+const REPLAYED_STEPS_MAX = 100;
+/** How long such a handler stays in memory while its child tasks run, to avoid a replay. */
 const AWAKE_MS = 1_000;
 
-/** How the worker of a test treats handlers; `replays`: after every step. */
+/**
+ * The hooks by which a test controls its worker. With `replays`, the worker replays handlers after
+ * their steps, and compares each call with the one before (`traces`).
+ */
 function rehearsal(
   replays: boolean,
   enqueues: RepeatedEnqueues,
@@ -354,10 +381,10 @@ function rehearsal(
 ): Rehearsal {
   return {
     fail,
-    // Each worker has its own, because the code may change with a restart.
+    // Each worker has its own traces, because the code may change with a restart.
     ...(replays && { traces: new Map() }),
-    replays: (steps, before) => replays && (steps <= EVERY_STEP_MAX || steps >= 2 * before),
-    awakeMs: (steps) => (steps > EVERY_STEP_MAX ? AWAKE_MS : 0),
+    replays: (steps, before) => replays && (steps <= REPLAYED_STEPS_MAX || steps >= 2 * before),
+    awakeMs: (steps) => (steps > REPLAYED_STEPS_MAX ? AWAKE_MS : 0),
     observe: (call) => enqueues.observe(call, new HandlerIo()),
   };
 }

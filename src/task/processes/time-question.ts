@@ -1,6 +1,10 @@
 /**
- * Compares the clocks of processes. One process writes `signal/{worker}/~clock`, and the worker
- * writes its time there. The asking process removes the key; if it has died, the worker does.
+ * Compares the clocks of processes through the store. A Beat does this when it suspects that its
+ * own clock has jumped ahead.
+ *
+ * The asking process writes a record without a time to `signal/{worker}/~clock`. The worker, which
+ * follows its keys under `signal/`, rewrites that record with its current time. The asking process
+ * polls for the answer and then deletes the key. If it has died, the worker deletes the key.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -11,32 +15,40 @@ import { idOfSignalKey, signalKey, workerKey } from "../keys/keyspace.ts";
 import type { LiveWorker } from "../read/live-workers.ts";
 import { encodeRecord } from "../records/records.ts";
 
-const QUESTION = "~clock";
+/** Takes the place of a task's id in the key. */
+const QUESTION_ID = "~clock";
 /** Longest wait for answers; live workers answer within milliseconds. */
 const ANSWER_MS_MAX = 2_000;
 const POLL_MS = 50;
 
-/** Whether a signal is a question for the time, or its answer. */
+/** Whether a key under `signal/` holds a request for a worker's time, or the answer to one. */
 export function isTimeQuestion(key: string): boolean {
-  return idOfSignalKey(key) === QUESTION;
+  return idOfSignalKey(key) === QUESTION_ID;
 }
 
-/** The part by which a worker answers with its time; `undefined` once it has. */
+/**
+ * The conditional write (`Part`) by which a worker answers with its time. Returns `undefined` if
+ * the entry already has the answer.
+ */
 export function timeAnswer({ key, value, modRevision }: Entry, now: number): Part | undefined {
   if (timeIn(value) !== undefined) return undefined;
   const answer = put(key, encodeRecord({ kind: "clock", at: now }));
   return { guards: [keyUnchanged(key, modRevision)], writes: [answer] };
 }
 
-/** How many milliseconds this clock is ahead of the clock of each worker that answers. */
+/**
+ * Asks these workers for their time. Returns, for each one that answers, how many milliseconds this
+ * process's clock is ahead of that worker's.
+ */
 export async function askAhead(
   store: Store,
   { clock }: Runtime,
   workers: readonly LiveWorker[],
 ): Promise<readonly number[]> {
-  const keys = workers.map(({ id }) => signalKey(id, QUESTION));
+  const keys = workers.map(({ id }) => signalKey(id, QUESTION_ID));
   const question = encodeRecord({ kind: "clock" });
   const questions = workers.map(({ id, revision }, index) => ({
+    // The question is written only if the worker is still registered.
     guards: [keyCreatedAt(workerKey(id), revision)],
     writes: [put(keys[index] as string, question)],
   }));

@@ -1,11 +1,13 @@
 /**
- * Applies one change to all tasks that match a filter.
+ * Applies one change, such as a cancel, a retry or a removal, to all tasks that match a filter.
  *
- * Tasks are listed page by page, and each is changed by a commit of its own, provided that it is
- * still as it was listed. One that has changed is read again, and changed if it still matches.
- * Tasks enqueued after the start are skipped, or there might be no end. The cursor is the only
- * state: if the process dies, the same call does the rest, because tasks already done no longer
- * match or get the same change again.
+ * Tasks are listed page by page. Each is changed by a commit of its own, which applies only if the
+ * task has not changed since it was listed. A task that has changed is read again, and is changed
+ * if it still matches. Tasks enqueued after the call began are left out, or the call might never
+ * end.
+ *
+ * The call stores no progress. If the process dies, repeating the call does the rest: tasks that
+ * are already done either no longer match, or get the same change again.
  */
 
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
@@ -23,13 +25,16 @@ import { currentRevision } from "../read/current-revision.ts";
 import type { TaskView } from "../read/view.ts";
 import { matchOf, type Query, queryTasks } from "./query.ts";
 
-const PAGE = 500;
+const PAGE_SIZE = 500;
 /** Tries before a task that keeps changing is skipped. */
 const TRIES_MAX = 10;
 /** Most ids in a report. */
 export const IDS_KEPT = 1_000;
-/** Concurrent changes. They share commits, and a task keeps running until it is cancelled. */
-const ACTS_AT_ONCE = 64;
+/**
+ * How many tasks are changed concurrently. Concurrent changes share commits, and speed matters
+ * because a task keeps running until it is cancelled.
+ */
+const CHANGES_AT_ONCE = 64;
 
 /** Options for a change of many tasks. */
 export interface ManyOptions {
@@ -76,15 +81,19 @@ export interface ManyWork extends Omit<Query, "limit" | "cursor"> {
   /** Whether the task can be changed in its present state; dry runs use it, too. */
   can(task: TaskView): boolean;
   /**
-   * Changes the task if it is as it was seen; returns whether there was anything to do. The page
-   * bounds the size of the tasks themselves. What reads their steps must do so through `view`.
+   * Changes the task if it still has the revision in `seen`, and returns whether there was anything
+   * to do. An implementation that reads the task's steps must wrap its store with `view`, which
+   * bounds the bytes that concurrent changes read. The page already bounds the tasks themselves.
    */
   act(id: string, seen: IfRevision, view: ItemView): Promise<boolean>;
 }
 
 const OPTIONS = ["dryRun", "limit", "cursor", "onProgress", "signal"];
 
-/** Separates {@link ManyOptions} from the options of one kind of change. */
+/**
+ * Validates the options of the call `what`, and splits them into {@link ManyOptions} (`many`) and
+ * the options of this particular change (`own`), whose allowed names are `others`.
+ */
 export function splitManyOptions<T extends ManyOptions>(
   what: string,
   given: T,
@@ -108,10 +117,10 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
   const unlimited = Number.MAX_SAFE_INTEGER;
   const limit = requireInteger("limit", options.limit ?? unlimited, 1, unlimited);
   // Tasks that are enqueued later are recognized by revision, because clocks may be wrong.
-  const begin = await currentRevision(given.store);
+  const startRevision = await currentRevision(given.store);
   const work: ManyWork = {
     ...given,
-    fits: (task, view) => task.createRevision <= begin && given.fits(task, view),
+    fits: (task, view) => task.createRevision <= startRevision && given.fits(task, view),
   };
   const ids: string[] = [];
   let done = 0;
@@ -119,14 +128,14 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
   let { cursor } = options;
   do {
     signal?.throwIfAborted();
-    const most = Math.min(PAGE, limit - done);
-    const page = await queryTasks({ ...work, cursor, limit: most });
+    const pageLimit = Math.min(PAGE_SIZE, limit - done);
+    const page = await queryTasks({ ...work, cursor, limit: pageLimit });
     const act = (task: TaskView, view: ItemView) =>
       dryRun ? work.can(task) : actOn(work, task, view);
-    const tasks = await concerned(work, page.items);
+    const tasks = await filterByConcerns(work, page.items);
     const finished: string[] = [];
     for (const group of work.parentsFirst ? byDepth(tasks) : [tasks]) {
-      const acted = await readBoundedThrough(group, act, ACTS_AT_ONCE);
+      const acted = await readBoundedThrough(group, act, CHANGES_AT_ONCE);
       finished.push(...group.flatMap(({ id }, index) => (acted[index] ? [id] : [])));
     }
     done += finished.length;
@@ -138,13 +147,16 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
   return { done, skipped, ids, cursor };
 }
 
-async function concerned({ store, concerns }: ManyWork, tasks: readonly TaskView[]) {
+async function filterByConcerns({ store, concerns }: ManyWork, tasks: readonly TaskView[]) {
   if (!concerns) return tasks;
   const verdicts = await readBounded(store, tasks, concerns);
   return tasks.filter((_, index) => verdicts[index]);
 }
 
-/** Top-level tasks, then their steps, and so on. Pages by id have that order already. */
+/**
+ * Groups tasks by depth: top-level tasks, then their steps, and so on. A step's id is its parent's
+ * id, a slash and a name. Pages that are sorted by id already have parents first.
+ */
 function byDepth(tasks: readonly TaskView[]): TaskView[][] {
   const depthOf = ({ parent }: TaskView) => parent?.split("/").length ?? 0;
   const depths = [...new Set(tasks.map(depthOf))].sort((one, other) => one - other);
@@ -166,6 +178,7 @@ async function actOn(work: ManyWork, listed: TaskView, view: ItemView): Promise<
   return false;
 }
 
+/** Errors that concern only one task, which is then skipped. `CHANGED_SINCE` is retried first. */
 const SKIPPED_CODES: readonly string[] = [
   "CHANGED_SINCE",
   "TASK_NOT_FOUND",

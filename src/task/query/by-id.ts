@@ -1,4 +1,14 @@
-/** Lists tasks in the order of their ids. */
+/**
+ * Lists tasks in the order of their ids, which is the default order of `app.tasks.list`.
+ *
+ * Normally this scans the keys under `task/` and yields the tasks in slices, to which the caller
+ * (`query.ts`) applies the filter. A filter by state allows two cheaper ways:
+ *
+ * - If only running or pending tasks are wanted, their ids come from the queues and from the
+ *   workers' lists of running tasks ({@link rareTasks}).
+ * - If tasks turn out to be large, the scan reads each task's state first, and its spec (the record
+ *   with the input) only if that state is wanted.
+ */
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
@@ -15,7 +25,7 @@ import { CandidateReader, candidatesOf } from "./candidates.ts";
 import type { IndexSlice, Listing } from "./listing.ts";
 
 /** If more tasks than this are pending, a scan of all tasks finds enough of them for a page. */
-const WAITING_MAX = 1_000;
+const PENDING_MAX = 1_000;
 
 /** All tasks with the prefix; a cursor is an id. */
 export async function* byId(listing: Listing): AsyncGenerator<IndexSlice, void> {
@@ -30,13 +40,13 @@ export async function* byId(listing: Listing): AsyncGenerator<IndexSlice, void> 
   }
   const reader = new PageReader(store);
   // Most tasks have two or three keys, and usually all of them match.
-  const limits = [Math.min(RANGE_LIMIT_MAX, TASK_KEYS_MAX + 3 * limit)];
-  // A short read shows whether they are large.
-  if (listing.states) limits.unshift(TASK_KEYS_MAX);
+  const keyLimits = [Math.min(RANGE_LIMIT_MAX, TASK_KEYS_MAX + 3 * limit)];
+  // With a filter by state, begin with a short read, which shows whether tasks are large.
+  if (listing.states) keyLimits.unshift(TASK_KEYS_MAX);
   const candidates = new CandidateReader(listing);
   for (let range: KeyRange | undefined = from; range; ) {
     if (candidates.readsStatesFirst) return yield* byState(listing, range, candidates);
-    const read: TasksRead = await readTasks(reader, range, limits.shift());
+    const read: TasksRead = await readTasks(reader, range, keyLimits.shift());
     candidates.weigh(read);
     const { groups, revision, rest } = read;
     const keys = costOf(read);
@@ -45,13 +55,14 @@ export async function* byId(listing: Listing): AsyncGenerator<IndexSlice, void> 
       return task ? [{ id, cursor: id, task }] : [];
     });
     const last = groups.at(-1)?.id;
-    // A page that has only keys written by other programs has no task id to use as a cursor.
+    // A page with only keys that other programs wrote has no task id to use as a cursor, so it is
+    // not yielded unless it is the last.
     if (!rest || last !== undefined) yield { listed, cursor: rest && last, revision, keys };
     range = rest;
   }
 }
 
-/** Reads keys and states, and the other records only of tasks in a wanted state. */
+/** Scans only keys and states, and reads the other records only of tasks in a wanted state. */
 async function* byState(
   { store, onSkipped }: Listing,
   from: KeyRange,
@@ -86,12 +97,13 @@ export async function rareTasks(
   if (!states?.every((state) => state === "running" || state === "pending")) return undefined;
   const revision = await currentRevision(store);
   const ids = new Set<string>();
-  // Ready tasks first: whatever is taken between the two reads is found by the second one.
+  // Read the queues first: a task that a worker takes between the two reads is then found by the
+  // second one, among the running tasks.
   if (states.includes("pending")) {
     const reader = new PageReader(store);
-    if ((await reader.range(readyRange(), { limit: WAITING_MAX, keysOnly: true })).more)
+    if ((await reader.range(readyRange(), { limit: PENDING_MAX, keysOnly: true })).more)
       return undefined;
-    const page = await reader.range(readyRange(), { limit: WAITING_MAX });
+    const page = await reader.range(readyRange(), { limit: PENDING_MAX });
     if (page.more) return undefined;
     for (const entry of page.entries) {
       const ready = readOr(entry, decodeReady);
@@ -99,8 +111,8 @@ export async function rareTasks(
     }
   }
   if (states.includes("running")) for (const id of await listHeld(store)) ids.add(id);
-  // Lists are sorted by key, not by id.
+  // Sort by store key, as the scan does. That order can differ from the order of the bare ids.
   const keyOf = (id: string) => taskKey(id, "spec");
-  const own = [...ids].filter((id) => inRange(range, keyOf(id)));
-  return { ids: own.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)), revision };
+  const idsInRange = [...ids].filter((id) => inRange(range, keyOf(id)));
+  return { ids: idsInRange.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)), revision };
 }

@@ -1,6 +1,10 @@
 /**
- * A list first reads only keys, to find candidates. This then reads their records and applies the
- * filter, in growing batches, so that it downloads little more than the page needs.
+ * Applies a list's filter to tasks of which only the keys have been read so far (*candidates*).
+ *
+ * `by-id.ts` and `latest.ts` first read keys without values, which is cheap, and pass the tasks
+ * that they find to a {@link CandidateReader}. It reads their records in batches that start small
+ * and grow, so that it downloads little more than the page needs. If tasks are large and the filter
+ * names states, it reads each task's state first, and skips the rest of a task in another state.
  */
 import { readBounded } from "../../store/bounded-reads.ts";
 import { type KeyRange, sizeOf, withoutValue } from "../../store/range.ts";
@@ -13,8 +17,8 @@ import { viewOf } from "../read/view.ts";
 import { decodeState } from "../records/decode.ts";
 import { type Listed, type Listing, unlessLarge } from "./listing.ts";
 
-/** The size of a batch: at first, at most while tasks are large, and at most. */
-const BATCH = { first: 8, large: 32, most: 256 };
+/** Tasks per batch: at first, at most while tasks are large, and at most otherwise. */
+const BATCH_SIZE = { first: 8, large: 32, most: 256 };
 /** About the most that is read ahead, once the size of tasks is known. */
 const AHEAD_BYTES = 4_194_304;
 const READS_AT_ONCE = 64;
@@ -27,19 +31,19 @@ export interface ListCandidate extends TaskEntries {
   readonly follows?: string | undefined;
 }
 
-/** What the records of a candidate have shown. */
+/** The result of reading a candidate's records and applying the filter. */
 export interface CheckedTask {
   /** Absent if the task is gone, or its state has ruled it out. */
   readonly createdAt?: number;
-  /** Set if it matches the filter. */
+  /** Set if the task matches the filter. It contains the task, unless that is large. */
   readonly match?: Pick<Listed, "task"> | undefined;
-  /** The bytes that were read, in keys of the usual size. */
+  /** The bytes that were read, divided by `BYTES_PER_KEY`: a list measures its reads in keys. */
   readonly cost: number;
 }
 
-/** The tasks of one read of keys. */
+/** Turns the result of a keys-only read into candidates. */
 export function candidatesOf({ groups }: Pick<TasksRead, "groups">): ListCandidate[] {
-  // A store that ignores `keysOnly` has sent values, which are too large to hold.
+  // A store that ignores `keysOnly` has sent the values too. Drop them, to bound memory.
   return groups.map(({ id, entries }, index) => ({
     id,
     entries: entries.map(withoutValue),
@@ -47,12 +51,12 @@ export function candidatesOf({ groups }: Pick<TasksRead, "groups">): ListCandida
   }));
 }
 
-/** Checks the candidates of one call, each only once. */
+/** Checks the candidates of one list call. Results are cached, so no task is read twice. */
 export class CandidateReader {
   readonly #listing: Listing;
   readonly #checked = new Map<string, CheckedTask>();
-  #batchSize = BATCH.first;
-  #areLarge = false;
+  #batchSize = BATCH_SIZE.first;
+  #areTasksLarge = false;
 
   constructor(listing: Listing) {
     this.#listing = listing;
@@ -60,42 +64,47 @@ export class CandidateReader {
 
   /** Whether tasks are so large that a filter by state should not read their specs. */
   get readsStatesFirst(): boolean {
-    return this.#areLarge && this.#listing.states !== undefined;
+    return this.#areTasksLarge && this.#listing.states !== undefined;
   }
 
-  /** Notes the size of whole tasks. */
+  /** Notes from a read of whole tasks whether tasks are large on average. */
   weigh({ groups }: TasksRead): void {
     const bytes = sizeOf(groups.flatMap(({ entries }) => entries));
-    this.#areLarge ||= bytes > COSTLY_BYTES * groups.length;
+    this.#areTasksLarge ||= bytes > COSTLY_BYTES * groups.length;
   }
 
-  /** Yields each candidate in order. It reads further ahead the more of them are taken. */
+  /**
+   * Yields each candidate in order, with the result of its check. The more of them the caller
+   * consumes, the further this reads ahead.
+   */
   async *check<Given extends ListCandidate>(
     candidates: readonly Given[],
   ): AsyncGenerator<Given & CheckedTask, void> {
     for (let from = 0; from < candidates.length; ) {
       const batch = candidates.slice(from, from + this.#batchSize);
       const unread = batch.filter(({ id }) => !this.#checked.has(id));
-      const wanted = this.readsStatesFirst ? await this.#inWantedState(unread) : unread;
+      const wanted = this.readsStatesFirst ? await this.#filterByState(unread) : unread;
       const read = (range: KeyRange, store: Store) => this.#read(store, range);
       await readBounded(this.#listing.store, rangesOf(wanted), read, READS_AT_ONCE);
       const checked = batch.map((each) => ({ ...each, cost: 0, ...this.#checked.get(each.id) }));
       yield* checked;
       from += batch.length;
-      this.#adaptTo(checked);
+      this.#resizeBatchAfter(checked);
     }
   }
 
-  #adaptTo(last: readonly CheckedTask[]): void {
+  /** Doubles the batch size, as far as `AHEAD_BYTES` and `BATCH_SIZE` allow. */
+  #resizeBatchAfter(last: readonly CheckedTask[]): void {
     const bytes = BYTES_PER_KEY * last.reduce((sum, { cost }) => sum + cost, 0);
     const fitting = Math.ceil((last.length * AHEAD_BYTES) / bytes);
-    const most = this.#areLarge ? BATCH.large : BATCH.most;
+    const most = this.#areTasksLarge ? BATCH_SIZE.large : BATCH_SIZE.most;
     this.#batchSize = Math.min(Math.max(this.#batchSize, 2 * last.length), fitting, most);
   }
 
-  async #inWantedState(batch: readonly ListCandidate[]) {
+  async #filterByState(batch: readonly ListCandidate[]) {
     const { store, states = [] } = this.#listing;
     const verdicts = await readTaskStates(store, batch, (entry, id) => {
+      // A task without a state record has never been taken, so it is pending or scheduled.
       if (!entry) return states.includes("pending") || states.includes("scheduled");
       this.#checked.set(id, { cost: sizeOf([entry]) / BYTES_PER_KEY });
       const record = readOr(entry, decodeState);
@@ -104,6 +113,7 @@ export class CandidateReader {
     return batch.filter((_, index) => verdicts[index]);
   }
 
+  /** Reads all tasks in the range, applies the filter, and caches the results. */
   async #read(store: Store, range: KeyRange): Promise<void> {
     for (let rest: KeyRange | undefined = range; rest; ) {
       const read: TasksRead = await readTasks(store, rest);
@@ -122,7 +132,7 @@ export class CandidateReader {
   }
 }
 
-/** One range for each run of adjacent tasks. */
+/** The key ranges of these candidates. Tasks that are adjacent in the store share one range. */
 function rangesOf(candidates: readonly ListCandidate[]): KeyRange[] {
   const sorted = candidates
     .map(({ id, follows }) => ({ id, follows, range: taskRange(id) }))

@@ -1,3 +1,9 @@
+/**
+ * A *dead letter* is the summary of a failed task. It is stored in the index under `failed/`, so
+ * that failures can be listed without reading the tasks. This file turns such an index entry into
+ * the object that users see.
+ */
+
 import type { Entry, Store } from "../../store/store.ts";
 import { shownFailure, type TaskFailure } from "../failure.ts";
 import { parseFailedKey } from "../keys/keyspace.ts";
@@ -29,7 +35,10 @@ export function readLetter(entry: Entry): DeadLetter | undefined {
   return { id, name, queue, reason, attempt, error: shownFailure(error), failedAt: new Date(at) };
 }
 
-/** `redact` may need the whole task, which the index lacks; `undefined` if it has been removed. */
+/**
+ * Applies `redact`, which removes what a user must not see, to a dead letter. `redact` takes a
+ * whole task, so this reads the task. Returns `undefined` if the task has been removed.
+ */
 export async function redactedLetter(
   store: Store,
   letter: DeadLetter,

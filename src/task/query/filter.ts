@@ -1,3 +1,8 @@
+/**
+ * The filter that users pass to list tasks, or to change many at once. {@link selectionOf}
+ * validates it and compiles it into predicates.
+ */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
@@ -73,7 +78,7 @@ export interface ListOptions extends TaskFilter, AtOption {
   readonly cursor?: string;
 }
 
-/** What a filter judges of a task. */
+/** The fields of a task that most conditions need. A dead letter has them too. */
 export interface FilteredFacts
   extends Pick<TaskView, "id" | "name" | "queue" | "state" | "reason"> {
   readonly error: TaskFailure | undefined;
@@ -81,7 +86,7 @@ export interface FilteredFacts
   readonly changedMs: number;
 }
 
-/** A validated filter. */
+/** A validated filter. Its plain fields let a list narrow the range that it reads. */
 export interface Selection {
   readonly prefix: string;
   /** The queue, if the filter names exactly one. */
@@ -89,8 +94,9 @@ export interface Selection {
   readonly states: readonly TaskState[] | undefined;
   readonly untilMs: number;
   readonly tag?: string | undefined;
+  /** Tests the conditions that need only {@link FilteredFacts}. */
   matches(facts: FilteredFacts): boolean;
-  /** The same for a whole task, with the conditions that only it can answer. */
+  /** Tests all conditions, including node, agent, tag and `roots`, which need the whole task. */
   fits(task: StoredTask, view: TaskView): boolean;
 }
 
@@ -111,7 +117,8 @@ export const FILTERS: readonly string[] = [
 ];
 
 /**
- * Validates a filter. Relative times count from `now`, however long the selection is used.
+ * Validates a filter and compiles it. Relative times count from `now`, however long the selection
+ * is used. `also` is a further condition for `fits`.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed.
  */
@@ -146,8 +153,8 @@ export function selectionOf(
     facts.changedMs >= sinceMs;
   const queue = queues?.length === 1 ? queues[0] : undefined;
   const fits = (task: StoredTask, view: TaskView) =>
-    matches(factsOf(task, view)) &&
-    (nodes?.some((node) => belongsTo(node, view)) ?? true) &&
+    matches(filteredFieldsOf(task, view)) &&
+    (nodes?.some((node) => belongsToNode(node, view)) ?? true) &&
     (agents?.includes(agentOfTask(task) ?? "") ?? true) &&
     (isRoot?.(view) ?? true) &&
     also(task, view);
@@ -199,6 +206,7 @@ function isErrorOf(value: string, facts: FilteredFacts, isReasonNamed: boolean):
   return failure !== undefined && selectsError(value, { failure, reason, isReasonNamed });
 }
 
+/** Validates an option that is one value or a list, and returns it as a list. */
 function listOf<T>(
   option: string,
   given: unknown,
@@ -210,13 +218,20 @@ function listOf<T>(
   throw new InvalidOptionsError(`${option} must not be empty; omit it to select all.`);
 }
 
-/** Cancelling the tasks of a broken node must not stop those that have moved on to another. */
-function belongsTo(name: string, { node, state, attempts }: TaskView): boolean {
+/**
+ * Whether a task is meant for this node, runs on it, or has ended after an attempt on it. Earlier
+ * attempts of an unfinished task do not count: cancelling the tasks of a broken node must not stop
+ * those that have moved on to another.
+ */
+function belongsToNode(name: string, { node, state, attempts }: TaskView): boolean {
   return node === name || (isFinal(state) && attempts.some(({ agent }) => agent === name));
 }
 
-/** The time of a change is that of the last write about the task, by the writer's clock. */
-function factsOf(task: StoredTask, { id, name, queue, state, reason }: TaskView): FilteredFacts {
+/** `changedMs` is the time of the task's newest record, by the clock of its writer. */
+function filteredFieldsOf(
+  task: StoredTask,
+  { id, name, queue, state, reason }: TaskView,
+): FilteredFacts {
   const { spec, progress, cancel } = task;
   const changedMs = Math.max(
     spec.createdAt,
@@ -228,7 +243,10 @@ function factsOf(task: StoredTask, { id, name, queue, state, reason }: TaskView)
   return { id, name, queue, state, reason, error, createdMs: spec.createdAt, changedMs };
 }
 
-/** The name of a hook may be longer than that of any other task. */
+/**
+ * Validates a task name in a filter. It also accepts the name of a task that runs an `onFailed`
+ * hook, which is derived from the failed task's name and so may be longer than usual.
+ */
 function requireListedName(name: unknown): string {
   const isHook = typeof name === "string" && isTaskName(hookedType(name));
   return isHook ? name : requireTaskName(name, "name");

@@ -1,4 +1,8 @@
-/** The times in generated ids, and in those of a schedule's tasks. */
+/**
+ * Extracts the time of creation from a task's id, so that `latest.ts` can list tasks newest first
+ * without an index by time. Two formats contain a time: a generated id has a ULID, and the id of a
+ * schedule's task has an instant, as in `report@2030-01-01T00:00:00.000Z`.
+ */
 import { sequenceFloor, sequenceTime } from "../keys/ready-keys.ts";
 
 /** An id that contains its time of creation. */
@@ -15,13 +19,15 @@ const ULID = /^(.*?)([0-7][0-9A-HJKMNP-TV-Z]{25})(?![0-9A-Z])/;
 /** The instant in the ids of a schedule's tasks. */
 const TICK = /^(.+?@)(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)/;
 
-/** If a task was created at a very different time, its id only looks as if it contained one. */
-const APART_MS_MAX = 86_400_000;
+/**
+ * If the time in an id is this far from the task's creation, the id only looks like a timed one.
+ */
+const DEVIATION_MS_MAX = 86_400_000;
 
 /** The time in a task's id; `undefined` for most ids that people chose. */
 export function timeInId(id: string, createdAt: number): IdTime | undefined {
   const time = apparentTimeIn(id);
-  return time && Math.abs(time.ms - createdAt) < APART_MS_MAX ? time : undefined;
+  return time && Math.abs(time.ms - createdAt) < DEVIATION_MS_MAX ? time : undefined;
 }
 
 /** The time that an id seems to contain. Only its task's creation time can confirm it. */
@@ -29,7 +35,10 @@ export function apparentTimeIn(id: string): IdTime | undefined {
   return ulidIn(id) ?? tickIn(id);
 }
 
-/** The time at which an id sorts among the ids with the prefix of `run`, whatever its format. */
+/**
+ * The time at which `id` sorts among ids that have the prefix and format of `run`. For an id of
+ * that format, this is its own time. For any other, a binary search up to `untilMs` finds it.
+ */
 export function timeAmong(run: IdTime, id: string, untilMs: number): number {
   const own = apparentTimeIn(id);
   if (own?.floor(0) === run.floor(0)) return own.ms;

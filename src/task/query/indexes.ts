@@ -1,4 +1,11 @@
-/** Lists tasks by the index of their state, so a page costs the same however many there are. */
+/**
+ * Lists the tasks in one state by reading that state's index, so a page costs the same however many
+ * other tasks there are. Pending tasks have an entry under `ready/`, scheduled ones under `due/`,
+ * and failed ones under `failed/` (their *dead letter*).
+ *
+ * Each function here yields slices of task ids with cursors. The caller, `query.ts`, reads those
+ * tasks, applies the filter, and stops when its page is full.
+ */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
@@ -26,10 +33,10 @@ import { type IndexSlice, inTimeOrder, type Listing, positionIn, wrongCursor } f
 /** Most queues whose failures are merged by time. */
 const QUEUES_MAX = 100;
 
-/** Clocks of workers may be ahead. */
+/** Failures are searched from this far in the future, because workers' clocks may be ahead. */
 const FUTURE_MS = 600_000;
 
-const KEYS = { keysOnly: true };
+const KEYS_ONLY = { keysOnly: true };
 
 type Slices = AsyncGenerator<IndexSlice, void>;
 
@@ -39,16 +46,19 @@ export type StateOrder =
 
 /** The indexes, by their orders. */
 export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Slices>> = {
-  /** Waiting tasks by queue and shard, then as they are taken. */
+  /** Pending tasks by queue and shard (a partition of a queue), then in the order of taking. */
   ready: (listing) => inKeyOrder(listing, readyRange(listing.queue), readyId),
   waiting: nextTakenFirst,
-  /** What is due next first. */
+  /** Scheduled tasks, beginning with the one that is due next. */
   scheduled: (listing) =>
-    inKeyOrder(listing, dueRange(INSTANT_MS_MAX), ({ key }) => idOfDueKey(key), KEYS),
+    inKeyOrder(listing, dueRange(INSTANT_MS_MAX), ({ key }) => idOfDueKey(key), KEYS_ONLY),
   running: longestRunningFirst,
   workflows: oldestWorkflowFirst,
   failed: newestFailureFirst,
-  /** Failed tasks by queue, the oldest failure first. The index knows no nodes and no parents. */
+  /**
+   * Failed tasks by queue, the oldest failure first. The filter is applied to the dead letter,
+   * which names neither a node nor a parent.
+   */
   letters: (listing) =>
     inKeyOrder(listing, failedRange(listing.queue), (entry) => {
       const letter = readLetter(entry);
@@ -63,19 +73,24 @@ function readyId(entry: Entry): string | undefined {
   return readOr(entry, decodeReady)?.id;
 }
 
-/** A cursor is a key. */
+/**
+ * Lists an index in the order of its keys; a cursor is a key. `idOf` returns the task of an entry,
+ * or `undefined` to skip it. The first read is one page long, and later ones are as long as
+ * allowed.
+ */
 async function* inKeyOrder(
   { store, cursor, limit }: Listing,
   range: KeyRange,
   idOf: (entry: Entry) => string | undefined,
   options: Pick<RangeOptions, "keysOnly"> = {},
 ): Slices {
-  const isOurs = cursor === undefined || (typeof cursor === "string" && inRange(range, cursor));
-  if (!isOurs) throw wrongCursor(cursor);
+  const isCursorValid =
+    cursor === undefined || (typeof cursor === "string" && inRange(range, cursor));
+  if (!isCursorValid) throw wrongCursor(cursor);
   const reader = new PageReader(store);
-  for (let [after, most] = [cursor, Math.min(limit, RANGE_LIMIT_MAX)]; ; most = RANGE_LIMIT_MAX) {
+  for (let [after, size] = [cursor, Math.min(limit, RANGE_LIMIT_MAX)]; ; size = RANGE_LIMIT_MAX) {
     const start = after === undefined ? range.start : afterKey(after);
-    const page = await reader.range({ ...range, start }, { ...options, limit: most });
+    const page = await reader.range({ ...range, start }, { ...options, limit: size });
     const { entries, more, revision } = page;
     const listed = entries.flatMap((entry) => {
       const id = idOf(entry);
@@ -87,8 +102,12 @@ async function* inKeyOrder(
 }
 
 /**
- * In one queue, first the tasks without limits, from all shards in the order of taking; then those
- * with limits, subqueue by subqueue. A cursor is a position in that order, or a key in a subqueue.
+ * Lists the pending tasks of one queue, beginning with the one that a worker would take next.
+ *
+ * Tasks without limits come first. They are spread over the queue's shards, which this merges by
+ * `readyOrder`, the end of a key with priority and age. Tasks with limits follow, one *subqueue*
+ * (the tasks with the same limits and keys) after another. A cursor is a `readyOrder` in the first
+ * phase, and a key in the second.
  */
 async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;
@@ -114,18 +133,23 @@ async function* nextTakenFirst(listing: Listing): Slices {
     const last = all.length > limit ? first.at(-1) : undefined;
     const hasSubqueues = async () =>
       (await store.range(subqueues, { limit: 1, keysOnly: true })).entries.length > 0;
+    // Continue in the shards if they have more, and otherwise in the subqueues, if there are any.
     cursor = last ? readyOrder(last.key) : (await hasSubqueues()) ? subqueues.start : undefined;
     yield { listed, cursor, revision: pages[0]?.revision ?? 0, keys: all.length };
   }
   yield* inKeyOrder({ ...listing, cursor }, subqueues, readyId);
 }
 
-/** With too many queues to merge, the order is that of `letters`, and a cursor is a key. */
+/**
+ * Lists failed tasks, the newest failure first. The index is sorted by queue and then by time, so
+ * this merges the newest entries of each queue. With more than `QUEUES_MAX` queues it falls back to
+ * the order of the index, and a cursor is then a key.
+ */
 async function* newestFailureFirst(listing: Listing): Slices {
   const { store, clock, queue, limit, cursor } = listing;
   const idOf = ({ key }: Entry) => parseFailedKey(key)?.id;
   const byQueue = (after?: string) =>
-    inKeyOrder({ ...listing, cursor: after }, failedRange(), idOf, KEYS);
+    inKeyOrder({ ...listing, cursor: after }, failedRange(), idOf, KEYS_ONLY);
   if (cursor !== undefined && inRange(failedRange(), cursor)) return yield* byQueue(cursor);
   const revision = await currentRevision(store);
   const queues = queue === undefined ? await queuesIn(store, failedRange()) : [queue];
@@ -154,14 +178,15 @@ async function queuesIn(store: Store, index: KeyRange): Promise<string[]> {
   return firsts.flatMap(({ key }) => key.split("/")[1] ?? []);
 }
 
+/** `newestEntries` first reads a period of this length, and scales it by the factor. */
 const SPAN_MS_FIRST = 60_000;
 const SPAN_FACTOR = 8;
 const SPAN_PAGE = { limit: 500, keysOnly: true };
 
 /**
- * The newest entries of an index by time, newest first: at least `limit`, if there are that many.
- * Stores read in ascending order only, so this reads periods backwards, and shorter ones where
- * there are many entries.
+ * The newest entries of an index that is sorted by time, newest first: at least `limit`, if there
+ * are that many. Stores read in ascending order only, so this reads one period after another, going
+ * back from `untilMs`. A period with more than a page of entries is shortened and read again.
  */
 async function newestEntries(
   store: Store,
@@ -186,6 +211,7 @@ async function newestEntries(
   return found;
 }
 
+/** The last `limit` entries of a range, for a single millisecond that has more than a page. */
 async function lastEntries(store: Store, range: KeyRange, limit: number): Promise<Entry[]> {
   let last: Entry[] = [];
   for await (const { entries } of pagesOf(store, range, SPAN_PAGE)) {

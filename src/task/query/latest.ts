@@ -1,25 +1,27 @@
 /**
- * Lists tasks newest first, without an index by time. It chooses them by their keys, and reads the
- * records of little more than a page.
+ * Lists tasks newest first, for `app.tasks.list({ latest: true })`. There is no index by time, and
+ * a store can only be read in ascending order of keys, that is, by id. So this file chooses tasks
+ * by their keys alone, and reads the records of little more than a page.
  *
- * A store is read in the order of its keys, and tasks are sorted by their ids. Most ids contain the
- * time of creation: generated ones end in a ULID, those of scheduled tasks in an instant. So:
+ * It relies on most ids containing their time of creation: generated ids end in a ULID, and those
+ * of a schedule's tasks in an instant. Such ids with a common prefix lie next to each other, sorted
+ * by time. We call them a *run*.
  *
- * 1. **Survey.** Keys are read in order. If a read ends among ids with a time, the rest of that
- *    *run* (a common prefix, then the time) is skipped up to now. So of a million generated ids
- *    some hundreds are seen, but of all others every one.
- * 2. **Ids with a time** are sorted by it. The runs are read backwards, span by span. Spans are
- *    short where much was created, and long where little was.
+ * 1. **Survey.** Keys are read in order. If a read ends within a run, the rest of that run is noted
+ *    and skipped, up to the present time. So of a million generated ids only some hundreds are
+ *    read, but every id without a time is.
+ * 2. **Ids with a time** are sorted by that time. The runs are read backwards, one period (*span*)
+ *    after another. Spans are short where many tasks were created, and long where few were.
  * 3. **Other ids** are sorted by the revision that created their tasks.
- * 4. **Merge.** Of the next tasks in these two orders, the newer one comes first.
+ * 4. **Merge.** Of the next tasks in these two orders, the newer one comes first. Ties go by id.
  *
- * Ties are sorted by id. Clocks and revisions can disagree, so a cursor has a position in each
- * order: `{time}/{id},{revision}/{id}`. Whether the time in an id is real shows only when its task
- * is read, so the survey puts such an id into both orders, and one of them passes over it.
+ * Clocks and revisions can disagree, so a cursor has a position in each order:
+ * `{time}/{id},{revision}/{id}`. An id may only look as if it had a time, which shows only when its
+ * task is read. So a surveyed id of that form goes into both orders, and the wrong one skips it.
  *
- * The survey is bounded. If there are too many ids without a time, or too many runs, the store's
- * history is replayed instead: it shows what was created in the last minutes, whatever the ids, but
- * nothing older (`partial`).
+ * The survey reads a bounded number of keys. If there are too many ids without a time, or too many
+ * runs, the store's history is replayed instead. That finds the tasks created in the last minutes,
+ * whatever their ids, but nothing older, so the page is marked as `partial`.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -55,20 +57,23 @@ const SPAN_MS_FIRST = 1_000;
 /** A span with more keys is shortened; after one with few keys the next one is longer. */
 const SPAN_KEYS_MAX = 1_000;
 const SPAN_KEYS_FEW = 250;
-/** Keys to read of a span for each task on the page, which usually suffices for a first page. */
-const KEYS_OF_A_TASK = 5;
-/** Where a run may begin, a few keys are enough to see it. */
-const KEYS_OF_A_RUN = 250;
+/** The first span may have this many keys per task of the page, which usually fills the page. */
+const SPAN_KEYS_PER_TASK = 5;
+/** The size of the survey's first read, and of each read after a skip: enough to notice a run. */
+const PROBE_KEYS = 250;
 /** How much the time in an id may be later than the creation of its task. */
 const AHEAD_MS_MAX = 60_000;
 
-/** Most tasks from an index that are read for one page. */
-const RARE_MAX = 2_000;
+/** Most running or pending tasks that {@link surveyByState} handles. */
+const INDEXED_TASKS_MAX = 2_000;
 
-/** A position in the order by revision, whose `ms` is the revision. */
+/** A position in the order by revision. Its field `ms` holds the revision, not a time. */
 type RevisionPosition = TimePosition;
 
-/** An item in one of the two orders: a task, or the end of a span. */
+/**
+ * An item in one of the two orders: a checked task, or the end of a span. The latter has an empty
+ * id, and only advances the cursor and reports the cost of the span.
+ */
 interface Visit extends TimePosition, CheckedTask {
   /** Set in the order by revision. */
   readonly created?: RevisionPosition;
@@ -76,12 +81,15 @@ interface Visit extends TimePosition, CheckedTask {
 
 type Visits = AsyncGenerator<Visit, undefined>;
 
-/** A run of ids with a time, which was skipped. */
+/** A run of ids that the survey has skipped: the time in the last id read, and the skipped keys. */
 interface Run {
   readonly time: IdTime;
   readonly range: KeyRange;
 }
 
+/**
+ * What the survey has found: the tasks whose keys it has read, and the runs that it has skipped.
+ */
 interface Survey {
   readonly seen: readonly ListCandidate[];
   readonly runs: readonly Run[];
@@ -93,7 +101,10 @@ interface Survey {
 interface Search extends Listing {
   readonly range: KeyRange;
   readonly now: number;
-  /** Only tasks after these positions are listed. Without the second, the first decides alone. */
+  /**
+   * Only tasks after these positions are listed: `after` in the order by time, `afterCreated` in
+   * the order by revision. Without `afterCreated`, `after` applies to both orders.
+   */
   readonly after: TimePosition;
   readonly afterCreated: RevisionPosition | undefined;
 }
@@ -109,18 +120,19 @@ export async function* latestFirst(given: Listing): AsyncGenerator<IndexSlice, v
     after: positionIn(time) ?? { ms: Math.min(untilMs + AHEAD_MS_MAX, INSTANT_MS_MAX), id: "" },
     afterCreated: positionIn(created),
   };
-  const found = (await surveyRare(listing)) ?? (await survey(listing));
+  const found = (await surveyByState(listing)) ?? (await survey(listing));
   const { revision, partial = false } = found;
   // A match is held back until the next one, so that the last page has no cursor.
-  let held: Listed[] = [];
+  let lastMatch: Listed[] = [];
   let keys = 0;
-  for await (const { id, match, cost, cursor } of merged(listing, found)) {
-    if (match && held[0]) yield { listed: held, cursor: held[0].cursor, revision, keys: 0 };
-    if (match) held = [{ id, cursor, ...match }];
+  for await (const { id, match, cost, cursor } of mergeOrders(listing, found)) {
+    if (match && lastMatch[0])
+      yield { listed: lastMatch, cursor: lastMatch[0].cursor, revision, keys: 0 };
+    if (match) lastMatch = [{ id, cursor, ...match }];
     keys += cost;
-    if (keys >= KEYS_READ_MAX) return yield { listed: held, cursor, revision, keys };
+    if (keys >= KEYS_READ_MAX) return yield { listed: lastMatch, cursor, revision, keys };
   }
-  yield { listed: held, cursor: undefined, revision, keys, partial };
+  yield { listed: lastMatch, cursor: undefined, revision, keys, partial };
 }
 
 /**
@@ -129,19 +141,22 @@ export async function* latestFirst(given: Listing): AsyncGenerator<IndexSlice, v
  */
 export function cursorFrom({ id, createdAt }: Pick<TaskView, "id" | "createdAt">): string {
   const ms = timeInId(id, createdAt.getTime())?.ms ?? createdAt.getTime();
-  // No id contains a character that sorts before this one.
+  // `!` sorts before every character of an id, so this position directly precedes the task in a
+  // descending list.
   return `${ms}/${id}!`;
 }
 
-async function surveyRare(listing: Search): Promise<Survey | undefined> {
+/** A shortcut if only running or pending tasks are wanted, and are few: reads only their keys. */
+async function surveyByState(listing: Search): Promise<Survey | undefined> {
   const rare = await rareTasks(listing, listing.range);
-  if (!rare || rare.ids.length > RARE_MAX) return undefined;
+  if (!rare || rare.ids.length > INDEXED_TASKS_MAX) return undefined;
   const reads = await mapConcurrent(rare.ids, (id) =>
     readTaskKeys(listing.store, taskRange(id), TASK_KEYS_MAX),
   );
   return { seen: reads.flatMap(candidatesOf), runs: [], revision: rare.revision };
 }
 
+/** Step 1: reads all keys in order, and skips the runs. */
 async function survey(listing: Search): Promise<Survey> {
   const { now } = listing;
   const reader = new PageReader(listing.store);
@@ -149,7 +164,7 @@ async function survey(listing: Search): Promise<Survey> {
   const seen: ListCandidate[] = [];
   let revision: Revision | undefined;
   let range = listing.range;
-  let limit: number | undefined = KEYS_OF_A_RUN;
+  let limit: number | undefined = PROBE_KEYS;
   for (let keys = 0; keys < KEYS_READ_MAX; ) {
     const read = await readTaskKeys(reader, range, limit);
     revision ??= read.revision;
@@ -158,18 +173,19 @@ async function survey(listing: Search): Promise<Survey> {
     if (!read.rest) return { seen, runs, revision };
     range = read.rest;
     limit = undefined;
-    const time = await lastTime(listing, read);
+    const time = await timeInLastId(listing, read);
+    // The key at which this run would have the ids that are created now.
     const present = time ? tasksRange(time.floor(now)).start : "";
     if (!time || present <= range.start) continue;
     runs.push({ time, range: overlap(range, { start: range.start, end: present }) });
     range = { start: present, end: range.end };
-    limit = KEYS_OF_A_RUN;
+    limit = PROBE_KEYS;
   }
   return surveyHistory(listing);
 }
 
-/** The time in the last id that was read. */
-async function lastTime({ store }: Search, { groups }: TasksRead): Promise<IdTime | undefined> {
+/** The time in the last id of a read, if the task's spec confirms that time. */
+async function timeInLastId({ store }: Search, { groups }: TasksRead): Promise<IdTime | undefined> {
   const id = groups.at(-1)?.id ?? "";
   const entry = apparentTimeIn(id) && (await store.get(taskKey(id, "spec")));
   const spec = entry && readOr(entry, decodeSpec);
@@ -185,7 +201,7 @@ async function surveyHistory(listing: Search): Promise<Survey> {
     revision = created.revision;
     seen = created.groups.filter(({ entries }) => {
       const task = joinTask(entries, revision);
-      return task && listing.fits(task, viewOf(task)) && isUnlisted(listing, task);
+      return task && listing.fits(task, viewOf(task)) && isAfterCursor(listing, task);
     });
     if (seen.length > listing.limit) break;
   }
@@ -193,21 +209,23 @@ async function surveyHistory(listing: Search): Promise<Survey> {
 }
 
 /** Whether a task comes after the cursor. */
-function isUnlisted({ after, afterCreated }: Search, task: StoredTask): boolean {
+function isAfterCursor({ after, afterCreated }: Search, task: StoredTask): boolean {
   const { id, createdAt } = task.spec;
   const time = timeInId(id, createdAt);
   if (time || !afterCreated) return byTime({ ms: time?.ms ?? createdAt, id }, after) < 0;
   return byTime({ ms: task.createRevision, id }, afterCreated) < 0;
 }
 
-/** The items of both orders, each with the cursor that continues after it. */
-async function* merged(listing: Search, found: Survey) {
+/** Step 4: yields the items of both orders, each with the cursor that continues after it. */
+async function* mergeOrders(listing: Search, found: Survey) {
   const reader = new CandidateReader(listing);
   const timed = backThroughTime(listing, found, reader);
   const others = backThroughRevisions(listing, found, reader);
   let nextTimed = (await timed.next()).value;
   let nextOther = (await others.next()).value;
   let { after, afterCreated = { ms: found.revision + 1, id: "" } } = listing;
+  // A cursor from `cursorFrom` has no revision. Derive one, by skipping the tasks that are newer
+  // than the cursor's time.
   if (listing.cursor !== undefined && !listing.afterCreated) {
     while (nextOther?.created && byTime(nextOther, after) >= 0) {
       afterCreated = nextOther.created;
@@ -226,6 +244,7 @@ async function* merged(listing: Search, found: Survey) {
   }
 }
 
+/** Step 3: the surveyed tasks by descending revision. Only those without a timed id can match. */
 async function* backThroughRevisions(
   listing: Search,
   { seen }: Survey,
@@ -236,7 +255,8 @@ async function* backThroughRevisions(
     return { ...task, ms: spec?.createRevision ?? 0 };
   });
   for await (const task of reader.check(newestFirst(timed, listing.afterCreated))) {
-    // A task that was ruled out by its state has no time. It sorts first, so that it delays none.
+    // A task that was ruled out by its state has no known time, because its spec was not read. It
+    // counts as the newest, so that it holds up no other task in the merge.
     const { id, createdAt = Number.POSITIVE_INFINITY } = task;
     if (task.createdAt === undefined && !apparentTimeIn(id)) listing.onSkipped?.(1);
     const visit = { id, ms: createdAt, created: task, cost: task.cost };
@@ -244,6 +264,7 @@ async function* backThroughRevisions(
   }
 }
 
+/** Step 2: the tasks with a time in their id, from the survey and from the runs, newest first. */
 async function* backThroughTime(
   listing: Search,
   { seen, runs }: Survey,
@@ -257,9 +278,10 @@ async function* backThroughTime(
   const oldestMs = Math.min(...runs.map(({ time }) => time.ms));
   let keys = 0;
   let spanMs = SPAN_MS_FIRST;
-  let keysMax = Math.max(SPAN_KEYS_FEW, KEYS_OF_A_TASK * listing.limit);
+  let keysMax = Math.max(SPAN_KEYS_FEW, SPAN_KEYS_PER_TASK * listing.limit);
   for (let untilMs = listing.after.ms + 1; untilMs > 0; ) {
     const beginMs = Math.min(untilMs, listing.now) - spanMs;
+    // Once a span reaches back to the oldest run's start, it covers all remaining time.
     const sinceMs = beginMs > oldestMs ? beginMs : 0;
     const read = await readSpan(listing, runs, { sinceMs, untilMs, keysMax, whole: spanMs === 1 });
     keys += read.keys;
@@ -282,7 +304,10 @@ async function* backThroughTime(
   }
 }
 
-/** Reads the keys of the runs in a span; stops early (`cut`) if these are many. */
+/**
+ * Reads the keys that the runs have within a span. If they exceed `keysMax`, it gives up and
+ * returns `cut`, so that the caller shortens the span. `whole` forbids that, for a span of 1 ms.
+ */
 async function readSpan(
   listing: Search,
   runs: readonly Run[],
@@ -304,8 +329,8 @@ async function readSpan(
     while (range) {
       const read: TasksRead = await readTaskKeys(listing.store, range, limit);
       keys += read.keys;
-      const much = read.rest !== undefined || keys > span.keysMax;
-      if (much && !span.whole) return { timed, keys, cut: true };
+      const isTooMany = read.rest !== undefined || keys > span.keysMax;
+      if (isTooMany && !span.whole) return { timed, keys, cut: true };
       for (const task of candidatesOf(read)) {
         timed.push({ ...task, ms: timeAmong(run.time, task.id, listing.now) });
       }

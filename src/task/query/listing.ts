@@ -1,4 +1,10 @@
-/** What a query asks of an index, and what the index answers. */
+/**
+ * The types shared by `query.ts`, which fills a page of tasks, and the *indexes* that feed it. Here
+ * an index is any function that yields tasks in some order, such as by id or by time of failure. It
+ * gets a {@link Listing} (filter, page size and cursor) and yields {@link IndexSlice}s.
+ *
+ * The file also has the helpers for lists that are sorted by time, whose cursor is `{ms}/{id}`.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -15,7 +21,7 @@ export interface Listing extends Selection {
   readonly limit: number;
   /** Where the previous page ended. */
   readonly cursor: string | undefined;
-  /** Told how many tasks the index has ruled out without calling `fits`. */
+  /** Called with the number of tasks that the index has ruled out without calling the filter. */
   readonly onSkipped?: (count: number) => void;
 }
 
@@ -24,8 +30,9 @@ export interface Listed {
   readonly id: string;
   /** Continues after this task. */
   readonly cursor: string;
+  /** The task's entry in the index. */
   readonly entry?: Entry;
-  /** A task with this id that was created after this revision is another one. */
+  /** A revision at which the task existed. One that was created later has only reused its id. */
   readonly existedAt?: Revision;
   readonly task?: StoredTask;
 }
@@ -35,10 +42,10 @@ export function unlessLarge(task: StoredTask): Pick<Listed, "task"> {
   return isLarge(task) ? {} : { task };
 }
 
-/** The tasks in one part of an index, in order. */
+/** Consecutive tasks of an index, in order. */
 export interface IndexSlice {
   readonly listed: readonly Listed[];
-  /** Continues after this part; absent after the last one. */
+  /** Continues after this slice; absent after the last one. */
   readonly cursor: string | undefined;
   readonly revision: Revision;
   /** How many keys were read for it. */
@@ -47,7 +54,7 @@ export interface IndexSlice {
   readonly partial?: boolean;
 }
 
-/** Yields at least one part, and goes on until one has no cursor. */
+/** Yields at least one slice, and goes on until one has no cursor. */
 export type TaskIndex = (listing: Listing) => AsyncIterable<IndexSlice>;
 
 /** The position of a task in a list that is sorted by time. */
@@ -69,7 +76,10 @@ export function byTime(a: TimePosition, b: TimePosition): number {
   return a.ms - b.ms || Number(a.id > b.id) - Number(a.id < b.id);
 }
 
-/** Those after the cursor, the oldest first, or with `direction` -1 the newest. */
+/**
+ * Sorts tasks by time, drops those up to the cursor, and gives each its own cursor. With
+ * `direction` 1 the oldest comes first, with -1 the newest.
+ */
 export function inTimeOrder(
   positions: readonly (TimePosition & Pick<Listed, "task">)[],
   cursor: string | undefined,

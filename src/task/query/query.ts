@@ -1,7 +1,11 @@
 /**
- * Runs every query of tasks. An index names tasks in some order, a filter picks from them, and a
- * page ends when it is full, is large or has cost enough. So a page may be short or even empty,
- * although its cursor says that there is more.
+ * Fills one page of a list of tasks. Every list and every change of many tasks goes through here.
+ *
+ * The query's `order` chooses an *index*: a generator that yields slices of task ids in that order.
+ * This file reads each named task, unless the index already has, and applies the filter (`fits`).
+ *
+ * A page ends when it is full, has too many bytes, or has used up its budget of reads, which is
+ * counted in keys (`KEYS_READ_MAX`). So a page may be short or even empty, and still have a cursor.
  */
 
 import { requireInteger } from "../../base/values/options.ts";
@@ -40,7 +44,7 @@ const INDEXES: Readonly<Record<TaskOrder, TaskIndex>> = {
 
 /** Reading one task by itself costs about as much as this many keys in a range. */
 const KEYS_PER_READ = 20;
-/** Tasks that are checked together, unless the page can take more. */
+/** The smallest batch of tasks that is checked at once. A page with more space checks more. */
 const CHECKED_MIN = 16;
 
 /** The orders in which tasks can be listed. */
@@ -64,12 +68,15 @@ export function pagingOf(options: {
   return { limit: requireInteger("limit", options.limit ?? 100, 1, 1_000), cursor: options.cursor };
 }
 
-/** A page of the tasks that match. A task that moves meanwhile is judged in its new state. */
+/** Returns a page of matching tasks. A task that changes meanwhile is judged in its new state. */
 export function queryTasks(query: Query): Promise<QueryPage> {
   return queryIndex(query, (listed, store) => matchOf({ store, fits: query.fits }, listed));
 }
 
-/** The task as it is now, if it matches. */
+/**
+ * Returns the view of a listed task if it matches the filter. Returns `undefined` if it does not,
+ * if it is gone or being removed, or if another task has reused its id.
+ */
 export async function matchOf(
   { store, fits }: Pick<Query, "store" | "fits">,
   listed: Pick<Listed, "id" | "task" | "existedAt">,
@@ -81,13 +88,19 @@ export async function matchOf(
   return fits(task, view) ? view : undefined;
 }
 
-/** The index of a tag replaces the general orders. That of a state only filters by the tag. */
+/**
+ * Chooses the index. With a tag in the filter, the tag's own index replaces the orders `id`,
+ * `latest` and `letters`. The other orders keep their index, and the filter tests the tag.
+ */
 function indexOf({ order, tag }: Query): TaskIndex {
   const isGeneral = order === "id" || order === "latest" || order === "letters";
   return tag !== undefined && isGeneral ? byTag : INDEXES[order];
 }
 
-/** A page of what `pick` returns; it spends `cost` on a task that the index has not read. */
+/**
+ * Fills a page with what `pick` returns for the tasks of the index; `undefined` skips a task. Each
+ * task that the index has not read itself is charged as `cost` keys.
+ */
 export async function queryIndex<Item>(
   query: Query,
   pick: (listed: Listed, store: Store) => Promise<Item | undefined> | Item | undefined,
@@ -95,38 +108,39 @@ export async function queryIndex<Item>(
 ): Promise<QueryPage<Item>> {
   const items: Item[] = [];
   let revision: Revision | undefined;
-  let spent = 0;
+  let keysSpent = 0;
   let bytes = 0;
-  for await (const { listed, ...part } of indexOf(query)(query)) {
-    revision ??= part.revision;
-    spent += part.keys;
+  for await (const { listed, ...slice } of indexOf(query)(query)) {
+    revision ??= slice.revision;
+    keysSpent += slice.keys;
     let next = 0;
     const hasCapacity = () => items.length < query.limit && bytes < LISTED_BYTES_MAX;
-    const isAffordable = () => next === 0 || spent < KEYS_READ_MAX || listed[next]?.task;
+    // Past the budget, go on only with a task that is already read, or at the start of a slice.
+    const isAffordable = () => next === 0 || keysSpent < KEYS_READ_MAX || listed[next]?.task;
     while (next < listed.length && hasCapacity() && isAffordable()) {
-      const some = listed.slice(next, next + Math.max(CHECKED_MIN, query.limit - items.length));
-      for await (const picked of readInBatches(query.store, some, pick)) {
+      const batch = listed.slice(next, next + Math.max(CHECKED_MIN, query.limit - items.length));
+      for await (const picked of readInBatches(query.store, batch, pick)) {
         for (const item of picked) {
           if (!hasCapacity()) break;
           if (item !== undefined) items.push(item);
           bytes += roughBytes(item);
-          if (!listed[next]?.task) spent += cost;
+          if (!listed[next]?.task) keysSpent += cost;
           next += 1;
         }
         if (!hasCapacity()) break;
       }
     }
-    if (next === listed.length && part.cursor === undefined) {
-      return { items, cursor: undefined, revision, ...(part.partial && { partial: true }) };
+    if (next === listed.length && slice.cursor === undefined) {
+      return { items, cursor: undefined, revision, ...(slice.partial && { partial: true }) };
     }
     if (next < listed.length || !hasCapacity())
       return { items, cursor: listed[next - 1]?.cursor, revision };
-    if (spent >= KEYS_READ_MAX) return { items, cursor: part.cursor, revision };
+    if (keysSpent >= KEYS_READ_MAX) return { items, cursor: slice.cursor, revision };
   }
   throw new Error(`The index ${query.order} ended before its last part.`);
 }
 
-/** A cursor is a position in the tag's index. */
+/** The tasks with the filter's tag, newest first. A cursor is the end of a key in that index. */
 async function* byTag(listing: Listing): AsyncGenerator<IndexSlice, void> {
   let { cursor } = listing;
   if (cursor !== undefined && !isTagPosition(cursor)) throw wrongCursor(cursor);

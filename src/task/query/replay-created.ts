@@ -1,3 +1,8 @@
+/**
+ * The fallback of `latest.ts`, for when the ids of tasks do not reveal which are newest. A store
+ * keeps the changes of the last minutes, and replaying them shows which tasks were just created.
+ */
+
 import type { Clock } from "../../base/time/clock.ts";
 import { inRange, type KeyRange, prefixRange } from "../../store/range.ts";
 import { type Replayed, replay } from "../../store/replay.ts";
@@ -9,7 +14,7 @@ import { groupsOf, KEYS_READ_MAX, type TaskEntries } from "../read/read-tasks.ts
 /** Revisions to replay first, and the factor by which more are replayed if these were too few. */
 const REVISIONS_FIRST = 100;
 const GROWTH = 4;
-/** All keys: the newest revision changed one of them, which marks the end of the replay. */
+/** The replay covers all keys, so that it receives the newest revision and knows when to stop. */
 const EVERYTHING = prefixRange("");
 /**
  * Only on an etcd that others use as well: the newest revision may be theirs, and then a watch of
@@ -25,8 +30,9 @@ export interface Created {
 }
 
 /**
- * Finds the most recently created tasks of a range by replaying the store's history, each time from
- * further back, until the history ends or one call has read enough.
+ * Yields the most recently created tasks of a range. Each iteration replays more of the history,
+ * and includes the tasks of the one before. It ends when the history does, or when the next replay
+ * would read too much.
  */
 export async function* replayCreated(
   store: Store,
@@ -39,13 +45,17 @@ export async function* replayCreated(
     const asked = { after: wanted, until: revision, silenceMs: SILENCE_MS };
     const replayed = await replay(store, clock, EVERYTHING, asked);
     yield { groups: createdIn(range, replayed), revision };
+    // The replay began later than asked, or at the very start: there is no older history.
     if (replayed.after > wanted || replayed.after === 0) return;
     changes = replayed.events.length;
     revisions *= GROWTH;
   }
 }
 
-/** The tasks created after a revision; for older ones the history has only their changes. */
+/**
+ * The tasks whose spec was created in the replayed period. The history has only some records of
+ * older tasks, so these are left out.
+ */
 function createdIn(range: KeyRange, { after, events }: Replayed): TaskEntries[] {
   const entries = new Map<string, Entry>();
   for (const event of events.filter(({ key }) => inRange(range, key))) {

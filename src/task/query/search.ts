@@ -1,7 +1,10 @@
 /**
- * One step of a search, for the dashboard and the command line. Unlike a plain query, it can look
- * for a text, counts the tasks that it has checked, and never ends before it has checked all of
- * them: where an order cannot reach every task, the search starts over by id.
+ * Searches tasks for the dashboard and the command line. One call is one *step* of a search: it
+ * does a bounded amount of work, and returns its matches with a cursor for the next step.
+ *
+ * Unlike a plain query, a search can look for a text, and counts the tasks that it has checked. It
+ * also reaches every task: if the chosen order cannot (its last page is `partial`), the search
+ * starts over in the order of ids.
  */
 import { ENCRYPTED } from "../../base/values/envelope.ts";
 import type { Store } from "../../store/store.ts";
@@ -14,9 +17,9 @@ export { isOpenWorkflow } from "./in-progress.ts";
 
 /** Most tasks in which one step looks for a text. */
 const SCANNED_MAX = 5_000;
-const PAGE = 500;
+const PAGE_SIZE = 500;
 /** Begins the cursors of a search that has started over. No id begins like this. */
-const BY_ID = "@id/";
+const BY_ID_CURSOR = "@id/";
 
 /** A query, optionally for a text. */
 export interface Search extends Query {
@@ -30,7 +33,7 @@ export interface Search extends Query {
 export interface Found extends Page<TaskView> {
   /** How many tasks it has checked, and for a list by time, how far back. */
   readonly looked: { readonly count: number; readonly backTo: string | undefined };
-  /** It was to look for a text in tasks that this process cannot decode. */
+  /** Set if some of the tasks were encrypted, and this process could not search their data. */
   readonly encrypted?: true | undefined;
   /** The search has started over by id, so it may find the tasks of its sorted pages again. */
   readonly unsorted?: true;
@@ -38,17 +41,18 @@ export interface Found extends Page<TaskView> {
 
 /** The next matches. With a cursor there may be more, even if this step has found none. */
 export async function searchTasks(search: Search): Promise<Found> {
-  const step = search.text === undefined ? filtered : withText;
-  if (!search.cursor?.startsWith(BY_ID)) {
+  const step = search.text === undefined ? searchByFilter : searchByText;
+  if (!search.cursor?.startsWith(BY_ID_CURSOR)) {
     const { partial, ...found } = await step(search);
-    return partial ? { ...found, cursor: BY_ID } : found;
+    return partial ? { ...found, cursor: BY_ID_CURSOR } : found;
   }
-  const cursor = search.cursor.slice(BY_ID.length) || undefined;
+  const cursor = search.cursor.slice(BY_ID_CURSOR.length) || undefined;
   const found = await step({ ...search, order: "id", cursor });
-  return { ...found, cursor: found.cursor && BY_ID + found.cursor, unsorted: true };
+  return { ...found, cursor: found.cursor && BY_ID_CURSOR + found.cursor, unsorted: true };
 }
 
-async function filtered(query: Query): Promise<Found & QueryPage> {
+/** A step without a text: one page of the query, and the number of tasks checked for it. */
+async function searchByFilter(query: Query): Promise<Found & QueryPage> {
   const createdAt = new Map<string, number>();
   let skipped = 0;
   const page = await queryTasks({
@@ -61,17 +65,24 @@ async function filtered(query: Query): Promise<Found & QueryPage> {
       skipped += count;
     },
   });
-  // A page of a list by time also reads tasks outside its period, which are not counted.
+  // A page of the order `latest` covers the period between its two cursors. It also reads tasks
+  // outside that period, which other steps count.
   const [since, until] = [page.cursor, query.cursor].map((cursor) =>
     query.order === "latest" && !query.tag ? positionIn(cursor)?.ms : undefined,
   );
-  const own = [...createdAt.values()].filter((ms) => ms >= (since ?? 0) && ms <= (until ?? ms));
+  const inPeriod = [...createdAt.values()].filter(
+    (ms) => ms >= (since ?? 0) && ms <= (until ?? ms),
+  );
   const backTo = since === undefined ? undefined : new Date(since).toISOString();
-  return { ...page, looked: { count: own.length + skipped, backTo } };
+  return { ...page, looked: { count: inPeriod.length + skipped, backTo } };
 }
 
-async function withText(search: Search): Promise<Found & QueryPage> {
-  const has = hasText(search);
+/**
+ * A step with a text: scans the tasks that pass the filter, until the page is full or it has
+ * checked enough.
+ */
+async function searchByText(search: Search): Promise<Found & QueryPage> {
+  const containsText = textMatcher(search);
   const items: TaskView[] = [];
   let [cursor, count, backTo] = [search.cursor, 0, undefined as string | undefined];
   let encrypted: true | undefined;
@@ -80,10 +91,10 @@ async function withText(search: Search): Promise<Found & QueryPage> {
     return task && { task, after: listed.cursor };
   };
   for (;;) {
-    const page = await queryIndex({ ...search, cursor, limit: PAGE }, withCursor);
+    const page = await queryIndex({ ...search, cursor, limit: PAGE_SIZE }, withCursor);
     for (const { task, after } of page.items) {
       encrypted ??= task.encrypted;
-      if (has(task)) {
+      if (containsText(task)) {
         if (items.length === search.limit) {
           return { items, cursor, revision: page.revision, encrypted, looked: { count, backTo } };
         }
@@ -92,15 +103,16 @@ async function withText(search: Search): Promise<Found & QueryPage> {
       [cursor, count, backTo] = [after, count + 1, task.createdAt.toISOString()];
     }
     cursor = page.cursor;
-    if (cursor === undefined || page.items.length < PAGE || count >= SCANNED_MAX) {
+    // A short page means that the query has used up its own budget of reads.
+    if (cursor === undefined || page.items.length < PAGE_SIZE || count >= SCANNED_MAX) {
       return { ...page, items, encrypted, looked: { count, backTo } };
     }
   }
 }
 
-function hasText({ text = "", redact = (task) => task }: Search) {
+function textMatcher({ text = "", redact = (task) => task }: Search) {
   const wanted = text.toLowerCase();
-  // JSON escapes quotes and line breaks.
+  // The input is searched as JSON, so quotes and line breaks in the text need the same escapes.
   const inJson = JSON.stringify(wanted).slice(1, -1);
   return (task: TaskView): boolean => {
     const { id, tags = [], input, error } = redact(task);
@@ -108,10 +120,10 @@ function hasText({ text = "", redact = (task) => task }: Search) {
       !(task.encrypted && typeof value === "string" && value.startsWith(ENCRYPTED));
     const texts = [id, ...tags, error?.name, error?.code, ...[error?.message].filter(isReadable)];
     if (texts.join("\n").toLowerCase().includes(wanted)) return true;
-    return isReadable(input) && jsonOf(input).includes(inJson);
+    return isReadable(input) && lowerCaseJson(input).includes(inJson);
   };
 }
 
-function jsonOf(input: unknown): string {
+function lowerCaseJson(input: unknown): string {
   return input === undefined ? "" : JSON.stringify(input).toLowerCase();
 }

@@ -1,6 +1,9 @@
 /**
- * Reads of the past. The store's history has every revision of the last minutes, and the heartbeats
- * that the Beat writes every 10 s give their times.
+ * Implements the option `at` of reads, which shows the store as it was at an earlier moment.
+ *
+ * A store can be read at any revision of the last minutes, but revisions have no timestamps. To
+ * turn a time into a revision, this file uses the *heartbeat*: a key that the leading Beat rewrites
+ * with its current time every 10 s.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -33,9 +36,9 @@ export interface AtOption {
 const HEARTBEAT = heartbeatKey(PREFIX.task);
 
 /**
- * The store as it was at that moment; the store itself without `at`. Reads throw a HistoryLostError
- * (`HISTORY_LOST`) when the history does not reach back that far. None begins once `signal` has
- * aborted.
+ * A view of the store as it was at `at`; without `at`, of the present. Its reads throw a
+ * HistoryLostError (`HISTORY_LOST`) if the history does not reach back that far. No read begins
+ * once `signal` has aborted.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `at` is not a moment.
  */
@@ -64,28 +67,29 @@ async function requirePast(store: Store, revision: Revision): Promise<Revision> 
 }
 
 /**
- * The last revision before the first heartbeat after a time, found by binary search. Whether the
- * history reaches back to a revision is known only when it is read.
+ * The revision for a time: the last one before the first heartbeat that is later than `ms`. A
+ * binary search over revisions finds it. A revision that the store has already discarded counts as
+ * too early. If the search ends on such a revision, the history is too short, and this throws.
  */
 async function revisionAt(store: Store, ms: number): Promise<Revision> {
   const { entries, revision } = await readHeartbeat(store);
   const [latest] = entries;
   if (!latest || timeIn(latest) <= ms) return revision;
-  let after = latest;
-  let before = 0;
-  let isKnown = false;
-  while (after.modRevision - before > 1) {
-    const middle = Math.floor((before + after.modRevision) / 2);
+  let laterHeartbeat = latest;
+  let earlierRevision = 0;
+  let isEarlierInHistory = false;
+  while (laterHeartbeat.modRevision - earlierRevision > 1) {
+    const middle = Math.floor((earlierRevision + laterHeartbeat.modRevision) / 2);
     const heartbeat = await heartbeatAt(store, middle);
-    if (typeof heartbeat === "object" && timeIn(heartbeat) > ms) after = heartbeat;
+    if (typeof heartbeat === "object" && timeIn(heartbeat) > ms) laterHeartbeat = heartbeat;
     else {
-      before = middle;
-      isKnown = heartbeat !== "lost";
+      earlierRevision = middle;
+      isEarlierInHistory = heartbeat !== "lost";
     }
   }
-  if (isKnown) return after.modRevision - 1;
-  const since = new Date(timeIn(after)).toISOString();
-  throw new HistoryLostError(`The store's history only goes back to ${since}.`, before);
+  if (isEarlierInHistory) return laterHeartbeat.modRevision - 1;
+  const since = new Date(timeIn(laterHeartbeat)).toISOString();
+  throw new HistoryLostError(`The store's history only goes back to ${since}.`, earlierRevision);
 }
 
 async function heartbeatAt(store: Store, revision: Revision): Promise<Entry | "none" | "lost"> {

@@ -1,11 +1,19 @@
-/** Tells whether some of the attempts that workers have counted fail far more often than others. */
+/**
+ * Finds out whether the failures of a task type cluster on one release, worker, node or tag. The
+ * diagnosis uses this to point at the likely cause.
+ *
+ * Workers publish how many of their recent attempts have succeeded and failed, in *rows*: one for a
+ * task type, and further ones for single nodes and tags. A group of rows is a *cluster* if it fails
+ * much more often than the other attempts, several tasks are affected, and a G-test (a statistical
+ * test of two proportions) rules out chance.
+ */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { keepsFailing, type OutcomeCounts } from "../records/member-records.ts";
 import type { LiveWorker } from "./live-workers.ts";
 
-/** Fewer failing tasks may each have a cause of their own. */
-const TASKS_MIN = 3;
-/** How many times as often as the others a cluster fails, at least. */
+/** A cluster needs this many failing tasks. Fewer may each have a cause of their own. */
+const FAILED_TASKS_MIN = 3;
+/** A cluster's failure rate is at least this many times that of the other attempts. */
 const RATIO_MIN = 2.5;
 /** The G-test's statistic that chance exceeds about once in 50,000 comparisons. */
 const G_MIN = 18;
@@ -19,8 +27,10 @@ export type OutcomeRow = OutcomeCounts & { readonly worker: LiveWorker };
 /** Attempts of one task type that share something, and fail far more often than the others. */
 export interface FailureCluster {
   readonly kind: "release" | "worker" | "node" | "tag";
+  /** The name of the release, worker or node, or the digest of the tag. */
   readonly subject: string;
   readonly rows: readonly OutcomeRow[];
+  /** The attempts with which the cluster was compared. */
   readonly others: OutcomeTally;
 }
 
@@ -29,7 +39,7 @@ export function outcomeRows(workers: readonly LiveWorker[]): OutcomeRow[] {
   return workers.flatMap((worker) => worker.outcomes?.map((row) => ({ ...row, worker })) ?? []);
 }
 
-/** The nodes or tags that stand out among the rows of one task type. */
+/** The clusters by node or by tag among the rows of one task type. */
 export function clustersSharing(
   kind: "node" | "tag",
   all: readonly OutcomeRow[],
@@ -43,7 +53,7 @@ export function clustersSharing(
   });
 }
 
-/** These rows as a cluster; none if they do not stand out against `others`. */
+/** Returns these rows as one cluster if they fail far more often than `others`; else nothing. */
 export function clusterOf(
   kind: FailureCluster["kind"],
   subject: string,
@@ -55,10 +65,11 @@ export function clusterOf(
   const both = sumOfTallies([own, others]);
   const g = 2 * (logLikelihood(own) + logLikelihood(others) - logLikelihood(both));
   const standsOut = g >= G_MIN && failedShare(own) >= RATIO_MIN * failedShare(others);
-  const isMany = tasks.length >= TASKS_MIN && keepsFailing({ ...own, tasks });
+  const isMany = tasks.length >= FAILED_TASKS_MIN && keepsFailing({ ...own, tasks });
   return standsOut && isMany ? [{ kind, subject, rows, others }] : [];
 }
 
+/** The log-likelihood of a tally at its own failure rate. A count of 0 contributes 0. */
 function logLikelihood({ succeeded, failed }: OutcomeTally): number {
   const term = (count: number) => count && count * Math.log(count / (succeeded + failed));
   return term(succeeded) + term(failed);
@@ -69,7 +80,7 @@ export function failedShare({ succeeded, failed }: OutcomeTally): number {
   return failed / (succeeded + failed);
 }
 
-/** The attempts of all of these. */
+/** Adds up tallies. */
 export function sumOfTallies(tallies: readonly OutcomeTally[]): OutcomeTally {
   const sum = (end: keyof OutcomeTally) => tallies.reduce((all, tally) => all + tally[end], 0);
   return { succeeded: sum("succeeded"), failed: sum("failed") };

@@ -1,6 +1,11 @@
 /**
- * The tasks that the last findings have named. Each sample of the periodic diagnosis includes them,
- * so a finding ends when its problem does, and not when a sample has moved on.
+ * The periodic diagnosis looks at only a sample of the tasks. If the next sample missed a task that
+ * has a problem, its finding would disappear although the problem remains. So before each run, the
+ * diagnosis calls {@link readFollowed} with the tasks that its last findings have named, and its
+ * checks add {@link followedTasks} to their samples.
+ *
+ * The tasks are remembered by the `Store` object (*view*) through which that diagnosis reads, so a
+ * check that another caller runs gets none.
  */
 import type { Store } from "../../store/store.ts";
 import { isFinal } from "../records/state.ts";

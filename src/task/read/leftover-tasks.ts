@@ -4,13 +4,16 @@ import { isFinal } from "../records/state.ts";
 import { tasksBelow } from "./steps-of.ts";
 import type { StoredTask } from "./task-reader.ts";
 
-/** The open tasks below a workflow that has ended or is being undone, among the first `readMax`. */
+/**
+ * Yields the unfinished descendants of a workflow that has ended or is being undone. It looks at no
+ * more than `readMax` descendants.
+ */
 export async function* leftoverTasks(
   store: Store,
   id: string,
   readMax: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<StoredTask, void> {
-  // The Beat deletes this key when all of them have ended.
+  // `over/{id}` exists from the workflow's end until the Beat sees that all its steps have ended.
   const over = await store.get(overKey(id));
   if (!over) return;
   let read = 0;

@@ -1,4 +1,14 @@
-/** Reads agents, their waitlists, and the calls that have stopped them; see `src/kinds/rpc/`. */
+/**
+ * Reads and writes the records that agents and RPC tasks (`src/kinds/rpc/`) need:
+ *
+ * - `agent/`: the registration of each live agent.
+ * - `call/`: the *waitlist* of an agent, with the tasks that wait until it is up and has a free
+ *   slot. Tasks that choose their agent by labels have a waitlist for those labels.
+ * - `expected/`: tasks for an agent that are still in a queue, or were just taken by a worker. The
+ *   agent keeps slots for them, so that later tasks do not overtake them.
+ * - `restart/`: the outcome of a call that stops its own agent, such as a reboot. The agent stores
+ *   it beforehand.
+ */
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -38,12 +48,12 @@ export function listLiveAgents(store: Store): Promise<Map<string, AgentRecord>> 
   return readNamed(store, AGENTS_RANGE, decodeAgent);
 }
 
-/** Follows the keys of all agents, see {@link follow}. Does not keep the process alive. */
+/** Reports all agents' keys to `sink`, and then each change. Does not keep the process alive. */
 export function followAgents(store: Store, sink: FollowerSink, signal: AbortSignal): Promise<void> {
   return follow(store, AGENTS_RANGE, sink, signal, true);
 }
 
-/** The first tasks in the waitlist of an agent or a selector, in their order. */
+/** The first tasks of a waitlist, in order. `callee` names an agent or a set of labels. */
 export async function readWaitlist(
   store: Store,
   callee: string,
@@ -63,7 +73,10 @@ export async function readExpected(
   return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
 }
 
-/** Deletes the entries of at most 32 such tasks. They only lose their position. */
+/**
+ * Deletes the `expected/` entries of these tasks, at most 32. The tasks still run, but the agent no
+ * longer keeps a slot for them.
+ */
 export async function forgetExpected(store: Store, calls: readonly WaitingCall[]): Promise<void> {
   if (calls.length > 0)
     await store.commit([{ guards: [], writes: calls.map(expectedKey).map(del) }]);
@@ -96,7 +109,7 @@ export async function readRestart(
   return entry && readOr(entry, decodeRestart);
 }
 
-/** Records the outcome of a task's call; `undefined` deletes it. */
+/** The write that records the outcome of a task's call, or with `undefined` deletes it. */
 export function restartWrite(
   agent: string,
   task: string,

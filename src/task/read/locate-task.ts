@@ -1,6 +1,12 @@
 /**
- * Finds the task that a user's id means. An enqueue in a transaction is stored as a *request*, and
- * carried out later. So the task may not exist yet, or the request may have joined another one.
+ * Finds the task that a user means by an id, for calls that read or change one task.
+ *
+ * Normally that is simply the task with this id. But an enqueue within the user's own database
+ * transaction may be stored as a *request*, which a worker carries out after the commit. Then:
+ *
+ * - the task may not exist yet, so this waits for the request;
+ * - the request may have *joined* an existing task, as with `unique`, so this follows the id to
+ *   that task.
  *
  * On a store that has never had a request, this costs no further read.
  */
@@ -16,7 +22,7 @@ import { joinOf, waitingRequest } from "./requested-task.ts";
 import { readTask } from "./task-reader.ts";
 
 const WAIT_MS = 5_000;
-/** For a request that has no key yet. */
+/** The backoff for polling a request that has no key in the store yet, and cannot be watched. */
 const POLL_MS = { first: 10, max: 500 };
 const NOT_YET = "Its request has committed, but no worker has carried it out yet.";
 
@@ -27,23 +33,26 @@ export interface LocateDeps<S extends Store = Store> {
 }
 
 /**
- * How long to wait for a request. `briefly`: for 5 s, unless the id has a task that has not ended.
- * With a signal: until the request is carried out, or the signal aborts, whose reason is thrown.
+ * How long to wait for a request that has not been carried out.
+ *
+ * - `briefly`: for 5 s, but not at all if an unfinished task already has the id.
+ * - A signal: until the request is carried out. If the signal aborts, its reason is thrown.
  */
 export type RequestWait = "never" | "briefly" | AbortSignal;
 
-/** What an id has led to. */
+/** The result of {@link locateTask}. */
 export interface Located<T> {
   /** The id of the task. */
   readonly id: string;
+  /** What `read` has returned. */
   readonly value: T;
-  /** A request still waits, so `value` is from before it. */
+  /** A request for the task is still waiting, so `value` does not show its effect yet. */
   readonly isRequested: boolean;
-  /** If the given id has joined this task: since when it can have meant it, if that is known. */
+  /** If the given id has joined this task: the time of that enqueue, if it is known. */
   readonly requestedAt?: number | undefined;
 }
 
-/** Calls `read` with the id of the task that `given` means. It may be called twice. */
+/** Calls `read` with the id of the task that `given` means. `read` may be called twice. */
 export async function locateTask<T, S extends Store>(
   deps: LocateDeps<S>,
   given: string,
@@ -55,6 +64,7 @@ export async function locateTask<T, S extends Store>(
   requireId(given);
   if (!requests?.isUsed) {
     const value = await read(store, given);
+    // Test again, because that read may have revealed that the store has requests.
     if (!requests?.isUsed) return { id: given, value, isRequested: false };
   }
   const mayWait = await requests.isWaiting();
@@ -81,7 +91,10 @@ export function notFound({ id, isRequested }: Located<unknown>): TaskNotFoundErr
   return new TaskNotFoundError(id, isRequested ? NOT_YET : undefined);
 }
 
-/** Whether all committed requests that would create or restart the task are carried out. */
+/**
+ * Waits, as long as `wait` allows, for the committed requests that would create or restart the
+ * task. Returns whether all of them are carried out.
+ */
 async function requestsDone(deps: LocateDeps, id: string, wait: RequestWait): Promise<boolean> {
   const { store, clock } = deps;
   let request = await waitingRequest(store, id);

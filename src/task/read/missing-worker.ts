@@ -51,15 +51,19 @@ export function workersFor(
 }
 
 /**
- * Why the live workers could not run a scheduled task. Nothing is missing if the task may be meant
- * for `app.tasks.take`, or if there is no worker at all. A queue without workers, which may be
- * scaled to zero, counts only for a sleeping workflow.
+ * For a scheduled task: why no live worker could run it once it is due, if that is a problem.
+ *
+ * It is none if the task may be meant for a program that calls `app.tasks.take`. Nor is a queue
+ * without workers, which may be scaled to zero. The exception is a sleeping workflow whose queue
+ * has no worker while other workers are alive.
  */
 export function missingWhenDue(
   workers: readonly LiveWorker[],
   { spec, state }: Pick<StoredTask, "spec" | "state">,
 ): MissingWorker | undefined {
   if (currentState(spec, state).state !== "scheduled") return undefined;
+  // A caller of `take` is registered as a worker without queues. The task may be meant for it if it
+  // was the last to have the task, or if nobody has had the task yet.
   const takers = workers.filter(({ queues }) => queues.length === 0);
   if (takers.some(({ id }) => id === (state?.worker ?? id))) return undefined;
   const { missing } = workersFor(workers, { spec, state });

@@ -1,4 +1,7 @@
-/** Keeps readers of many tasks within bounds when inputs and results are large. */
+/**
+ * Bounds the memory of code that reads many tasks, whose inputs and results may be large. Such code
+ * holds only the *outline* of each task: its records without a large input or result.
+ */
 
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
@@ -8,8 +11,8 @@ import { readTask, type StoredTask } from "./task-reader.ts";
 /** A page of tasks or changes ends with the one that brings it to this size. */
 export const LISTED_BYTES_MAX = 33_554_432;
 
-/** A reader of many tasks does not hold on to a larger value. */
-const HELD_BYTES_MAX = 262_144;
+/** A value above this size counts as large. */
+const LARGE_BYTES = 262_144;
 
 /** About the size of a decoded value as JSON, without writing it. */
 export function roughBytes(value: unknown): number {
@@ -23,7 +26,7 @@ export function roughBytes(value: unknown): number {
 
 /** Whether a value is too large to be held for each of many tasks. */
 export function isLarge(value: unknown): boolean {
-  return roughBytes(value) > HELD_BYTES_MAX;
+  return roughBytes(value) > LARGE_BYTES;
 }
 
 /** Reads the {@link outlineOf} a task. */

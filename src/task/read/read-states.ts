@@ -7,9 +7,10 @@ import type { TaskEntries } from "./read-tasks.ts";
 const AT_ONCE = 64;
 
 /**
- * Reads the states of tasks whose keys `readTaskKeys` has found, and none of their specs. Each
- * state costs a read, and may be newer than the keys. It contains the task's result, so only what
- * `pick` returns is kept. `pick` gets no entry for a task without a state.
+ * Reads the state records of tasks whose keys `readTaskKeys` has found, without their specs. Each
+ * state costs one read, and may be newer than the keys. A state contains the task's result, which
+ * may be large, so only what `pick` extracts from it is returned. For a task without a state
+ * record, `pick` gets `undefined`.
  */
 export function readTaskStates<Picked>(
   store: Store,

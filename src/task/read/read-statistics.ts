@@ -1,3 +1,8 @@
+/**
+ * Reads and adds up the statistics that each worker stores once a minute under `stat/`. A record
+ * has counts and times of attempts for each *kind*: a pair of queue and task type.
+ */
+
 import { type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { minuteOfStatKey, minuteStatRange, workerOfStatKey } from "../keys/stat-keys.ts";

@@ -1,3 +1,9 @@
+/**
+ * Reads a range of keys under `task/`, and groups the entries by task. A task is stored as several
+ * adjacent keys, such as `task/{id}#spec` and `task/{id}#state`. A read that stops at its limit may
+ * end in the middle of a task, so that task is left for the next read.
+ */
+
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import type { RangeSource } from "../../store/page-reader.ts";
 import { afterKey, type KeyRange, sizeOf } from "../../store/range.ts";

@@ -1,4 +1,8 @@
-/** When the release of the workers' code has changed. */
+/**
+ * Records and reads deploys, so that statistics can show when the code changed. A *release* is the
+ * version of the user's code that a worker reports. When a worker starts, it calls
+ * {@link noteRelease}, which stores a record if the worker is the first with a new release.
+ */
 import { put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { releaseKey, releaseRange } from "../keys/stat-keys.ts";
@@ -21,7 +25,11 @@ export async function readReleases(store: Store, fromMs = 0): Promise<ReleaseCha
   return entries.flatMap((entry) => readOr(entry, decodeChange) ?? []).reverse();
 }
 
-/** Records a change, unless an older live worker has this release, or its queues had it last. */
+/**
+ * Records that `worker` has started a new release. It writes nothing if a live worker that
+ * registered earlier has this release, or if the latest change on its queues was already to this
+ * release.
+ */
 export async function noteRelease(store: Store, worker: string, release: string): Promise<void> {
   const first = (await readWorkers(store)).find((each) => each.release === release);
   if (first?.id !== worker) return;

@@ -1,4 +1,9 @@
-/** Reads what has become of the enqueues in transactions for an id; see `locate-task.ts`. */
+/**
+ * An enqueue within the user's own database transaction may be stored as a *request*, which a
+ * worker carries out after the commit. This file tells `locate-task.ts` what has become of the
+ * requests for a task id: whether one still waits, and whether one has *joined* an existing task
+ * with another id, as `unique` does, instead of creating a task.
+ */
 import { fieldsIn } from "../../base/values/json.ts";
 import type { WaitingRequest } from "../../store/inbox.ts";
 import { keyRange } from "../../store/range.ts";
@@ -7,10 +12,14 @@ import { taskKey } from "../keys/keyspace.ts";
 import { isId } from "../keys/names.ts";
 import { joinedKey, requestedRange } from "../keys/request-keys.ts";
 
-/** Enough to find a request's operation, which comes right after its id. */
+/** How much of a request's JSON is searched for its field `op`, which comes right after its id. */
 const HEAD_BYTES = 400;
 
-/** A committed request that would create or restart the task. Its `key` goes when it is done. */
+/**
+ * Finds a committed request that would create or restart the task, and is not carried out yet. The
+ * result has a `key` that is deleted when the request is done. It has none while the request is
+ * only in the inbox, the table into which the user's transaction wrote it.
+ */
 export async function waitingRequest(
   store: Store,
   id: string,
@@ -20,16 +29,23 @@ export async function waitingRequest(
   const marker = (await store.range(requestedRange(id))).entries.at(-1);
   if (marker) return { key: marker.key };
   const found = await requests.search({ ids: [id], names: [], texts: [] });
+  // `isCut`: the search returned only some matches, so one of the others may start the task.
   return found.isCut || found.some(startsTask) ? {} : undefined;
 }
 
-/** The first `op` is the request's own; a later one may be part of its input. */
+/**
+ * Whether a request is neither a signal nor a cancel. Only the first `op` in the JSON is the
+ * request's own; a later one may be part of its input.
+ */
 function startsTask({ value }: WaitingRequest): boolean {
   const head = Buffer.from(value.subarray(0, HEAD_BYTES)).toString();
   return !["signal", "cancel"].includes(/"op": ?"([^"]+)"/.exec(head)?.[1] ?? "");
 }
 
-/** The task that a request has joined, and `requestedAt` as in a spec. */
+/**
+ * The task that the request with the id `given` has joined, and the time of that enqueue. Returns
+ * `undefined` if it has joined none, or if a task with the id `given` exists.
+ */
 export async function joinOf(
   store: Store,
   given: string,
@@ -40,7 +56,8 @@ export async function joinOf(
   const specKeyOf = async (task: string) =>
     (await store.range(keyRange(taskKey(task, "spec")), { limit: 1, keysOnly: true })).entries[0];
   const [own, joined] = await Promise.all([given, id].map(specKeyOf));
-  // The record outlasts its task for a moment, and must not lead to the next one with that id.
+  // The record outlasts the joined task for a moment. It must not lead to a newer task that has
+  // reused that id.
   if (own || (joined && joined.createRevision > entry.modRevision)) return undefined;
   return { id, requestedAt: typeof requestedAt === "number" ? requestedAt : undefined };
 }

@@ -1,3 +1,9 @@
+/**
+ * Lists running tasks. There is no index of them. Instead, whenever a worker takes a batch of
+ * tasks, it writes their ids to an *in-flight list*, `hand/{worker}/{batch}`. Such a list may still
+ * name tasks that have ended, so only a task's own state shows whether it is running.
+ */
+
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -27,7 +33,7 @@ export interface RunningList {
   readonly complete: boolean;
 }
 
-interface Held {
+interface InFlightTask {
   readonly listKey: string;
   readonly worker: string;
   readonly queue: string;
@@ -35,10 +41,8 @@ interface Held {
 }
 
 /**
- * Lists running tasks of one worker or of all, taken from one queue or from any.
- *
- * The entries under `hand/` name the candidates, and each task's own state decides. Tasks begin and
- * end meanwhile, so this is not a snapshot.
+ * Lists running tasks, optionally only of one worker or from one queue. `looks` is the most states
+ * to read. Tasks begin and end meanwhile, so the result is not a snapshot.
  */
 export async function listRunning(
   store: Store,
@@ -46,23 +50,25 @@ export async function listRunning(
 ): Promise<RunningList> {
   const { worker, queue, looks = RUNNING_READS_MAX } = options;
   const lists = await listAll(store, inFlightRange(worker));
-  const held = lists.entries
-    .flatMap(heldIn)
+  const candidates = lists.entries
+    .flatMap(tasksInList)
     .filter((each) => queue === undefined || each.queue === queue);
-  const found = await mapConcurrent(held.slice(0, looks), (each) => readIfRunning(store, each));
+  const found = await mapConcurrent(candidates.slice(0, looks), (each) =>
+    readIfRunning(store, each),
+  );
   return {
     tasks: found.filter((task) => task !== undefined),
-    complete: held.length <= looks,
+    complete: candidates.length <= looks,
   };
 }
 
 /** The ids of all tasks that may be running, without a check of each; some may have ended. */
 export async function listHeld(store: Store): Promise<readonly string[]> {
   const { entries } = await listAll(store, inFlightRange());
-  return entries.flatMap(heldIn).map(({ id }) => id);
+  return entries.flatMap(tasksInList).map(({ id }) => id);
 }
 
-function heldIn(entry: Entry): Held[] {
+function tasksInList(entry: Entry): InFlightTask[] {
   const worker = workerOfInFlightKey(entry.key);
   const record = worker === undefined ? undefined : readOr(entry, decodeInFlight);
   if (worker === undefined || record === undefined) return [];
@@ -73,12 +79,13 @@ function heldIn(entry: Entry): Held[] {
 
 async function readIfRunning(
   store: Store,
-  { listKey, worker, queue, id }: Held,
+  { listKey, worker, queue, id }: InFlightTask,
 ): Promise<RunningTask | undefined> {
   const entry = await store.get(taskKey(id, "state"));
   const state = entry && readOr(entry, decodeState);
   if (state?.state !== "running" || state.worker !== worker) return undefined;
-  // An older batch of the same worker may still list the task.
+  // `state.hand` is the number of the batch in which the task was last taken. An older list of the
+  // same worker may name the task too, and must not count it twice.
   if (state.hand === undefined || inFlightKey(worker, state.hand) !== listKey) return undefined;
   const takenAt = state.takenAt === undefined ? undefined : new Date(state.takenAt);
   return { id, worker, queue, attempt: state.attempt, takenAt };

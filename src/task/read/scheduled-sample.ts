@@ -1,6 +1,10 @@
 /**
- * Samples the scheduled tasks for the diagnosis, with a bounded number of reads. Many tasks may be
- * due at the same time and fill a page, so the sample also reads at later times.
+ * Samples the scheduled tasks for the diagnosis, with a bounded number of reads.
+ *
+ * The index under `due/` is sorted by due time. Its first page alone would be a poor sample,
+ * because many tasks of one type may be due together and hide all others. So
+ * {@link sampleScheduled} also reads pages at several later times, and {@link widenSample} probes
+ * the periods between them.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { interleave } from "../../base/collections/fair-share.ts";
@@ -15,10 +19,11 @@ import { decodeDue } from "../records/decode.ts";
 import type { DueRecord } from "../records/records.ts";
 import { readOr } from "./task-reader.ts";
 
-/** Further pages begin this many minutes ahead. */
+/** If the first page is not all, further pages begin this many minutes from now. */
 export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
-/** Most further reads of a wider sample, and the entries of each. */
+/** Most reads of {@link widenSample}. */
 const PROBES_MAX = 48;
+/** Entries per such read: normally, and in the periodic diagnosis, which uses small samples. */
 const PROBE_SIZE = { full: 5, small: 2 };
 
 /** Some scheduled tasks. Their types are interleaved, lowest ids first. */
@@ -36,9 +41,9 @@ export async function sampleScheduled(
 ): Promise<ScheduledSample> {
   const first = await store.range(dueRange(INSTANT_MS_MAX - 1), { limit });
   const ranges = (first.more ? MINUTES_AHEAD : [])
-    .map((minutes) => roughly(now + minutes * 60_000, minutes * 60_000))
+    .map((minutes) => roundDown(now + minutes * 60_000, minutes * 60_000))
     .map((from) => laterDueRange(from, INSTANT_MS_MAX - 1))
-    // The others would return the first page again.
+    // A range that begins before the first entry would only return the first page again.
     .filter(({ start }) => start > (first.entries[0]?.key ?? ""));
   const later = await mapConcurrent(ranges, (range) => store.range(range, { limit }));
   const entries = [first, ...later].flatMap((page) => page.entries);
@@ -46,8 +51,9 @@ export async function sampleScheduled(
 }
 
 /**
- * Adds tasks from the periods that a sample has skipped. It reads the beginning of a period, and
- * then halves the rest of it, so empty periods cost one read however long they are.
+ * Adds tasks from the periods that a sample has skipped. It reads the first entries of a period,
+ * splits the rest of the period in two, and repeats that for both halves. So an empty period costs
+ * one read, however long it is.
  */
 export async function widenSample(
   store: Store,
@@ -59,20 +65,20 @@ export async function widenSample(
   const limit = sampleSize(store, PROBE_SIZE);
   const periods = [{ start: dueRange(now).start, until: INSTANT_MS_MAX }];
   for (let left = PROBES_MAX; left > 0 && periods.length > 0; ) {
-    const round = periods.splice(0, left);
-    left -= round.length;
-    const rests = await mapConcurrent(round, async ({ start, until }) => {
+    const batch = periods.splice(0, left);
+    left -= batch.length;
+    const rests = await mapConcurrent(batch, async ({ start, until }) => {
       const page = await store.range({ start, end: dueRange(until).end }, { limit });
       found.push(...recordsIn(page.entries));
       const key = page.entries.at(-1)?.key ?? "";
       const at = dueTime(key);
       if (!page.more || at === undefined) return [];
-      // Near periods are halved sooner than far ones, because most tasks are due soon.
+      // Split at the geometric mean of the distances from now, because most tasks are due soon.
       const ahead = Math.sqrt(Math.max(1_000, at - now) * Math.max(1_000, until - now));
       const middle = Math.min(until, Math.max(at, Math.floor(now + ahead)));
-      const half = roughly(middle, middle - at);
+      const half = roundDown(middle, middle - at);
       const halves = [
-        { start: afterAlike(key), until: half },
+        { start: keyAfterSimilar(key), until: half },
         { start: dueRange(half).end, until },
       ];
       return halves.filter((each) => each.start < dueRange(each.until).end);
@@ -83,13 +89,16 @@ export async function widenSample(
 }
 
 /** Rounds a time down by up to 1/16 of `spanMs`, so that repeated samples read the same ranges. */
-function roughly(at: number, spanMs: number): number {
+function roundDown(at: number, spanMs: number): number {
   const stepMs = 2 ** Math.floor(Math.log2(Math.max(1, spanMs / 16)));
   return at - (at % stepMs);
 }
 
-/** Skips the tasks of the same instant whose ids differ only in their generated end. */
-function afterAlike(key: string): string {
+/**
+ * The key after all tasks that are due at the same instant as `key`, and whose ids differ from its
+ * id only in their generated end.
+ */
+function keyAfterSimilar(key: string): string {
   const idLength = idOfDueKey(key)?.length ?? 0;
   return prefixEnd(key.slice(0, key.length - Math.min(idLength, SEQUENCE_LENGTH)));
 }
@@ -100,6 +109,7 @@ function recordsIn(entries: readonly Entry[]): DueRecord[] {
   );
 }
 
+/** Removes duplicates, and orders the records so that the task types alternate. */
 function interleaveTypes(found: readonly DueRecord[]): DueRecord[] {
   const records = [...new Map(found.map((record) => [record.id, record])).values()];
   records.sort((a, b) => (a.id < b.id ? -1 : 1));

@@ -1,3 +1,11 @@
+/**
+ * Finds the descendants of a workflow: the tasks that are its steps, their steps, and so on.
+ *
+ * A step's id is its parent's id, a slash and a name, so all descendants lie in the key range of
+ * `{id}/`, each after its parent. But a user may give an unrelated task such an id too, so each
+ * task's `parent` is checked.
+ */
+
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
@@ -15,10 +23,7 @@ export interface TaskBelow {
 
 const PAGE_FIRST = 100;
 
-/**
- * All tasks below a task, now or at `revision`, each after its parent. Other tasks whose ids begin
- * in the same way are skipped.
- */
+/** Yields all descendants of a task, now or as of `revision`, each after its parent. */
 export async function* tasksBelow(
   store: Store,
   id: string,
@@ -40,8 +45,8 @@ export async function* tasksBelow(
 }
 
 /**
- * The tasks that are steps of `parents`, and their steps; those with steps of their own are added
- * to `parents`.
+ * Yields the tasks of one read whose parent is in `parents`. Those that have steps themselves are
+ * added to `parents`, so that their steps are found too, in this read or a later one.
  */
 export function* amongThese(
   { groups, revision }: Pick<TasksRead, "groups" | "revision">,

@@ -1,6 +1,11 @@
 /**
- * What a task waits for, and until when. Views, `why` and the task feed all ask here, and the SQL
- * view `tasks` repeats the rule for `until`.
+ * Derives from a task's records what people want to know: its status in one word (such as `queued`
+ * or `sleeping`), what it waits for, and until when. Task views, `why` and the task feed all use
+ * this, so they agree. The SQL view `tasks` repeats the rule for `until`.
+ *
+ * A workflow can wait for its steps in two ways. If it is *asleep*, its handler has been dropped,
+ * its state is `scheduled`, and `state.asleep` says what wakes it. If it is *awake*, its handler
+ * stays in memory, its state is `running`, and `progress.awake` says what it waits for.
  */
 import { currentState, hasShownWork, isUndoing, ownDueAt } from "../records/current.ts";
 import { type AwakeRecord, isAwakeRecord } from "../records/entry-records.ts";
@@ -16,7 +21,11 @@ export interface SummedRecords {
   readonly cancel?: CancelRecord | undefined;
 }
 
-/** The events that end a workflow's wait, whether it sleeps or is awake. */
+/**
+ * What a workflow waits for, asleep or awake: child tasks (`on`), signals, the last tasks of a map
+ * that a failure has stopped (`stopping`), or the next try of a step (`failing`). `next` lists
+ * steps that begin while it sleeps.
+ */
 export type StepWait = Pick<AsleepRecord, "on" | "signals" | "next" | "stopping"> & {
   readonly failing?: unknown;
 };
@@ -53,7 +62,10 @@ export function shownStateOf(task: SummedRecords): ShownState {
   return state === "scheduled" && asleep ? "in progress" : state;
 }
 
-/** `awake` outlasts its attempt, so it counts only if its `takenAt` is the current one. */
+/**
+ * What a running workflow waits for. `progress.awake` is not cleared when its attempt ends, so it
+ * counts only if its `takenAt` is that of the current attempt.
+ */
 function awakeIn(
   progress: ProgressRecord | undefined,
   { state, takenAt }: StateRecord,
@@ -79,7 +91,9 @@ function statusOf(
     return steps.signals?.length ? "waiting" : "sleeping";
   }
   if (state === "running") return "working";
+  // From here on the task is pending or scheduled. An error is that of its last attempt.
   if (current.error) return "retrying";
+  // A `silent` progress record only names an agent; the handler has reported nothing.
   const hasReported = progress !== undefined && !progress.silent;
   const isUnderWay = hasShownWork(spec, current) || hasReported;
   if (state === "scheduled" && until !== undefined) return isUnderWay ? "sleeping" : "planned";

@@ -1,3 +1,13 @@
+/**
+ * Finds out from a task's records which agent, and so which node, the task belongs to. Views and
+ * filters use this. Four fields can name the agent:
+ *
+ * - `spec.agent`: the one that the producer has chosen;
+ * - `state.calls`: the one that the task waits for, by name or by labels;
+ * - `progress.agent`: the one that runs the current attempt;
+ * - `state.agent`: the one that had the last attempt.
+ */
+
 import type { AgentChoice } from "../keys/names.ts";
 import { isFinal } from "../records/state.ts";
 import type { SummedRecords } from "./summary.ts";
@@ -27,7 +37,11 @@ export function nodeFieldsOf(task: SummedRecords): { node?: string; waitsForNode
   return { ...(node && { node }), ...(waitsForNode && { waitsForNode }) };
 }
 
-/** A stored selector (`task/nodes/node-selector.ts`) may tie a task to the node of a past call. */
+/**
+ * Turns a stored selector (`task/nodes/node-selector.ts`) into what users see. Besides the user's
+ * labels it has internal conditions, which begin with `@`. Two of them tie the task to one node:
+ * `@only`, and `@after`, the node of an earlier call that must end first.
+ */
 function awaitedBy(selector: Readonly<Record<string, string>>): AgentChoice {
   const labels = Object.entries(selector).filter(([name]) => !name.startsWith("@"));
   return selector["@after"] ?? selector["@only"] ?? { labels: Object.fromEntries(labels) };

@@ -1,4 +1,11 @@
-/** Inputs and results of tasks as they are stored. */
+/**
+ * Validates and copies a task's input, result or answer to a signal (its *payloads*) before they
+ * are stored. Each function throws if the value is not JSON or is too large.
+ *
+ * In all of them, `bytesMax` is the size limit, `of` names the value's owner in error messages, and
+ * `bounded` says that the value is one of those with a fixed limit. For values that a handler
+ * returns, `checkGetters` also warns of getters that the copy loses.
+ */
 
 import { checkGetters } from "../../base/events/lost-getters.ts";
 import {
@@ -13,7 +20,9 @@ import type { SpecRecord } from "../records/records.ts";
 /** The payloads that stay limited to 1 MiB even if `payloadBytesMax` is higher. */
 export type Bounded = "signals" | "callbacks" | "chunks" | "agents";
 
-/** The bound of a task's result and next input, which is higher for a child with `largeResult`. */
+/**
+ * The size limit of a task's result and next input. It is higher for a child with `largeResult`.
+ */
 export function bytesMaxOf({ parent }: Pick<SpecRecord, "parent">, bytesMax: BytesMax): BytesMax {
   return parent?.large ? enlarged(bytesMax) : bytesMax;
 }
@@ -33,7 +42,7 @@ export function resultOf(
   return copyResult(result, { what: "result", of, task, bytesMax, bounded }, checkGetters);
 }
 
-/** The same for a result that is given from outside, and so is checked like an input. */
+/** Like {@link resultOf}, for a result that no handler returned. It is checked like an input. */
 export function givenResultOf(
   of: string,
   result: unknown,

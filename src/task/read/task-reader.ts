@@ -1,3 +1,15 @@
+/**
+ * Reads one task from the store.
+ *
+ * A task is stored as several keys under `task/{id}#`: its *spec* (what was enqueued), its *state*
+ * (absent while the task waits as it was enqueued), and optionally its progress, a pending cancel,
+ * and earlier attempts. One range read returns them all, and {@link joinTask} decodes them into a
+ * {@link StoredTask}.
+ *
+ * A damaged record does not throw: {@link readOr} publishes an event and treats it as absent. Code
+ * that deletes things must tell a damaged task from a removed one, and so uses {@link readRecords}.
+ */
+
 import { RecordMalformedError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -44,7 +56,10 @@ export interface StoredTask {
   readonly readRevision: Revision;
 }
 
-/** Whether the removal of a task has begun. Such a task counts as gone for its users. */
+/**
+ * Whether the removal of a task has begun, so that users must no longer see it. A removal writes
+ * the revision of the task's state to `progress.removing`.
+ */
 export function isBeingRemoved({ progress, stateRevision }: StoredTask): boolean {
   return progress?.removing === stateRevision;
 }
@@ -56,8 +71,9 @@ export async function readTask(store: Store, id: string): Promise<StoredTask | u
 }
 
 /**
- * The records that exist of a task, even if they are not a whole one. The read may be outdated, so
- * a commit that relies on a missing record must guard that, see `taskAsRead`.
+ * Whatever records of a task exist, even if they do not make a whole task. The read may be
+ * outdated, so a commit that relies on a record being absent must check that with a guard; see
+ * `taskAsRead`.
  */
 export interface TaskRecords {
   readonly id: string;
@@ -66,8 +82,9 @@ export interface TaskRecords {
   readonly state: StateRecord | undefined;
   /** Why `task` is missing although its records exist. Such a task must not count as removed. */
   readonly unreadable?: "damaged-spec" | "damaged-state" | "newer" | undefined;
-  /** 0 if there is no spec; likewise the next one for the state. */
+  /** 0 if there is no spec. */
   readonly specRevision: Revision;
+  /** 0 if there is no state. */
   readonly stateRevision: Revision;
   readonly readRevision: Revision;
 }
@@ -108,15 +125,19 @@ function whyUnreadable(
 }
 
 /**
- * Whether an unreadable task may still need its index entries, claims and permits, so that none of
- * them may be deleted. A task with a damaged spec needs them until its state says that it ended.
+ * Whether a task is unreadable but may still be active, so that its index entries, its `unique` and
+ * similar keys, and its permits of limits must not be deleted. If only its spec is damaged, that
+ * holds until its state says that it has ended.
  */
 export function mustKeepEntries({ unreadable, state }: TaskRecords): boolean {
   if (unreadable === "damaged-spec") return !state || !isFinal(state.state);
   return unreadable !== undefined;
 }
 
-/** Joins the entries of one task, in any order. */
+/**
+ * Decodes the entries of one task, which may come in any order. Returns `undefined` if the spec is
+ * missing or damaged, or if the state is damaged.
+ */
 export function joinTask(
   entries: readonly Entry[],
   readRevision: Revision,

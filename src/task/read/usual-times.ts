@@ -1,19 +1,30 @@
-/** How long the tasks of each type usually take, by the statistics of the last day. */
+/**
+ * Estimates how long the tasks of each type usually take, from the workers' statistics of the last
+ * day. The diagnosis and `why` use this to tell whether a task is taking too long.
+ *
+ * {@link readTimesByType} loads a histogram of times for each type and each minute or hour.
+ * {@link usualTime} then takes the longest time among them that belongs to a healthy attempt.
+ */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import type { Store } from "../../store/store.ts";
 import { HOUR_MS, hourStatRange, minuteStatRange, timeOfStatKey } from "../keys/stat-keys.ts";
 import { TIME_BUCKETS_S, TimeCounter, type TimeCounts } from "../records/statistics.ts";
 import { statisticsIn } from "./read-statistics.ts";
 
-/** The period that counts as the present. */
+/** The last minutes, which are read separately, so that earlier ones cannot use up their reads. */
 export const PRESENT_MS: number = 5 * MINUTE_MS;
-/** Most records that are read of the present, and of the minutes before it. */
+/**
+ * Most records that are read from each of the three ranges: hours, earlier minutes, last minutes.
+ */
 const RECORDS_MAX = 200;
 
 /** The times of one task type in a minute or an hour. */
 export interface TimesOfPeriod {
+  /** The start of the period. */
   readonly at: number;
+  /** How long attempts ran. */
   readonly ran: TimeCounter;
+  /** How long tasks with steps or snoozes took from their enqueue to their end. */
   readonly lasted: TimeCounter;
   succeeded: number;
   /** Attempts that may have been ended because they hung. */
@@ -23,19 +34,20 @@ export interface TimesOfPeriod {
 /** By task type, the oldest period first. */
 export type TimesByType = ReadonlyMap<string, readonly TimesOfPeriod[]>;
 
-const reading = new WeakMap<Store, { now: number; times: Promise<TimesByType> }>();
+const readsInFlight = new WeakMap<Store, { now: number; times: Promise<TimesByType> }>();
 
 /** Reads a bounded number of records. Concurrent calls share the reads. */
 export function readTimesByType(store: Store, now: number): Promise<TimesByType> {
-  const pending = reading.get(store);
+  const pending = readsInFlight.get(store);
   if (pending?.now === now) return pending.times;
-  const times = readPeriods(store, now).finally(() => reading.delete(store));
-  reading.set(store, { now, times });
+  const times = readPeriods(store, now).finally(() => readsInFlight.delete(store));
+  readsInFlight.set(store, { now, times });
   return times;
 }
 
 async function readPeriods(store: Store, now: number): Promise<TimesByType> {
-  // The Beat adds an hour up some minutes after its end.
+  // The Beat sums up an hour some minutes after its end. So hourly records are used only for hours
+  // that ended at least half an hour ago, and the minutes' records from then on.
   const hour = Math.floor(now / HOUR_MS - 0.5) * HOUR_MS;
   const types = new Map<string, TimesOfPeriod[]>();
   for (const range of [
@@ -64,6 +76,7 @@ async function readPeriods(store: Store, now: number): Promise<TimesByType> {
   return types;
 }
 
+/** The period that starts at `at`, which is appended if it is new. Records come in time order. */
 function periodAt(periods: TimesOfPeriod[], at: number): TimesOfPeriod {
   const last = periods.at(-1);
   if (last?.at === at) return last;
@@ -77,7 +90,7 @@ export function timesCounted({ counts }: TimeCounts, from = 0): number {
   return counts.slice(from).reduce((sum, count) => sum + count, 0);
 }
 
-/** The highest bucket that has a time after the `skipped` longest are left out; else -1. */
+/** The highest bucket that is not empty once the `skipped` longest times are left out; or -1. */
 export function topBucket(times: TimeCounts, skipped: number): number {
   return times.counts.findLastIndex((_, bucket) => timesCounted(times, bucket) > skipped);
 }
@@ -88,7 +101,11 @@ export interface UsualTime {
   readonly count: number;
 }
 
-/** Attributes the longest times to attempts that were stopped, so that hangs never become usual. */
+/**
+ * The longest healthy time of a task type: that of its attempts (`ran`) or of whole tasks
+ * (`lasted`). In each period, the longest times are assumed to be those of the stopped attempts and
+ * are left out, so that hangs never become usual.
+ */
 export function usualTime(types: TimesByType, name: string, of: "ran" | "lasted"): UsualTime {
   let [ms, count] = [0, 0];
   for (const { [of]: times, stopped, succeeded } of types.get(name) ?? []) {

@@ -1,3 +1,12 @@
+/**
+ * Defines {@link TaskView}, the object that users get for a task, and builds it from the task's
+ * stored records: its *spec* (what was enqueued), its state, its progress, a pending cancel, and
+ * its earlier attempts.
+ *
+ * Stored times become dates. Data that a codec has encrypted and this process could not decode (an
+ * *envelope*) is shown as the text `"encrypted"`.
+ */
+
 import { ENCRYPTED, isEnvelope, shownPayload } from "../../base/values/envelope.ts";
 import type { Revision } from "../../store/store.ts";
 import { shownFailure, type TaskFailure } from "../failure.ts";
@@ -203,10 +212,12 @@ export interface ViewedRecords extends SummedRecords {
 export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords): TaskView {
   const current = currentState(spec, state);
   const { waitsFor, until, steps } = summaryOf({ spec, state, progress, cancel });
+  // While a step waits for its next try, that step's error is the one to show.
   const error = current.asleep?.failing?.error ?? current.error;
   const isUnsuccessful = current.state === "failed" || current.state === "cancelled";
-  const isOfLast = isUnsuccessful && progress?.lateExit?.attempt === current.attempt;
-  const lateExit = isOfLast ? progress?.lateExit : undefined;
+  // A late exit says how a stopped program ended, if that was only known after its attempt.
+  const isExitOfLastAttempt = isUnsuccessful && progress?.lateExit?.attempt === current.attempt;
+  const lateExit = isExitOfLastAttempt ? progress?.lateExit : undefined;
   const firstAt = Math.min(current.firstAt ?? Infinity, rest.attempts?.[0]?.startedAt ?? Infinity);
   const hook = hookOfEnd(current);
   const payloads = [spec.input, current.result, progress?.detail, error?.encoded];
@@ -259,6 +270,9 @@ function lateView(late: LateResult): LateResult {
   return isEnvelope(late.result) ? { ...late, result: ENCRYPTED } : late;
 }
 
+/**
+ * The fields for the options `unique`, `throttle` and `debounce`, with the keys as users gave them.
+ */
 function claimViews({ unique, replace, throttle, debounce }: SpecRecord) {
   return {
     unique: keyText(unique ?? replace?.key),
@@ -278,6 +292,10 @@ function shownError(
   return late?.error ? withLateExit(own, outcome, late.error) : own;
 }
 
+/**
+ * The views of all attempts. Earlier attempts have records of their own. The running attempt, or
+ * the one that ended the task, has none, so its view is built from the state.
+ */
 function attemptViews(
   earlier: readonly AttemptRecord[],
   state: StateRecord,
@@ -295,7 +313,7 @@ function attemptViews(
   const outcome = lastOutcome(state);
   const { attempt, worker, agent, takenAt } = state;
   const isRecorded = views.at(-1)?.attempt === attempt;
-  // An attempt that was given back before its end is left out.
+  // A task that waits has no outcome here: its last attempt is recorded, or was given back.
   if (!outcome || isRecorded || attempt === 0) return views;
   if (worker === undefined || takenAt === undefined) return views;
   const running = outcome === "running";

@@ -1,4 +1,10 @@
-/** The work done over time: by the minute for the last 3 hours, and by the hour for 30 days. */
+/**
+ * Reads statistics of ended attempts as a time series, for {@link TaskStats}.
+ *
+ * Each worker stores a record per minute, which is kept for 3 hours. The Beat adds these up to one
+ * record per hour, which is kept for 30 days. A series whose periods are whole hours reads the
+ * hourly records, and any other reads those of the minutes.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";
 import { type Duration, durationMs, durationText } from "../../base/time/duration.ts";
@@ -62,11 +68,11 @@ export async function readTaskStats(
       ? hoursBetween(store, from, to, now)
       : statisticsIn(store, minuteStatRange(from, to));
   for await (const [key, { kinds }] of records) {
-    const own = kinds.filter(
+    const selected = kinds.filter(
       (kind) => (!queue || kind.queue === queue) && (!name || kind.name === name),
     );
-    periods[Math.floor((timeOfStatKey(key) - from) / everyMs)]?.add(own);
-    total.add(own);
+    periods[Math.floor((timeOfStatKey(key) - from) / everyMs)]?.add(selected);
+    total.add(selected);
   }
   const releases = (await readReleases(store, from)).filter(({ at }) => at < Math.max(to, end));
   return {
@@ -78,7 +84,11 @@ export async function readTaskStats(
   };
 }
 
-/** Widens the range to whole records. The current minute is written only after its end. */
+/**
+ * Validates the options, and widens the range to whole minutes or hours (`from`, `to`). `end` is
+ * the end as it was asked for. The current minute is left out, because its record is written only
+ * after its end.
+ */
 function rangeOf({ since, until, every }: TaskStatsOptions, now: number) {
   const end = until === undefined ? now : Math.min(now, momentMs("until", until, now));
   const start = since === undefined ? end - HOUR_MS : momentMs("since", since, now);

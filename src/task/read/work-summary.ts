@@ -60,9 +60,12 @@ function summaryOf(times: TimeCounter): TimeSummary | undefined {
 }
 
 /**
- * The geometric mean of the bucket's bounds, of which the upper one is at most the longest time.
- * No bucket spans more than a factor of 6, so this is wrong by less than 2.5. The first and the
- * last bucket have one bound only, which is returned.
+ * Estimates a quantile from a histogram; `share` is 0.5 for the median.
+ *
+ * It finds the bucket of that quantile, and returns the geometric mean of the bucket's bounds. The
+ * upper bound is capped by the longest time. No bucket spans more than a factor of 6, so the
+ * estimate is wrong by less than a factor of 2.5. The first and the last bucket have only one
+ * bound, which is returned.
  */
 function quantileMs({ counts, maxMs, sumMs }: TimeCounter, total: number, share: number): number {
   const rank = Math.ceil(total * share);
@@ -74,7 +77,8 @@ function quantileMs({ counts, maxMs, sumMs }: TimeCounter, total: number, share:
   const [from, bound] = [TIME_BUCKETS_S[bucket - 1], TIME_BUCKETS_S[bucket]];
   if (bound === undefined) return (from ?? 0) * 1_000;
   const to = Math.min(bound, maxMs / 1_000);
-  // With less than this, the times could not reach their sum.
+  // The sum gives another lower bound: even if all later times were the longest one, the first
+  // `rank` times must make up the rest of the sum.
   const least = Math.min(to, (sumMs - (total - rank) * maxMs) / rank / 1_000);
   return Math.round(Math.sqrt(Math.max(from ?? to, least) * to) * 1_000);
 }

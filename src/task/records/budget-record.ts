@@ -1,4 +1,12 @@
-/** Budgets as they are stored; `broker/limits/budget.ts` has their rules. */
+/**
+ * The stored records of *budgets*. A budget is a rate limit in which each start of a task has a
+ * cost, such as a number of tokens. The budget's record lists the recent costs, and each task's
+ * state notes what the task has paid, so that it can free that cost again. The rules are in
+ * `broker/limits/budget.ts`.
+ *
+ * Tables such as `BUDGET` list the fields that are checked when a record is read; `RecordOf`
+ * derives the type from them, and `?` marks an optional field.
+ */
 import {
   COMMON,
   type Decoder,
@@ -11,7 +19,10 @@ import {
   type RecordOf,
 } from "./record-members.ts";
 
-/** Starts that are close in time: the time of the first, which names it, and of the last. */
+/**
+ * The summed cost of starts that are close in time, with the times of the first and the last. The
+ * time of the first identifies the slice.
+ */
 export type Slice = readonly [first: number, last: number, cost: number];
 
 /** What one task has added to a slice, and when. */
@@ -19,6 +30,7 @@ export type CostShare = readonly [slice: number, at: number, cost: number];
 
 /** What a task has paid to one budget. Only the attempt that has the `shares` may free them. */
 export interface Payment {
+  /** The total. */
   readonly cost: number;
   readonly shares?: readonly CostShare[];
   /** The handler has set `cost`, so it is no estimate. */
@@ -30,7 +42,7 @@ export type Paid = Readonly<Record<string, Payment>>;
 
 const NEXT = {
   id: "id",
-  /** The prefix of its subqueue. */
+  /** The key prefix of its subqueue: the waiting tasks with the same limits and keys. */
   line: "text",
   /** Its priority, and since when it has waited for a budget; the lowest goes first. */
   rank: "text",

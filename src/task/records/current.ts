@@ -1,7 +1,19 @@
 /**
- * Answers the questions about a task's state: what it waits for, whether it has begun, and which
- * run this is. Only this file and `next-counts.ts` read the counters `lost`, `spent`, `unbegun`,
- * `snoozed` and `slept`, and know what an absent `steps`, `generation` or `round` means.
+ * Answers questions about a task's stored state: what it waits for, whether it has begun, and which
+ * run this is. Other code asks here instead of interpreting the fields. Only this file and
+ * `next-counts.ts` read the counters `lost`, `spent`, `unbegun`, `snoozed` and `slept`, and know
+ * what an absent `steps`, `generation` or `round` means.
+ *
+ * The *spec* is the record of what was enqueued. The *generation* is 1 plus the manual retries, and
+ * the *round* is 1 plus the times that the task has started over, as with `again()`. The counters
+ * are:
+ *
+ * - `attempt`: the attempts begun;
+ * - `lost`: those among them whose worker died, if the task is blamed for that;
+ * - `spent`: those that no longer count at all, such as the ones before a manual retry;
+ * - `unbegun`: those that were lost before an agent accepted the call;
+ * - `snoozed`: the snoozes, sleeps and new rounds, which use no attempt. `slept` counts the last
+ *   two.
  *
  * "Has it begun?" has several answers, because callers risk different things by a wrong one:
  *
@@ -14,8 +26,9 @@
  * | `mayHaveCalls` | May an agent have a record of a call? | whether to search for one |
  * | `mayHaveWorked` | May an ended task have had its effect? | whether its replacement starts |
  *
- * A task that a worker took and gave back is neither unstarted nor begun; one that was retried by
- * hand is both. One whose handler failed or obeyed a cancel has begun, but has not worked.
+ * For example, a task that a worker took and gave back is neither unstarted nor begun. A task that
+ * was retried by hand is both. A task whose handler failed or obeyed a cancel has begun, but has
+ * not worked.
  */
 import { isOutcomeUnknown } from "../failure.ts";
 import { NEVER_TAKEN, toPending, toScheduled } from "./next-state.ts";
@@ -48,8 +61,12 @@ export function waitOf(state: StateRecord): Wait | undefined {
 }
 
 /**
- * Why etask has put a task off: its replay has thrown or diverged, a process could not decode it,
- * its input was refused during a deploy, or its worker could not start it.
+ * Why etask itself has postponed a task:
+ *
+ * - `code`: the replay of a workflow has thrown, or did not match its recorded steps;
+ * - `key`: a process could not decode the task;
+ * - `release`: its input was refused during a deploy;
+ * - `worker`: its worker could not start it.
  */
 export type PauseCause = "code" | "key" | "release" | "worker";
 
@@ -83,7 +100,10 @@ export function isDeferred(state: StateRecord | undefined): boolean {
   return state !== undefined && waitOf(state) === "tasks";
 }
 
-/** The time for which a task waits, unless its `dueAt` only says when the Beat checks it. */
+/**
+ * The time at which a waiting task continues by itself. Returns `undefined` if it waits only for an
+ * event: every scheduled state has a `dueAt`, but then that is just the Beat's next check.
+ */
 export function ownDueAt(state: StateRecord): number | undefined {
   if (state.calls) return undefined;
   const { asleep, deferred, dueAt } = state;
@@ -92,7 +112,10 @@ export function ownDueAt(state: StateRecord): number | undefined {
   return deferred && deferred.checkAt === dueAt ? deferred.dueAt : dueAt;
 }
 
-/** When a task fails if it has not ended. The total timeout of a deferred run has not begun. */
+/**
+ * When a task fails if it has not ended. A deferred run has no deadline yet, because its total
+ * timeout starts after the wait, unless it is the next round of a loop.
+ */
 export function deadlineOf(spec: SpecRecord, state: StateRecord): number | undefined {
   return isDeferred(state) && !state.deferred?.loop ? undefined : spec.deadlineAt;
 }
@@ -115,6 +138,7 @@ export function isUnstarted(state: StateRecord | undefined): boolean {
   // An undo begins with a new record, which has no `takenAt`.
   if (waitOf(state) === undefined || isUndoing(state)) return false;
   if (state.takenAt === undefined) return true;
+  // It was taken, but only to be given back because no agent accepted its call.
   return Boolean(state.refused) && outcomesOf(state) === 0 && !hasSteps(state);
 }
 
@@ -146,21 +170,25 @@ export function mayHaveCalls(state: StateRecord): boolean {
 }
 
 /**
- * Whether an ended task had `atMostOnce`. The spec of one that was started by its name or through a
- * declaration may lack the option, but its state has `began`.
+ * Whether an ended task had `atMostOnce`. If the task was enqueued by name or through a
+ * declaration, its spec may lack the option. But the worker then wrote `began` to its state.
  */
 export function hadAtMostOnce({ atMostOnce }: SpecRecord, end: StateRecord): boolean {
   return Boolean(atMostOnce || end.began);
 }
 
-/** Whether a task with this end may have done its work. `began`: under `atMostOnce`. */
+/**
+ * Whether a task that ended in the state `end` may have done its work. `began` says that its
+ * handler had begun under `atMostOnce`.
+ */
 export function mayHaveWorked(end: StateRecord, began: boolean): boolean {
   if (end.state === "succeeded" || isInDoubt(end)) return true;
-  // A handler that ignores its cancel goes on, and one with `atMostOnce` was lost with its worker.
+  // A handler that ignored its cancel (`forced`) may still be running. And if another worker ended
+  // the task (`by`) after its own was lost, nobody knows how far the handler got.
   return Boolean(end.cancel?.forced || (began && end.by));
 }
 
-/** Whether an end leaves open what the task has done. */
+/** Whether a task has failed with unknown effects: its undo is incomplete, or its error says so. */
 export function isInDoubt(end: StateRecord): boolean {
   return end.state === "failed" && (isUndoing(end) || isOutcomeUnknown(end.error));
 }
@@ -180,7 +208,10 @@ export function hasFamily(
   return parent !== undefined || hasSteps(counts);
 }
 
-/** The values of `undo` in a task's state. A task that ends with `running` was not fully undone. */
+/**
+ * The values of `undo` in a workflow's state: a step with an undo has begun, the undos are under
+ * way, or they are done. A task that ends with `running` was not fully undone.
+ */
 export const UNDO = { declared: 1, running: 2, done: 3 } as const;
 
 /** Whether a task that has not ended does nothing but undo its steps. */
@@ -206,7 +237,10 @@ export function loopRound({ round = 1, firstRound = 1 }: SpecRecord): number {
   return round >= firstRound ? round - firstRound + 1 : round;
 }
 
-/** Changes when a task with this id is created again: by a retry, by `again`, or after removal. */
+/**
+ * A string that identifies one run of a task id. It changes with a manual retry, with `again`, and
+ * when the id is reused after a removal.
+ */
 export function editionOf(spec: SpecRecord | undefined, counts: Counts): string {
   const round = roundOf(spec);
   return `${spec?.createdAt}.${generationOf(counts)}${round > 1 ? `.${round}` : ""}`;
@@ -218,8 +252,8 @@ export function countedAttempts({ attempt, lost = 0, spent = 0 }: Counts): numbe
 }
 
 /**
- * The number of a running attempt among those of its generation that count: snoozes do, lost
- * workers do not.
+ * How many attempts of this generation have had an outcome, including a running one. Snoozes count,
+ * and attempts whose worker was lost do not.
  */
 export function outcomesOf(counts: Counts): number {
   return countedAttempts(counts) + (counts.snoozed ?? 0);
@@ -235,7 +269,9 @@ export function lossesOf({ lost = 0 }: Partial<Counts> = {}): number {
   return lost;
 }
 
-/** The id of the hook that the task's failure has started, while the task is failed or expired. */
+/**
+ * The id of the task that runs `onFailed` for this task, as long as this one is failed or expired.
+ */
 export function hookOfEnd(end: StateRecord | undefined): string | undefined {
   return end?.state === "failed" || end?.state === "expired" ? end.hooks?.at(-1) : undefined;
 }

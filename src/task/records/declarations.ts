@@ -1,15 +1,22 @@
-/** What the store remembers of definitions from code, and what running processes declare. */
+/**
+ * Schedules, limits and task types are defined in code, and their definitions are also stored.
+ * During a deploy, processes with old and new code share the store, and must agree on which
+ * definition wins (`broker/declarations/rule.ts`). These are the records for that decision:
+ *
+ * - each stored definition has its digest, and those of the definitions that it has replaced;
+ * - each worker and Beat publishes the digests of the definitions in its code, its *declarations*.
+ */
 import { COMMON, type Decoder, decoder, fitting, isObject } from "./record-members.ts";
 
-/** What has happened since a definition was stored. Its replacement has none of these flags. */
+/** What has happened since a definition was stored. A new definition starts without flags. */
 export interface DefinitionFlags {
-  /** 1: a worker or Beat has run with it. */
+  /** 1: a worker or Beat has run with this definition. */
   readonly ran?: number;
   /** 1: the last process that opened its app had another definition, and could not store that. */
   readonly refused?: number;
 }
 
-/** Part of a schedule's, a limit's and a task type's record. */
+/** The fields that the record of a schedule, a limit or a task type has about its definition. */
 export interface DeclaredHistory extends DefinitionFlags {
   /** The digest of the stored definition. */
   readonly hash: string;
@@ -31,7 +38,7 @@ export interface Declaration {
 /** The declarations of one worker or Beat, by the keys of their records. */
 export type Declarations = Readonly<Record<string, Declaration>>;
 
-/** `beat/declares/{id}` */
+/** `beat/declares/{id}`: the declarations of a Beat that runs outside of a worker. */
 export interface DeclaringBeatRecord {
   readonly host: string;
   readonly pid: number;

@@ -1,4 +1,9 @@
-/** Decodes the records of limits, see `limit-record.ts`. */
+/**
+ * Decodes and validates the stored records of limits, whose fields `limit-record.ts` lists in
+ * tables: a limit's settings, the limits in a task's spec, and *permits*, the keys by which tasks
+ * count against a limit. `fitting` turns such a table into a type guard, and `decoder` into a
+ * function that parses bytes and throws if a field is invalid.
+ */
 import {
   HOLD,
   type HoldRecord,
@@ -30,13 +35,13 @@ const GUARDS: Guards<LimitKinds> = {
   count: (value) => Number.isInteger(value) && Number(value) > 0,
   cost: (value) => Number.isSafeInteger(value) && Number(value) >= 0,
   perMs: (value) => Number(value) > 0,
-  numbersByKey: (value) => Object.values(Object(value)).every((each) => isNumber(each)),
+  numbersByKey: (value) => Object.values(Object(value)).every((each) => isLimitNumber(each)),
   pausesByKey: (value) => Object.values(Object(value)).every((each) => isPause(each)),
 };
 
-const isNumber = fitting(GUARDS, LIMIT_NUMBER);
+const isLimitNumber = fitting(GUARDS, LIMIT_NUMBER);
 const isPause = fitting(GUARDS, LIMIT_PAUSE);
-const isRecord = fitting(GUARDS, { ...LIMIT_NUMBER, ...LIMIT_RECORD });
+const isLimitRecord = fitting(GUARDS, { ...LIMIT_NUMBER, ...LIMIT_RECORD });
 const settingsIn: Decoder<LimitSettings> = decoder(GUARDS, {
   ...LIMIT_NUMBER,
   ...LIMIT_SETTINGS,
@@ -44,32 +49,32 @@ const settingsIn: Decoder<LimitSettings> = decoder(GUARDS, {
 
 /** Whether `given` is a non-empty list of valid limit records, as stored with a task. */
 export function isLimitRecords(given: unknown): boolean {
-  const isLimit = (each: unknown) => isRecord(each) && isTimed(each);
+  const isLimit = (each: unknown) => isLimitRecord(each) && hasValidPeriod(each);
   return isListOf(given, isLimit) && (given as unknown[]).length > 0;
 }
 
-/** Only a limit of the kind `starts` has a period. */
-function isTimed({ kind, perMs }: LimitNumber & { readonly kind: LimitKind }): boolean {
+/** A rate limit (`starts`) must have a period, and no other kind of limit may have one. */
+function hasValidPeriod({ kind, perMs }: LimitNumber & { readonly kind: LimitKind }): boolean {
   return (kind === "starts") === (perMs !== undefined);
 }
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a limit's settings. */
 export function decodeLimit(bytes: Uint8Array): LimitSettings {
   const settings = settingsIn(bytes);
-  if (isTimed(settings)) return settings;
+  if (hasValidPeriod(settings)) return settings;
   throw malformed("perMs");
 }
 
-const PREEMPT = Buffer.from('"preempt":true');
-const START = Buffer.from('"at":');
+const PREEMPT_FIELD = Buffer.from('"preempt":true');
+const START_TIME_FIELD = Buffer.from('"at":');
 
 /**
- * Whether the task that holds a permit returns it when others wait for it. This runs for every
- * permit of the store, so it searches the bytes and decodes nothing; no id contains a quotation
- * mark.
+ * Whether a permit belongs to an idle task that can be preempted, and so gives the permit back when
+ * others wait for it. This runs for every permit in the store, so it searches the bytes instead of
+ * decoding them. That is safe, because no id contains a quotation mark.
  */
 export function isGivenBack(permit: Uint8Array): boolean {
-  return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(PREEMPT);
+  return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(PREEMPT_FIELD);
 }
 
 /**
@@ -77,7 +82,9 @@ export function isGivenBack(permit: Uint8Array): boolean {
  * {@link isGivenBack}, this searches the bytes without decoding them.
  */
 export function isForStart(permit: Uint8Array): boolean {
-  return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(START);
+  return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(
+    START_TIME_FIELD,
+  );
 }
 
 /** Reads a permit. */

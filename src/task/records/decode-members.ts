@@ -1,4 +1,8 @@
-/** Decodes the records of workers and agents, see `member-records.ts`. */
+/**
+ * Decodes the records that workers, agents and the Beat (the *members* of a deployment) store about
+ * themselves. `member-records.ts` lists the fields of each record in a table, and `decoder` turns
+ * such a table into a function that parses bytes and throws if a field is invalid.
+ */
 import { isDeclarations } from "./declarations.ts";
 import {
   ACCEPTANCE,
@@ -34,6 +38,7 @@ import { COMMON, type Decoder, decoder, fitting, type Guards, isListOf } from ".
 
 const isOutcomeCounts = fitting(COMMON, OUTCOME_COUNTS);
 
+/** The validator for each field type that those tables name. `fitting` checks a nested object. */
 const GUARDS: Guards<MemberKinds> = {
   ...COMMON,
   scale: fitting(COMMON, { min: "number", max: "number" }),
@@ -51,7 +56,7 @@ const GUARDS: Guards<MemberKinds> = {
 /** Reads a worker's entry. */
 export const decodeWorker: Decoder<WorkerRecord> = decoder(GUARDS, WORKER);
 
-/** Reads a worker's busy flag. */
+/** Reads a worker's busy flag, which lists the queues for which it has no free slot. */
 export const decodeFull: Decoder<FullRecord> = decoder(COMMON, FULL);
 
 /** Reads an agent's entry. */
@@ -63,10 +68,10 @@ export const decodeLeader: Decoder<LeaderRecord> = decoder(COMMON, {});
 /** Reads the record of an agent that is away. */
 export const decodeAway: Decoder<AwayRecord> = decoder(COMMON, AWAY);
 
-/** Reads what a lost worker has left. */
+/** Reads the record of a worker that died while it ran tasks. */
 export const decodeLost: Decoder<LostRecord> = decoder(COMMON, LOST);
 
-/** Decodes `reclaimed/{worker}`. */
+/** Reads the record of a worker that has lost its lease, but still runs tasks. */
 export const decodeReclaimed: Decoder<ReclaimedRecord> = decoder(COMMON, RECLAIMED);
 
 /** Reads the outcome of a call that stopped its agent. */

@@ -1,4 +1,12 @@
-/** Decodes the records of `records.ts`, and checks them: other programs may write to the store. */
+/**
+ * Decodes and validates the main records of a task, because other programs may write to the store:
+ * its *spec* (what was enqueued), its state, and the entries that list it in a queue (`ready/`) or
+ * by its due time (`due/`).
+ *
+ * `records.ts` lists the fields of each record in a table such as `SPEC`, with the name of each
+ * field's type. `GUARDS` below has a validator for each type name. From both, `fitting` makes a
+ * type guard, and `checked` a function that returns the record or throws.
+ */
 
 import { decodeJson } from "../../base/values/json.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
@@ -78,12 +86,13 @@ const GUARDS: Guards<TaskKinds> = {
   spec: (value) => isObject(value) && asSpec(value) !== undefined,
 };
 
+/** A ready entry has the counters of the task's state, but only if the task has a state. */
 const READY_COUNTS = { ...COUNTED, attempt: "number?" } as const;
-const READY_MEMBERS: ReadonlySet<string> = new Set(Object.keys({ ...READY, ...READY_COUNTS }));
+const READY_FIELDS: ReadonlySet<string> = new Set(Object.keys({ ...READY, ...READY_COUNTS }));
 
 const isAsleep = fitting(GUARDS, ASLEEP);
 const isNextStep = fitting(GUARDS, NEXT_STEP);
-const asSpecMembers: (record: unknown) => SpecRecord = checked(GUARDS, { ...SPEC, ...SETTINGS });
+const asSpecFields: (record: unknown) => SpecRecord = checked(GUARDS, { ...SPEC, ...SETTINGS });
 const asState = checked(GUARDS, { ...COUNTED, ...STATE });
 const asReady = checked(GUARDS, { ...READY, ...READY_COUNTS });
 const asReadySpec = checked(GUARDS, { ...SPEC, ...SETTINGS, ...READY_COUNTS });
@@ -95,26 +104,38 @@ export function decodeSpec(bytes: Uint8Array): SpecRecord {
   return asSpec(decodeObject(bytes));
 }
 
-/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a ready entry. */
+/**
+ * Reads a ready entry. Its JSON is flat: either a few fields of the task or, if it has `createdAt`,
+ * the whole spec; and the counters, if the task has a state. The result has the spec in `spec`.
+ *
+ * @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a ready entry.
+ */
 export function decodeReady(bytes: Uint8Array): ReadyRecord {
   const record = decodeObject(bytes);
   const spec = "createdAt" in record ? requireSequence(asReadySpec(record)) : undefined;
   if (spec === undefined) asReady(record);
   const ready: Record<string, unknown> = {};
-  for (const member in record) if (READY_MEMBERS.has(member)) ready[member] = record[member];
+  for (const member in record) if (READY_FIELDS.has(member)) ready[member] = record[member];
   if (record.preempt === true) ready.preempt = true;
   if (spec !== undefined) ready.spec = "attempt" in record ? withoutCounts(spec) : spec;
   return ready as unknown as ReadyRecord;
 }
 
-/** The copy in a ready entry is mixed with counts, which would be stale if it were stored again. */
+/**
+ * Removes the fields of the state from a spec that was copied into a ready entry. They would be
+ * stale if that spec were stored again.
+ */
 function withoutCounts(spec: SpecRecord): SpecRecord {
   const isOfState = (name: string) => name in COUNTED || name === "since" || name === "reserved";
   const own = Object.entries(spec).filter(([member]) => !isOfState(member));
   return Object.fromEntries(own) as unknown as SpecRecord;
 }
 
-/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a due entry. */
+/**
+ * Reads a due entry. If it has `createdAt`, it is a copy of the whole spec.
+ *
+ * @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a due entry.
+ */
 export function decodeDue(bytes: Uint8Array): DueRecord {
   const record = decodeObject(bytes);
   const { id, name } = asDue(record);
@@ -141,9 +162,10 @@ export function decodeMeta(bytes: Uint8Array): MetaRecord {
 }
 
 function asSpec(record: unknown): SpecRecord {
-  return requireSequence(asSpecMembers(record));
+  return requireSequence(asSpecFields(record));
 }
 
+/** A task needs a ULID for its position in the queue: `sequence`, or else the end of its id. */
 function requireSequence(spec: SpecRecord): SpecRecord {
   if (isSequence(spec.sequence ?? spec.id.slice(-SEQUENCE_LENGTH))) return spec;
   throw malformed("sequence");

@@ -1,4 +1,15 @@
-/** Records besides a task's spec and state: its history, and entries that name it. */
+/**
+ * The types and decoders of a task's smaller records. Its two main ones, the spec (what was
+ * enqueued) and the state, are in `records.ts` and `state-record.ts`. Here are:
+ *
+ * - its history: a pending cancel, earlier attempts, progress and log;
+ * - the index entries that name it, such as those for retention and for lists of failures.
+ *
+ * Each record is declared in three pieces. A table such as `ATTEMPT` lists the fields that are
+ * checked when the record is read, each with the name of its type; `?` marks an optional field. An
+ * interface derives these fields with `RecordOf`, and adds unchecked ones. `decoder` makes the
+ * function that parses and checks the bytes.
+ */
 
 import { COMMIT_PARTS_MAX } from "../../store/limits.ts";
 import type { TaskFailure } from "../failure.ts";
@@ -15,6 +26,7 @@ import {
   type RecordOf,
 } from "./record-members.ts";
 
+/** The field types that only this file's tables use, by name. `GUARDS` has their validators. */
 interface EntryKinds extends Kinds {
   readonly idsByQueue: Readonly<Record<string, readonly string[]>>;
   readonly sharing: readonly string[];
@@ -24,7 +36,8 @@ interface EntryKinds extends Kinds {
 const GUARDS: Guards<EntryKinds> = {
   ...COMMON,
   idsByQueue: (value) => isObject(value) && Object.values(value).every(isTexts),
-  // All of them and the entry itself must fit into one commit, with a part each.
+  // The ids of tasks that share one `expire/` entry. They are removed in one commit, which needs
+  // one conditional transaction (part) for each task and one for the entry.
   sharing: (value) =>
     Array.isArray(value) &&
     value.length < COMMIT_PARTS_MAX &&
@@ -85,7 +98,7 @@ export interface AttemptRecord extends RecordOf<typeof ATTEMPT> {
   /** The agent that had the task. */
   readonly agent?: string;
   readonly outcome: AttemptOutcome;
-  /** Only with a codec. Otherwise the exit is part of `error`. */
+  /** How its program exited after the attempt. Only with a codec; otherwise `error` includes it. */
   readonly lateExit?: LateExit;
 }
 
@@ -109,7 +122,7 @@ const PROGRESS = {
   at: "number",
 } as const;
 
-/** `task/{id}#progress` */
+/** `task/{id}#progress`: the last reported progress, and some notes that are stored with it. */
 export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly detail?: unknown;
   /** Computed from the task's steps, because its handler has reported nothing. */
@@ -120,11 +133,14 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly silent?: 1;
   /** What a handler or method returned after its task had ended. */
   readonly late?: LateResult;
-  /** The call that returned it, which a manual retry restores. */
+  /** The agent's record of the call that returned `late`. A manual retry restores that record. */
   readonly lateCall?: Omit<AcceptanceRecord, "end">;
-  /** Of the attempt that ended the task; a manual retry moves it to that attempt's record. */
+  /**
+   * How the program of the last attempt exited after the task had ended. A manual retry moves this
+   * to the record of that attempt.
+   */
   readonly lateExit?: LateExit;
-  /** The removal of the task has begun, in the state of this revision. */
+  /** Set once the task's removal has begun: the revision of its state at that time. */
   readonly removing?: number;
   /** Not checked by the decoder; see {@link isAwakeRecord}. */
   readonly awake?: AwakeRecord;
@@ -139,7 +155,7 @@ export interface AwakeRecord {
   readonly until?: number;
   /** A step waits for another try. */
   readonly failing?: 1;
-  /** As in the record of a sleep. */
+  /** It waits only for the last tasks of maps that a failure has stopped. */
   readonly stopping?: 1;
 }
 
@@ -153,7 +169,7 @@ export function isAwakeRecord(value: unknown): value is AwakeRecord {
 export const decodeProgress: Decoder<ProgressRecord> = decoder(GUARDS, PROGRESS);
 
 const LOG = {
-  /** Number of this part of the log, from 0; it determines the slot. */
+  /** The number of this chunk of the log, from 0. It determines the slot in a ring of keys. */
   chunk: "number",
   /** The number of its first line, from 0. */
   first: "number",
@@ -165,9 +181,12 @@ const LOG = {
 export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {
   /** With a codec: the encoded texts of the lines, which are then empty. */
   readonly texts?: unknown;
-  /** How many lines the log has got from each of the last calls at agents, as of this write. */
+  /** For each recent call to an agent: how many of its lines have been copied into this log. */
   readonly relayed?: Readonly<Record<string, number>>;
-  /** For a task with steps: `told` and `toldAt` of its state, as of this write. */
+  /**
+   * For a workflow: how many lines and progress reports its handler had written (`told`), and the
+   * last result that it had received by then (`toldAt`). A replay does not write these again.
+   */
   readonly told?: {
     readonly told: number;
     readonly toldAt: number;
@@ -200,15 +219,15 @@ const EXPIRE = {
 } as const;
 
 /**
- * `expire/…`: what the sweeper needs to remove an ended task, or several that share an entry,
- * without reading them.
+ * `expire/…`: what the Beat needs to remove an ended task after its retention, without reading the
+ * task. Several tasks may share an entry.
  */
 export interface ExpireRecord extends RecordOf<typeof EXPIRE, EntryKinds> {
   /** There may be entries under `log/`. */
   readonly logged?: true;
 }
 
-/** Reads an entry of the sweeper. */
+/** Reads an entry under `expire/`. */
 export const decodeExpire: Decoder<ExpireRecord> = decoder(GUARDS, EXPIRE);
 
 const CLAIM = {
@@ -216,19 +235,19 @@ const CLAIM = {
   /** Throttle: the end of the period. Debounce: when the Beat checks if the task still waits. */
   until: "number?",
   /**
-   * Replace: when the Beat checks it. compat(data): an older Beat would delete an entry with
-   * `until`.
+   * With `unique.replace`: when the Beat checks this key. compat(data): it is a field of its own,
+   * because an older Beat would delete an entry with `until`.
    */
   checkAt: "number?",
-  /** Replace: the earlier holders that were still active when the task was created. */
+  /** With `replace`: the earlier holders of the key that were active when the task was created. */
   earlier: "texts?",
-  /** Replace: one that had ended by then, and may have done the work. */
+  /** With `replace`: an earlier holder that had ended by then, and may have done the work. */
   inDoubt: "id?",
-  /** Replace: when the first task that was refused for `inDoubt` would have been due. */
+  /** With `replace`: when the first task that was refused for `inDoubt` would have been due. */
   doubtUntil: "number?",
 } as const;
 
-/** `unique/…`, `throttle/…`, `debounce/…`: the task that holds the key. */
+/** A *claim*: says which task holds a key under `unique/`, `throttle/` or `debounce/`. */
 export interface ClaimRecord extends RecordOf<typeof CLAIM> {}
 
 /** Reads a claim. */
@@ -244,7 +263,7 @@ const FAILED = {
   began: "number?",
 } as const;
 
-/** `failed/…`: a dead letter, for listings. */
+/** `failed/…`: a *dead letter*, the summary of a failed task that lists show. */
 export interface FailedRecord extends RecordOf<typeof FAILED> {
   readonly reason: FailReason;
 }
@@ -257,7 +276,10 @@ const IN_FLIGHT = {
   queues: "idsByQueue",
 } as const;
 
-/** `hand/{worker}/{batch}` */
+/**
+ * `hand/{worker}/{batch}`: the tasks that a worker took in one commit. If the worker dies, others
+ * find its tasks by these lists.
+ */
 export interface InFlightRecord extends RecordOf<typeof IN_FLIGHT, EntryKinds> {}
 
 /** Reads which tasks a worker took in one batch. */
@@ -270,7 +292,7 @@ export interface LateResult {
   readonly result?: unknown;
 }
 
-/** How a stopped program ended, after its attempt had. */
+/** How a program that was told to stop has exited, if that happened after its attempt ended. */
 export interface LateExit {
   readonly attempt: number;
   readonly error: TaskFailure;

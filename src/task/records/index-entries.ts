@@ -1,21 +1,24 @@
 /**
- * The index entries of a task, which follow from its state alone:
+ * Computes the *index entries* of a task: the keys outside of `task/` by which workers, the Beat
+ * and lists find it. They follow from the task's spec and state alone. So whoever changes the state
+ * (`broker/moves/move.ts`) deletes the entries of the old state and writes those of the new one, in
+ * the same commit.
  *
  * | state | entries |
  * |---|---|
- * | pending | `ready/`, so that a worker finds it; `expected/` if its agent is known |
+ * | pending | `ready/`, its position in the queue; `expected/` if its agent is known |
  * | scheduled | `due/`; `call/` for an agent; `retry/` after an error; `paused/` until a fix |
  * | running | a `permit/` for each limit that needs one; `expected/` until its agent has it |
- * | succeeded, cancelled | `expire/`, so that the sweeper finds it |
- * | expired | `expire/`, and `expired/` for diagnosis |
- * | failed | `expire/` and `failed/`, its dead letter |
+ * | succeeded, cancelled | `expire/`, by which the Beat removes it after its retention |
+ * | expired | `expire/`, and `expired/` for the diagnosis |
+ * | failed | `expire/`, and `failed/`: its *dead letter*, for lists of failures |
+ *
+ * A *permit* is a key by which a task counts against a limit. A `unique` task also holds its key
+ * under `unique/` from its creation to its end. Throttle and debounce keys do not follow from the
+ * state, and `deadline/` only says when to check a task, so neither is here.
  *
  * A step that has ended has no `expire/` or `failed/` entry, because it is found through its
- * parent. But one whose undo has failed is a dead letter, whatever becomes of its parent.
- *
- * A `unique` task also holds its key from its creation to its end. `broker/moves/move.ts` writes
- * entries and state together. Throttle and debounce keys do not follow from the state, and
- * `deadline/` only says when to check a task, so neither is here.
+ * parent. The exception is a step whose undo has failed, which is always a dead letter.
  */
 
 import { failureSummary, type TaskFailure } from "../failure.ts";
@@ -45,20 +48,20 @@ import { formatOf, type TaskFormat } from "./task-format.ts";
 /** An entry of an index. Its value is created on demand, because often only the key is needed. */
 export interface IndexEntry {
   readonly key: string;
-  /** It is written once, and does not change between states that have it. */
+  /** Set if the entry is written only once, and not again for each state that has it. */
   readonly stays?: boolean;
   value(): Uint8Array;
 }
 
-/** A task as far as its entries need it, even if its spec cannot be read or is not needed. */
+/** A task's spec, or just the fields of it that its entries need. */
 export type IndexedTask = SpecRecord | SpecSummary;
 
 /** Specs up to this size are copied into `ready/` and `due/`, which saves their readers a read. */
 export const SPEC_COPY_BYTES_MAX = 4_096;
 
 /**
- * The entries of a task that is in this state. `attempts` is the number of recorded ones: all that
- * were begun, or without the last one if that ended the task.
+ * The entries of a task that is in this state. `attempts` is the number of attempts that have a
+ * record of their own: all that were begun, or one less if the last one ended the task.
  */
 export function entriesOf(
   task: IndexedTask,
@@ -68,6 +71,7 @@ export function entriesOf(
   const ended = isFinal(state.state);
   const entries = ended ? [] : [...uniqueEntry(task), ...permitEntries(task, state)];
   const { id, parent } = task;
+  // The format chooses the keys and record version that go with the task's features.
   const format = formatOf(task, state, ended);
   switch (state.state) {
     case "running":
@@ -97,8 +101,9 @@ export function entriesOf(
 }
 
 /**
- * Whether a scheduled task waits for another attempt, or try of a step, after an error. Routine
- * errors are left out, because they would fill the samples of that index.
+ * Whether a scheduled task waits to retry an attempt or a step after an error, and so is listed
+ * under `retry/`. Errors with `noAlert` are left out, unless the task is paused. They are routine,
+ * and would crowd out the others when the diagnosis samples that index.
  */
 export function isRetry(state: StateRecord): boolean {
   const { error, asleep, calls } = state;
@@ -107,6 +112,7 @@ export function isRetry(state: StateRecord): boolean {
   return !error.noAlert || pauseCauseOf(state) !== undefined;
 }
 
+/** An entry in one of the indexes that only exist to report problems. */
 function troubleEntry(index: TroubleIndex, at: number, { id, name }: IndexedTask): IndexEntry {
   return { key: troubleKey(index, at, id), value: () => encodeRecord({ id, name }) };
 }
@@ -117,7 +123,7 @@ function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {
   return [{ key, stays: true, value: () => encodeRecord({ id }) }];
 }
 
-/** The entry by which an agent keeps a slot for a task that is ready, or was just taken. */
+/** The entry that tells an agent to keep a slot for a task that is pending, or was just taken. */
 export function expectedEntry(task: IndexedTask, state: StateRecord | undefined): IndexEntry[] {
   const callee = task.agent ?? state?.reserved;
   if (callee === undefined) return [];
@@ -125,6 +131,7 @@ export function expectedEntry(task: IndexedTask, state: StateRecord | undefined)
   return [{ key, stays: true, value: () => new Uint8Array() }];
 }
 
+/** The entry in an agent's waitlist, if the task waits for an agent (`state.calls`). */
 function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
   const { calls } = state;
   if (calls === undefined) return [];
@@ -133,7 +140,10 @@ function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
   return [{ key: formatOf(task, state).callKey(calls, positionOf(task, state), task.id), value }];
 }
 
-/** The take of a task writes its permits. They are deleted with the state that needs them. */
+/**
+ * The permits that a state lists: `permits` while the task runs, and `kept` until it ends. The
+ * worker writes them when it takes the task. They are deleted with the last state that lists them.
+ */
 function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
   const { permits = [], kept = [], worker = "" } = state;
   const keys = state.state === "running" ? [...permits, ...kept] : kept;
@@ -142,8 +152,9 @@ function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
 }
 
 /**
- * The key under which a task waits to be taken: in the subqueue of its limits, unless it has all
- * their permits.
+ * The key under which a pending task waits. If it still needs a permit of some limit, that key is
+ * in a *subqueue*, with the other tasks that have the same limits. Otherwise it is in the queue
+ * itself.
  */
 export function waitingKey(task: IndexedTask, state: StateRecord | undefined): string {
   const at = positionOf(task, state);
@@ -153,8 +164,12 @@ export function waitingKey(task: IndexedTask, state: StateRecord | undefined): s
 }
 
 /**
- * The limits for which a task still needs a permit; those that it keeps until its end are left out.
- * A budget that a workflow has paid becomes a limit without permits, which only a pause closes.
+ * The limits that a task must pass for its next start. Normally these are all of its limits.
+ *
+ * - An `unfinished` limit is left out once the task has its permit, which it keeps until its end.
+ * - A workflow pays a *budget* (a rate limit with costs) once per run, and pays nothing while it
+ *   undoes its steps. Such a budget is returned as a limit of the kind `ready`, which has no
+ *   permits. It then holds the workflow back only while the limit is paused.
  */
 export function openLimits(
   { limits = NO_LIMITS }: Pick<ReadyRecord, "limits">,
@@ -185,8 +200,8 @@ export function failedEntry(task: IndexedTask, state: StateRecord): IndexEntry {
 const NO_ERROR: TaskFailure = { name: "Error", message: "" };
 
 /**
- * The entry by which the sweeper removes a task without reading it. `bytes` is the approximate size
- * of its records; by default it is computed.
+ * The value of an `expire/` entry, with which the Beat removes a task without reading it. `bytes`
+ * is the approximate size of the task's records; by default it is computed.
  */
 export function expireRecord(
   task: IndexedTask,
@@ -207,7 +222,7 @@ function sizeOf(task: IndexedTask): number {
   return isWhole(task) ? encodeRecord(task).byteLength : 0;
 }
 
-/** Whether it is the whole spec. */
+/** Whether `task` is a whole spec, and not only a summary. */
 export function isWhole(task: IndexedTask): task is SpecRecord {
   return "createdAt" in task;
 }
@@ -237,9 +252,13 @@ function dueValue(
   return format.encode({ id, name, priority, queue } satisfies DueRecord);
 }
 
-/** The entry is written together with the state, so it holds the same counters. */
+/**
+ * The value of a ready entry: the spec or its summary, and the counters of the state. Entry and
+ * state are written together, so a worker can take the task without reading its state.
+ */
 function readyValue(task: IndexedTask, state: StateRecord, format: TaskFormat): Uint8Array {
-  // Tasks with steps, steps themselves and snoozed tasks keep an older position in the queue.
+  // Workflows, steps and snoozed tasks keep an older position in the queue. So the key does not
+  // show since when they have been ready, and `since` does.
   const since = (task.parent || hasSteps(state) || hasYielded(state)) && {
     since: state.at,
   };

@@ -1,4 +1,15 @@
-/** Limits as they are stored; `limit-options.ts` has them as users write them. */
+/**
+ * The stored records of limits. `limit-options.ts` has limits as users write them.
+ *
+ * A limit has a name and a number (`count`). It may apply separately to each *key*, such as a
+ * tenant. Each task carries its limits in its spec ({@link LimitRecord}), and the store has the
+ * current settings of each name ({@link LimitSettings}). A task counts against a limit by holding a
+ * *permit*: a numbered entry in the store, of which there are at most `count` for each key.
+ *
+ * Tables such as `PERMIT` list the fields that are checked when a record is read; `RecordOf`
+ * derives the type from them, and `?` marks an optional field. A *fence* is the revision at which a
+ * worker took a task.
+ */
 import type { DeclaredHistory } from "./declarations.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
@@ -20,7 +31,7 @@ export function hasHolders({ kind }: Pick<LimitRecord, "kind">): boolean {
   return kind === "running" || kind === "unfinished";
 }
 
-/** Kinds of fields in these records. */
+/** The field types that the tables below can name. */
 export interface LimitKinds extends Kinds {
   readonly limitKind: LimitKind;
   readonly count: number;
@@ -42,7 +53,7 @@ export const LIMIT_RECORD = {
   /** Tasks with the same name and key count together; absent: all with the name. */
   key: "id?",
   kind: "limitKind",
-  /** Of a budget: how much a start of this task counts. */
+  /** For a budget, a rate limit with costs: how much one start of this task counts. */
   cost: "cost?",
 } as const;
 
@@ -62,11 +73,11 @@ export const LIMIT_SETTINGS = {
 export interface LimitSettings extends LimitNumber, RecordOf<typeof LIMIT_SETTINGS, LimitKinds> {
   /** Tasks use it with keys, so it applies to each key. */
   readonly keyed?: true;
-  /** Of `starts`: it counts costs. */
+  /** For `starts`: the limit is a budget, which counts costs instead of starts. */
   readonly budget?: true;
   /** The last stored definition from code, and those that it replaced. */
   readonly declared?: DeclaredHistory;
-  /** The number was set by hand, and kept when a definition returned, which may have it too. */
+  /** The number was set by hand, and was not reset when an earlier definition came back. */
   readonly kept?: true;
 }
 
@@ -87,24 +98,27 @@ export interface LimitPause extends RecordOf<typeof LIMIT_PAUSE> {
 
 /** The checked fields of {@link PermitRecord}. */
 export const PERMIT = {
-  /** In the zombie marker of a step: the topmost task above it. */
+  /**
+   * Only in a *zombie marker*, which has the form of a permit and says that a handler has outlasted
+   * its attempt. If that handler is a step's: the top-level task above it.
+   */
   root: "id?",
   /** The task that holds it; absent: the worker keeps it for any of its tasks. */
   id: "id?",
   /** The worker that took the task; empty if the permit has a {@link HoldRecord}. */
   worker: "text",
-  /** Except for `starts`: the batch of that worker whose take wrote it. */
+  /** Except for `starts`: the number of the batch in which that worker took the task. */
   hand: "number?",
-  /** The fence of that take, if the permit was written again in another format. */
+  /** The fence of the attempt, if the permit was later rewritten in another record version. */
   fence: "number?",
-  /** Of `starts`: the latest time of the start, and how long it counts. */
+  /** For `starts`: the latest time at which the task starts. The permit counts for `perMs`. */
   at: "number?",
   perMs: "number?",
 } as const;
 
-/** `permit/{name}/{key}#{number}` */
+/** `permit/{name}/{key}#{number}`: one permit of a limit, and who holds it. */
 export interface PermitRecord extends RecordOf<typeof PERMIT> {
-  /** Of `running`: its task is idle, and returns it when others wait for it. */
+  /** For `running`: the holder is an idle task, which gives the permit back if others wait. */
   readonly preempt?: true;
 }
 
@@ -121,5 +135,8 @@ export const HOLD = {
   inherited: "number?",
 } as const;
 
-/** `held/{id}#{permit}` */
+/**
+ * `held/{id}#{permit}`: a permit that outlasts its task, because a call to an agent that was made
+ * under it may still be running.
+ */
 export interface HoldRecord extends RecordOf<typeof HOLD> {}

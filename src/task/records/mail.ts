@@ -1,11 +1,14 @@
-/** Signals that a task has not received yet. */
+/**
+ * The records of signals that were sent to a workflow. They are stored under `mail/{id}#`, the
+ * workflow's mailbox. A signal's record exists until the workflow receives the signal.
+ */
 
 import { decodeJson } from "../../base/values/json.ts";
 import type { Entry } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import type { SpecRecord } from "./records.ts";
 
-/** `mail/{id}#{signal}/{sequence}` */
+/** `mail/{id}#{signal}/{sequence}`: an unread signal. */
 export interface MailRecord {
   readonly value?: unknown;
   /** When it was sent, by the sender's clock. */
@@ -16,13 +19,19 @@ export interface MailRecord {
   readonly starts?: 1;
 }
 
-/** `mail/{id}#/~start/input`: the input of the last `signalOrStart`, and what follows from it. */
+/**
+ * `mail/{id}#/~start/input`: the workflow input of the last `signalOrStart`, with the limits and
+ * the agent that the caller computed from that input.
+ */
 export interface StartRecord extends Pick<SpecRecord, "limits" | "agent"> {
   readonly value?: unknown;
   readonly at: number;
 }
 
-/** `mail/{id}#/~sent/{digest}` */
+/**
+ * `mail/{id}#/~sent/{digest}`: says that a signal with a certain name and id was accepted, so that
+ * it is not accepted twice. It also holds the workflow's answer.
+ */
 export interface SentRecord {
   readonly at: number;
   /** The key of the signal, until it is answered. */
@@ -41,8 +50,8 @@ export function decodeMail(bytes: Uint8Array): MailRecord {
 }
 
 /**
- * Sorts signals by commit order. compat(data): key order is unreliable: older versions used
- * timestamps.
+ * Sorts signals in the order in which they were committed. compat(data): the order of their keys is
+ * unreliable, because older versions put timestamps there.
  */
 export function inOrder(entries: readonly Entry[]): Entry[] {
   return entries.toSorted((a, b) => a.createRevision - b.createRevision);

@@ -1,4 +1,16 @@
-/** The records that workers, agents and the Beat keep about themselves and about nodes. */
+/**
+ * The records that workers, agents and the Beat (the *members* of a deployment) store about
+ * themselves, about nodes, and about calls to agents. `decode-members.ts` decodes them.
+ *
+ * Most records are declared in two pieces. A table such as `WORKER` lists the fields that are
+ * checked when the record is read, each with the name of its type; `?` marks an optional field. An
+ * interface derives these fields with `RecordOf`, and adds unchecked ones. In the comments of a
+ * table, "it" is the worker, agent or node that the record describes.
+ *
+ * A host has *headroom* if its load is low enough for idle tasks (`when: "idle"`). A task's
+ * *edition* is a string that changes whenever the task runs anew, as after a manual retry. The
+ * *layout* is the version of the store's format.
+ */
 import type { TaskFailure } from "../failure.ts";
 import type { Declarations } from "./declarations.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
@@ -38,7 +50,7 @@ export interface ObstacleRecord extends RecordOf<typeof OBSTACLE> {}
 /** The fields of {@link OutcomeCounts}. */
 export const OUTCOME_COUNTS = {
   name: "text",
-  /** Only the attempts with the tag of this digest, or on this node. */
+  /** If set, the counts cover only the attempts with the tag of this digest, or on `node`. */
   tag: "text?",
   node: "text?",
   succeeded: "number",
@@ -46,7 +58,7 @@ export const OUTCOME_COUNTS = {
   /** The worker's other attempts of this type, since the first of these failures. */
   othersSucceeded: "number",
   othersFailed: "number",
-  /** Roughly when the first of them failed, and when the last one succeeded; 0: never. */
+  /** Roughly when the first counted attempt failed, and when the last one succeeded; 0: never. */
   failedAt: "number",
   succeededAt: "number",
   /** The last few tasks that failed. */
@@ -66,17 +78,20 @@ export function keepsFailing(
 
 /** The fields of {@link KeyWaitsRecord}. */
 export const KEY_WAITS = {
-  /** When the first of them began to wait, by the worker's clock. */
+  /** When the first of these tasks began to wait, by the worker's clock. */
   at: "number",
-  /** How many there are, and the first of them. */
+  /** How many tasks wait. `tasks` has the ids of the first ones. */
   count: "whole",
   tasks: "ids",
 } as const;
 
-/** A worker's running tasks that cannot end, because the codec keeps failing for their data. */
+/**
+ * A worker's running tasks that cannot end, because the codec keeps failing for their data, as when
+ * an encryption key is missing.
+ */
 export interface KeyWaitsRecord extends RecordOf<typeof KEY_WAITS> {}
 
-/** Kinds of fields in these records. */
+/** The field types that the tables in this file can name. */
 export interface MemberKinds extends Kinds {
   readonly obstacle: ObstacleRecord | undefined;
   readonly scale: { readonly min: number; readonly max: number };
@@ -97,6 +112,7 @@ export const WORKER = {
   host: "text",
   pid: "number",
   queues: "texts",
+  /** The names of the task types that it can run. */
   kinds: "texts",
   /** Number of its slots now. */
   concurrency: "number",
@@ -107,7 +123,7 @@ export const WORKER = {
   keyWaits: "keyWaits?",
   /** 1 if its `payloadBytesMax` is above 1 MiB. */
   large: "number?",
-  /** How many retries it has left to other workers so far. They look when this rises. */
+  /** How many retries it has left to other workers so far. A rise tells them to look for tasks. */
   handoffs: "number?",
   /** Absent: nothing keeps it from starting tasks, or no slot is free. */
   obstacle: "obstacle?",
@@ -121,11 +137,11 @@ export const WORKER = {
   declares: "declarations?",
   /** The bounds within which `concurrency` follows the load; absent: it is fixed. */
   scale: "scale?",
-  /** Absent: it takes no idle tasks, or has not measured yet. */
+  /** Its host's headroom. Absent: it takes no idle tasks, or has not measured yet. */
   room: "room?",
 } as const;
 
-/** `worker/{worker}` */
+/** `worker/{worker}`: the registration of a live worker. */
 export interface WorkerRecord extends KnownLayout, RecordOf<typeof WORKER, MemberKinds> {}
 
 /** The fields of {@link FullRecord}. */
@@ -136,7 +152,10 @@ export const FULL = {
   idle: "number?",
 } as const;
 
-/** `full/{digest}/{worker}` */
+/**
+ * `full/{digest}/{worker}`: a worker's busy flag, which tells the other workers of its queues that
+ * it cannot take more tasks.
+ */
 export interface FullRecord extends RecordOf<typeof FULL> {}
 
 /** The checked fields of {@link HeadroomRecord}. */
@@ -167,7 +186,7 @@ export const LOST = {
   /** Where it ran; absent: nobody who was alive had seen it. */
   host: "text?",
   pid: "number?",
-  /** How many tasks it ran, and the first of them. */
+  /** How many tasks it was running. `tasks` has the ids of the first ones. */
   count: "whole",
   tasks: "ids",
 } as const;
@@ -192,7 +211,7 @@ export const AWAY = {
   methods: "texts?",
 } as const;
 
-/** `away/{name}` */
+/** `away/{name}`: an agent that was registered and is gone. */
 export interface AwayRecord extends RecordOf<typeof AWAY> {}
 
 /** The fields of {@link NodeRecord}. */
@@ -209,13 +228,13 @@ export const KNOWN_NODE = {
   restarts: "times?",
 } as const;
 
-/** `node/{name}` */
+/** `node/{name}`: what is known of a node, even while its agent is down. */
 export interface NodeRecord extends RecordOf<typeof KNOWN_NODE, MemberKinds> {}
 
 /** The fields of {@link DrainRecord}. */
 export const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;
 
-/** `drain/{name}` */
+/** `drain/{name}`: exists while a node is drained. */
 export interface DrainRecord extends RecordOf<typeof DRAIN> {}
 
 /** The fields of {@link UnreachableRecord}. */
@@ -229,7 +248,7 @@ export const UNREACHABLE = {
   at: "number",
 } as const;
 
-/** `unreachable/{name}` */
+/** `unreachable/{name}`: a worker could not reach this agent, although it is registered. */
 export interface UnreachableRecord extends RecordOf<typeof UNREACHABLE> {}
 
 /** Why the outcome of a call is unknown, as the code of its error. */
@@ -265,7 +284,10 @@ export const ACCEPTANCE = {
   address: "text",
   /** A digest of method and input. */
   call: "text",
-  /** The task's edition, its number of outcomes, and the fence, as the call had them. */
+  /**
+   * As the call had them: the task's edition, the number of its attempts with an outcome
+   * (`outcomesOf`), and the revision at which the worker took it (`fence`).
+   */
   edition: "text",
   outcomes: "number",
   fence: "number",
@@ -280,7 +302,7 @@ export const ACCEPTANCE = {
   end: "methodEnd?",
 } as const;
 
-/** `accepted/{agent}/{id}` */
+/** `accepted/{agent}/{id}`: an agent writes this before it begins a task's method. */
 export interface AcceptanceRecord extends RecordOf<typeof ACCEPTANCE, MemberKinds> {}
 
 /** The checked fields of {@link RestartRecord}. */
@@ -290,7 +312,10 @@ export const RESTART = {
   edition: "text",
   /** When the agent must be back, by its own clock while `withinMs` is set. */
   by: "number",
-  /** The time that it has. The first worker or Beat to read this replaces it by its own `by`. */
+  /**
+   * How long the agent has to come back. The first worker or Beat that reads this turns it into
+   * `by`, by its own clock.
+   */
   withinMs: "number?",
 } as const;
 
@@ -332,7 +357,7 @@ export const AGENT = {
   strays: "texts?",
 } as const;
 
-/** `agent/{name}` */
+/** `agent/{name}`: the registration of a live agent. */
 export interface AgentRecord extends RecordOf<typeof AGENT, MemberKinds> {
   /** Whether it is called over TLS. */
   readonly tls: boolean;

@@ -1,6 +1,10 @@
 /**
- * The layout of a store: a number in `meta` that says which records it may contain. A process
- * refuses a layout that is newer than it knows, so it never damages such records.
+ * Checks, when an app opens a store, that this etask may use it.
+ *
+ * The key `meta` holds the store's *layout* (the field `schema`): a version number that says which
+ * kinds of records the store may contain. The first app creates `meta`, and `etask store upgrade`
+ * raises the layout. A process refuses a layout that is newer than it knows, so it never damages
+ * such records. It also refuses a layout that is too old for a feature that its app uses.
  */
 
 import { messageOf, RecordMalformedError } from "../../base/errors.ts";
@@ -20,10 +24,16 @@ import { encodeRecord, type MetaRecord } from "./records.ts";
 /** The newest layout that this release reads. It also reads all earlier ones. */
 export const LAYOUT_MAX = 3;
 
-/** The first layout in which the tasks that etask creates have seeds; see `steps/seeds.ts`. */
+/**
+ * The first layout with *seeds*: stored values from which steps and other tasks that etask creates
+ * derive their idempotency keys; see `steps/seeds.ts`.
+ */
 export const SEED_LAYOUT = 3;
 
-/** compat(live, 0.8): the previous release reads it, so a rollback can open a new store. */
+/**
+ * The layout of a new store. compat(live, 0.8): the previous release reads it, so a rollback can
+ * open a new store.
+ */
 const LAYOUT_OF_PREVIOUS = 3;
 
 /** A feature that an app uses, and the oldest layout in which its records are safe. */
@@ -54,8 +64,12 @@ export class StoreMovedError extends SchemaVersionError {
 }
 
 /**
- * Checks the store's layout, and returns `meta`. compat(live, 0.8): an empty store gets a layout
- * that the previous release reads, or a newer one for `needs`.
+ * Checks the store's layout, and returns the entry `meta`, which it creates if there is none.
+ * compat(live, 0.8): an empty store gets a layout that the previous release reads, or a newer one
+ * if `needs` require that.
+ *
+ * `meta.unused` says that no app has needed more than layout 1 so far. The first app with `needs`
+ * removes that flag.
  *
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when `meta` is not our record.
@@ -73,16 +87,19 @@ export async function ensureLayout(
   const guards = [keyUnchanged(META_KEY, entry.modRevision)];
   const value = encodeRecord({ schema, createdAt, salt });
   const writes = [put(META_KEY, value)];
+  // `otherwise` reads the key if the guard fails. With `witness`, a commit that is sent again after
+  // a lost response recognizes its own first write.
   const [result] = await store.commit([
     { guards, writes, otherwise: [META_KEY], witness: META_KEY },
   ]);
   if (result?.applied) return { value, modRevision: result.revision };
-  // An upgrade keeps `unused`. Other writes drop it, and the monitor notices their revision.
+  // Somebody else has changed `meta`. An upgrade keeps `unused`, so try again. Any other write has
+  // dropped the flag, and the code that monitors `meta` will notice the new revision.
   const current = result?.reads[0];
   return current && readMeta(current).unused ? ensureLayout(store, clock, needs) : entry;
 }
 
-/** Encodes `meta` for a store that gets this layout, with a new salt if it needs one. */
+/** Encodes `meta` for this layout. From `SEED_LAYOUT` on, it has a random salt for the seeds. */
 export function encodeLayout(
   schema: number,
   { createdAt, unused, salt }: Omit<MetaRecord, "schema">,
@@ -126,11 +143,13 @@ export function readMeta({ value }: Pick<Entry, "value">): MetaRecord {
 async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed[]) {
   await refuseMixedNamespace(store);
   const needed = Math.max(LAYOUT_OF_PREVIOUS, ...needs.map(({ layout }) => layout));
-  // A store whose `meta` was deleted may still be in use.
+  // A store that has keys but no `meta` may still be in use, so it gets the oldest layout.
   const schema = (await isEmpty(store)) ? needed : 1;
   const isUnused = schema > 1 && needs.length === 0;
   const value = encodeLayout(schema, { createdAt: clock.now(), ...(isUnused && { unused: 1 }) });
-  // compat(data): a key of its own, because earlier releases rewrite `meta` without new fields.
+  // On an etcd, note that other programs may share it (`guest`), so that the Beat spares their
+  // history. compat(data): this is a key of its own, because earlier releases rewrite `meta`
+  // without the fields that they do not know.
   const markers = store.upkeep?.sharing ? [put(HISTORY_KEY, encodeRecord({ guest: true }))] : [];
   const writes = [put(META_KEY, value), ...markers];
   const part = { guards: [keyAbsent(META_KEY)], writes, otherwise: [META_KEY], witness: META_KEY };

@@ -1,9 +1,13 @@
 /**
- * Finds namespaces of one etcd whose keys mix.
+ * Several apps can share one etcd, each under its own key prefix (*namespace*). This file detects
+ * two namespaces whose keys would be confused, so that a new one can be refused.
  *
- * `shop` and `shop/eu` do not, because no key of `shop` begins with `eu/`. `shop` and `shop/task`
- * do: `shop` takes every key of the other for one of its tasks. A namespace is recognized by its
- * `meta`. What the user may not read counts as absent.
+ * Nesting alone is harmless: `shop` and `shop/eu` can coexist, because no key of `shop` begins with
+ * `eu/`. But `shop` and `shop/task` *mix*: `task/` is one of etask's own prefixes (a key *family*),
+ * so `shop` would take every key of the other for one of its tasks.
+ *
+ * A namespace is recognized by its key `meta`. A key that the etcd user may not read counts as
+ * absent.
  */
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -13,11 +17,12 @@ import { familyOfKey, PREFIX } from "../keys/families.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { decodeMeta } from "./decode.ts";
 
-/** So many keys are searched for a namespace that lies several segments deeper. */
+/** Most keys to scan for a namespace within ours. */
 const SEARCHED_MAX = 5_000;
 
 /** The prefix of a namespace whose keys mix with the store's; `undefined` if none is found. */
 export async function findMixedNamespace(store: Store): Promise<string | undefined> {
+  // Only a store that can be shared has this: its own prefix, and a way to read outside of it.
   const sharing = store.upkeep?.sharing;
   if (!sharing) return undefined;
   return (await findOuter(sharing)) ?? (await findInner(store, sharing));
@@ -34,6 +39,7 @@ export async function refuseMixedNamespace(store: Store): Promise<void> {
   );
 }
 
+/** Finds a namespace that contains ours within one of its key families. */
 async function findOuter(sharing: StoreSharing): Promise<string | undefined> {
   const { prefix } = sharing;
   for (const { index } of prefix.matchAll(/\//g)) {
@@ -44,6 +50,10 @@ async function findOuter(sharing: StoreSharing): Promise<string | undefined> {
   return undefined;
 }
 
+/**
+ * Finds a namespace within one of our key families. If there are too many keys to scan, it also
+ * tries the likeliest ones, such as `task/meta`.
+ */
 async function findInner(store: Store, sharing: StoreSharing): Promise<string | undefined> {
   const keys: string[] = [];
   for await (const { entries } of pagesOf(store, prefixRange(""), { keysOnly: true })) {
@@ -59,7 +69,7 @@ async function findInner(store: Store, sharing: StoreSharing): Promise<string | 
   return undefined;
 }
 
-/** A selftest has namespaces of its own. */
+/** Whether a key is in one of etask's families. `selftest/` is meant to contain namespaces. */
 function isInFamily(key: string): boolean {
   const family = familyOfKey(key);
   return family !== undefined && family !== "selftest";

@@ -1,6 +1,10 @@
 /**
- * The marker with which `etask store copy` closes its source. compat(data): it takes the place of
- * `meta`, and has a layout that no release reads, so that older releases refuse the store too.
+ * `etask store copy` closes the store that it copies from, so that no process keeps using it. For
+ * that it rewrites the key `meta`, which holds the version of the store's format (its *layout*, in
+ * the field `schema`). The added fields, the *marker*, say where the store has moved.
+ *
+ * compat(data): the rewritten `meta` has a layout that no release reads, so that older releases
+ * refuse the store too.
  */
 import { COMMON, type Decoder, decodeObject, decoder, type RecordOf } from "./record-members.ts";
 import { encodeRecord } from "./records.ts";

@@ -1,4 +1,12 @@
-/** How the counters of a task (`COUNTED`) change. Each function returns only the changed ones. */
+/**
+ * How the counters in a task's state change after each kind of event. Each function returns only
+ * the changed counters, which the caller merges into the next state.
+ *
+ * - `snoozed` counts snoozes and sleeps, and `slept` only the sleeps.
+ * - `lost` counts the attempts whose worker died, if the task is blamed for that.
+ * - `spent` counts other attempts that do not count against the retry policy.
+ * - `accused` counts how often in a row this was the last task that a dying worker had started.
+ */
 import type { Counts } from "./records.ts";
 
 /** The handler has snoozed the task. */
@@ -11,14 +19,14 @@ export function afterSleep({ snoozed = 0, slept = 0 }: Counts): Pick<Counts, "sn
   return { snoozed: snoozed + 1, slept: slept + 1 };
 }
 
-/** The attempt has failed in a step, which counts its own tries. */
+/** The attempt has failed in a step. Steps have their own retries, so the attempt is spent. */
 export function afterFailedTry({ spent = 0 }: Counts): Pick<Counts, "spent"> {
   return { spent: spent + 1 };
 }
 
 /**
- * The attempt's worker was lost, and `losses` now count against the task. The other lost attempts
- * are spent, so that none of them counts against the retry policy.
+ * The attempt's worker was lost, and the task is now blamed for `losses` lost workers in all. Its
+ * other lost attempts become spent, so that no lost attempt counts against the retry policy.
  */
 export function afterLoss(
   { lost = 0, spent = 0 }: Counts,
@@ -28,7 +36,10 @@ export function afterLoss(
   return nowSpent > 0 ? { lost: losses, spent: nowSpent } : { lost: losses };
 }
 
-/** At most `lossesMax` lost workers still count against the task, and it is no longer accused. */
+/**
+ * The task has ended an attempt without killing its worker. If it is blamed for more than
+ * `lossesMax` lost workers, the excess becomes spent, and the task is no longer accused.
+ */
 export function afterAcquittal(
   { lost = 0, spent = 0 }: Partial<Counts>,
   lossesMax: number,

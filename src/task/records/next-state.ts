@@ -1,9 +1,14 @@
 /**
- * Makes every state of a task; `broker/moves/move.ts` writes it.
+ * Builds the next state record of a task from its previous one. Every state is made here, and
+ * `broker/moves/move.ts` writes it to the store.
  *
- * Each of the four constructors carries over the shared fields of the last state, and those that it
- * names. It also carries over fields that this release does not know, because a newer one may need
- * them. A change to `undefined` removes a field.
+ * There are four constructors: `toScheduled`, `toPending`, `toRunning` and `toEnded`. Each one
+ * copies the previous state, drops the fields that belong only to other states, and applies the
+ * caller's `changes`, in which `undefined` removes a field. `at` is the time of the change. Fields
+ * that this release does not know are copied too, because a newer one may need them.
+ *
+ * A run is *deferred* while it waits for other tasks to end, such as the steps of the run before a
+ * manual retry. It is then `scheduled`, but its `dueAt` is only the time of the Beat's next check.
  */
 import type { Counts } from "./records.ts";
 import type { FinalState, TaskState } from "./state.ts";
@@ -19,7 +24,7 @@ import {
   type WaitingState,
 } from "./state-record.ts";
 
-/** What a state is made from: the last one, or only counters if nothing else is to last. */
+/** What a state is built from: the previous state, or only counters to start afresh. */
 type Origin = StateRecord | (Counts & { readonly [Field in OwnField | "state"]?: never });
 
 /** New values for fields of a state. */
@@ -33,39 +38,40 @@ export type SharedChanges = Changes<SharedFields>;
 /** The origin of a task's first state. */
 export const NEVER_TAKEN: Counts = { attempt: 0 };
 
-/** The fields that a constructor drops, given those that it carries over. */
-function allBut(...carried: readonly OwnField[]): ReadonlySet<string> {
+/** All fields that only some states have, except for those that a constructor carries over. */
+function ownFieldsExcept(...carried: readonly OwnField[]): ReadonlySet<string> {
   const own = Object.values(FIELDS_OF).flat();
   return new Set(own.filter((field) => !carried.includes(field)));
 }
 
-const NOT_TO_SCHEDULED = allBut("asleep", "deferred", "hooks", "calls", "waitsFor");
-const NOT_TO_PENDING = allBut();
-const NOT_TO_PAUSED = allBut("waitsFor");
-const NOT_TO_RUNNING = allBut("reserved", "permits", "began", "adopted");
-const NOT_TO_ENDED = new Set([
-  ...allBut("result", "resolved", "reason", "cancel", "hooks", "began"),
+const DROPPED_IF_SCHEDULED = ownFieldsExcept("asleep", "deferred", "hooks", "calls", "waitsFor");
+const DROPPED_IF_PENDING = ownFieldsExcept();
+const DROPPED_IF_PAUSED = ownFieldsExcept("waitsFor");
+const DROPPED_IF_RUNNING = ownFieldsExcept("reserved", "permits", "began", "adopted");
+const DROPPED_IF_ENDED = new Set([
+  ...ownFieldsExcept("result", "resolved", "reason", "cancel", "hooks", "began"),
+  // The permits of limits that a task keeps until its end.
   "kept",
 ]);
 
-/** The task waits until `dueAt`. What it has waited for so far stays. */
+/** The task waits until `dueAt`. The fields that say what it already waits for are carried over. */
 export function toScheduled(
   from: Origin,
   at: number,
   changes: Changes<ScheduledState> & { readonly dueAt: number },
 ): ScheduledState {
-  return buildState("scheduled", from, NOT_TO_SCHEDULED, at, changes);
+  return buildState("scheduled", from, DROPPED_IF_SCHEDULED, at, changes);
 }
 
 /** The task waits for a worker. A paused one keeps the reason for its pause. */
 export function toPending(from: Origin, at: number, changes?: Changes<PendingState>): PendingState {
-  const dropped = from.pausedAt === undefined ? NOT_TO_PENDING : NOT_TO_PAUSED;
+  const dropped = from.pausedAt === undefined ? DROPPED_IF_PENDING : DROPPED_IF_PAUSED;
   return buildState("pending", from, dropped, at, changes);
 }
 
-/** A worker takes the task, or its attempt notes something. What the attempt holds stays. */
+/** A worker takes the task, or updates its running attempt, whose permits are carried over. */
 export function toRunning(from: Origin, at: number, changes?: Changes<RunningState>): RunningState {
-  return buildState("running", from, NOT_TO_RUNNING, at, changes);
+  return buildState("running", from, DROPPED_IF_RUNNING, at, changes);
 }
 
 /** The state of an ended task whose removal is planned. */
@@ -82,7 +88,7 @@ export function toEnded(
   const ended = buildState<EndedState & { expireAt: number }>(
     state,
     from,
-    NOT_TO_ENDED,
+    DROPPED_IF_ENDED,
     at,
     changes,
   );
@@ -97,7 +103,8 @@ function buildState<State extends StateRecord>(
   at: number,
   changes: object | undefined,
 ): State {
-  // An object built by spreads, or with deleted fields, is slow to serialize as JSON.
+  // Assign `undefined` instead of deleting: an object built by spreads, or with deleted fields, is
+  // slow to serialize as JSON.
   const next: Record<string, unknown> = Object.assign({}, STATE_FIRST, from as object);
   for (const field in from) if (dropped.has(field)) next[field] = undefined;
   Object.assign(next, changes);
@@ -106,6 +113,7 @@ function buildState<State extends StateRecord>(
   return next as unknown as State;
 }
 
+/** Makes `state` the first field of the record. */
 const STATE_FIRST = { state: undefined };
 
 /** The same state with other values in its shared fields. */
@@ -123,7 +131,7 @@ export function amended(state: StateRecord, changes: SharedChanges): StateRecord
   }
 }
 
-/** An end with other facts, at the same time and with the same retention. */
+/** An ended state with changed fields. Its time and its retention stay the same. */
 export function amendedEnd(
   end: EndedState,
   changes: Changes<EndedState>,
@@ -142,7 +150,7 @@ export const DISTANT_CHECK_MS: number = 30 * 86_400_000;
 export interface Due {
   /** `undefined`: at once. */
   readonly dueAt: number | undefined;
-  /** The due time does not count from the time of the move. */
+  /** Set if `dueAt` is a fixed date, and not a delay from the time of this change. */
   readonly dated?: boolean | undefined;
 }
 
@@ -167,8 +175,9 @@ export function waitingState(
 }
 
 /**
- * The fields of a deferred run whose own due time is `dueAt`. The Beat checks it at the later of
- * both times. `loop`: its total timeout keeps counting, as in the next round of a loop.
+ * The fields of a deferred run whose own due time is `dueAt`. The Beat checks the run at `check` or
+ * `dueAt`, whichever is later. With `loop`, the run's total timeout keeps counting while it waits,
+ * as in the next round after `again()`.
  */
 export function deferredUntil(
   dueAt: number | undefined,
@@ -180,7 +189,9 @@ export function deferredUntil(
   return { dueAt: checkAt, deferred };
 }
 
-/** The time of a task's first start, which the next take would otherwise overwrite. */
+/**
+ * Saves the time of a task's first start as `firstAt`, before the next start replaces `takenAt`.
+ */
 export function firstStartOf({
   takenAt,
   firstAt = takenAt,
@@ -188,7 +199,7 @@ export function firstStartOf({
   return firstAt ? { firstAt } : {};
 }
 
-/** The same, with the start of an attempt that a later take continues. */
+/** Like {@link firstStartOf}, and also saves the start of an attempt that continues later. */
 export function startsOf(state: StateRecord): Pick<Counts, "firstAt" | "attemptAt"> {
   return { ...firstStartOf(state), attemptAt: state.attemptAt || (state.takenAt ?? 0) };
 }

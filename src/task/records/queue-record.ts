@@ -1,3 +1,9 @@
+/**
+ * The stored settings of a queue. The table `QUEUE` lists the fields that are checked when the
+ * record is read, each with the name of its type; `?` marks an optional field. `QueueKinds` maps
+ * these names to types, and `GUARDS` to validators.
+ */
+
 import {
   COMMON,
   type Decoder,
@@ -19,7 +25,7 @@ interface QueueKinds extends Kinds {
 const QUEUE = {
   /** Set while no task is taken from the queue. */
   paused: "pause?",
-  /** The default for tasks whose enqueue and definition have no `retry`; likewise the next two. */
+  /** `retry`, `timeout` and `retention` are defaults, for tasks that do not set their own. */
   retry: "retry?",
   timeout: "timeout?",
   retention: "retention?",
@@ -43,14 +49,14 @@ export interface PauseRecord {
   readonly reason?: string;
 }
 
-const isAny = (value: unknown) => value !== null && typeof value === "object";
+const isAnyObject = (value: unknown) => value !== null && typeof value === "object";
 const GUARDS: Guards<QueueKinds> = {
   ...COMMON,
-  pause: isAny,
-  retry: isAny,
-  timeout: isAny,
-  retention: isAny,
-  keep: isAny,
+  pause: isAnyObject,
+  retry: isAnyObject,
+  timeout: isAnyObject,
+  retention: isAnyObject,
+  keep: isAnyObject,
 };
 const settingsIn: Decoder<QueueRecord> = decoder(GUARDS, QUEUE);
 

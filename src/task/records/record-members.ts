@@ -1,6 +1,8 @@
 /**
- * Each record is described once: its type and the check of stored records both follow from a table
- * of its fields.
+ * A small schema library for the JSON records in the store. Each record is described once, by a
+ * *table* that maps each field (*member*) to the name of its type (*kind*). The record's TypeScript
+ * type and its runtime check both follow from that table. A *guard* here is the validator of one
+ * kind.
  *
  * ```ts
  * const PAUSE = { at: "number", until: "number?" } as const;
@@ -32,7 +34,7 @@ export interface Kinds {
   readonly failure: TaskFailure;
 }
 
-/** Checks whether a value is of a kind. */
+/** A validator for each kind in `Known`, which is {@link Kinds} or an extension of it. */
 export type Guards<Known> = { readonly [Kind in keyof Known]: (value: unknown) => boolean };
 
 /** The guards of {@link Kinds}. */
@@ -52,28 +54,31 @@ export const COMMON: Guards<Kinds> = {
     isObject(value) && typeof value.name === "string" && typeof value.message === "string",
 };
 
-type Name<Known> = keyof Known & string;
+type KindName<Known> = keyof Known & string;
 
 /** The fields of a record, each with its kind; a `?` after the kind marks an optional field. */
-export type Members<Known = Kinds> = Readonly<Record<string, Name<Known> | `${Name<Known>}?`>>;
+export type Members<Known = Kinds> = Readonly<
+  Record<string, KindName<Known> | `${KindName<Known>}?`>
+>;
 
-type OptionalIn<Table> = {
+type OptionalFields<Table> = {
   [Member in keyof Table]: Table[Member] extends `${string}?` ? Member : never;
 }[keyof Table];
 
-type Valued<Table, Member extends keyof Table, Known> = {
+/** The fields `Member` of a table, each with the type that its kind has in `Known`. */
+type TypedFields<Table, Member extends keyof Table, Known> = {
   readonly [Each in Member]: Table[Each] extends `${infer Kind}?`
     ? Known[Kind & keyof Known]
     : Known[Table[Each] & keyof Known];
 };
 
 /** A record with the fields of a table. */
-export type RecordOf<Table, Known = Kinds> = Valued<
+export type RecordOf<Table, Known = Kinds> = TypedFields<
   Table,
-  Exclude<keyof Table, OptionalIn<Table>>,
+  Exclude<keyof Table, OptionalFields<Table>>,
   Known
 > &
-  Partial<Valued<Table, OptionalIn<Table>, Known>>;
+  Partial<TypedFields<Table, OptionalFields<Table>, Known>>;
 
 /** Reads a record. @throws RecordMalformedError (`RECORD_MALFORMED`) if it is not valid. */
 export type Decoder<Decoded> = (bytes: Uint8Array) => Decoded;
@@ -97,10 +102,10 @@ export function checked<
   const Table extends Members<Known>,
   Decoded extends RecordOf<Table, Known>,
 >(guards: Guards<Known>, table: Table): (value: unknown) => Decoded {
-  const wrongIn = wrongMember(guards, table);
+  const findInvalidField = invalidFieldFinder(guards, table);
   return (value) => {
     const record = requireObject(value);
-    const wrong = wrongIn(record);
+    const wrong = findInvalidField(record);
     if (wrong === undefined) return record as Decoded;
     throw malformed(wrong);
   };
@@ -111,16 +116,17 @@ export function fitting<Known, const Table extends Members<Known>>(
   guards: Guards<Known>,
   table: Table,
 ): (value: unknown) => value is RecordOf<Table, Known> {
-  const wrongIn = wrongMember(guards, table);
+  const findInvalidField = invalidFieldFinder(guards, table);
   return (value): value is RecordOf<Table, Known> =>
-    isObject(value) && wrongIn(value) === undefined;
+    isObject(value) && findInvalidField(value) === undefined;
 }
 
 /**
- * Finds the first invalid field of a record. Every record that is read passes here, and most have
- * few of their optional fields, so it checks only those that exist.
+ * Creates a function that returns the name of a record's first invalid field. Every record that is
+ * read passes through it, and most have few of their optional fields. So it loops over the fields
+ * of the record, not over those of the table.
  */
-function wrongMember<Known>(guards: Guards<Known>, table: Members<Known>) {
+function invalidFieldFinder<Known>(guards: Guards<Known>, table: Members<Known>) {
   const required = Object.keys(table).filter((member) => !table[member]?.endsWith("?"));
   // Without a prototype: a damaged record may have a field such as "constructor".
   const fits: Record<string, (value: unknown) => boolean> = Object.create(null);
@@ -149,13 +155,16 @@ export function decodeObject(bytes: Uint8Array): Record<string, unknown> {
     const cause = isNewerVersion(value.v) ? " A newer etask wrote it: upgrade this process." : "";
     throw new RecordMalformedError(`The record has version ${String(value.v)}, not 1.${cause}`);
   }
-  // Dropped, because the record may be written again in another version, and of two fields of the
-  // same name the last would win.
+  // Drop the version. If the record is stored again, the encoder writes a new `v` before the
+  // fields, and a leftover one would come later in the JSON and override it.
   value.v = undefined;
   return value;
 }
 
-/** The versions of records that this etask reads: one for each level of `apart.ts`. */
+/**
+ * The record versions that this etask reads. A task has a higher one if it uses newer features
+ * (`apart.ts`).
+ */
 export const RECORD_VERSIONS = [1, 2, 3, 4] as const;
 const VERSIONS: ReadonlySet<unknown> = new Set(RECORD_VERSIONS);
 

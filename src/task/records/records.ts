@@ -1,16 +1,25 @@
 /**
- * The stored records of a task. `contributing/keyspace.md` has their keys, and
- * `contributing/glossary.md` defines generation, round, fence and the other words used here.
+ * The types of a task's stored records, and the function that encodes records as JSON.
+ * `contributing/keyspace.md` lists their keys.
  *
  * A task has a *spec*, which says what was enqueued, and a *state*, which says where the task is
  * now. A waiting task also has an entry under `ready/` or `due/`, by which workers and the Beat
  * find it.
  *
  * Most records are declared in two pieces. A table such as `SPEC` lists the fields that are checked
- * when the record is read, each with its kind; `?` marks an optional field. The interface derives
- * these fields from the table, and adds the unchecked ones. A flag is stored as 1, or is absent.
+ * when the record is read, each with the name of its type (*kind*); `?` marks an optional field.
+ * The interface derives these fields from the table, and adds the unchecked ones. A flag is stored
+ * as 1, or is absent. Do not interpret the counters yourself: `current.ts` does that.
  *
- * Do not interpret the counters here: `current.ts` answers the questions about them.
+ * The comments use these terms, and "it" is the task unless they name something else:
+ *
+ * - *generation*: 1, plus the manual retries. *Round*: 1, plus the times that the task has started
+ *   over, as with `again()`.
+ * - To *forget* a step is to discard its record, so that the step runs again.
+ * - A *request* is an enqueue in the user's database transaction, carried out after the commit.
+ * - A *hook* is the task that runs `onFailed` for a failed task.
+ * - A *permit* is a key by which a task counts against a limit.
+ * - A *map* is a `ctx.map`, and a *chunk* is one of its tasks that has several inputs.
  */
 import type { TaskFailure } from "../failure.ts";
 import type { Paid } from "./budget-record.ts";
@@ -36,7 +45,7 @@ export type {
 /** The field `v` of a record. Readers ignore unknown fields, so adding one does not raise it. */
 export const RECORD_VERSION = 1;
 
-/** Kinds of fields in these records. */
+/** The field types that the tables in this file can name. */
 export interface TaskKinds extends Kinds {
   readonly state: TaskState;
   readonly idle: "idle";
@@ -80,7 +89,7 @@ export const SETTINGS = {
   totalMs: "number?",
   /** A task that has not ended after this time is reported as a finding. */
   warnMs: "number?",
-  /** The task runs only on a host that has headroom; absent: on any host. */
+  /** The task runs only on a host with spare capacity (*headroom*); absent: on any host. */
   when: "idle?",
   /** How long one attempt may take, if the producer set it. */
   timeout: "timeout?",
@@ -143,15 +152,18 @@ export const SPEC = {
   debounce: "debounce?",
   /** The workflow of which this task is a step. */
   parent: "parent?",
-  /** 1: an undo has enqueued it, so an erasure lets it run. */
+  /** 1: the undo of a step has enqueued it, so erasing its tag lets it run. */
   byUndo: "number?",
   /** Set if the request for this task was refused: the options that were dropped, such as `at`. */
   dropped: "texts?",
-  /** For a task from a request: since when the id can have meant this task; 0 if generated. */
+  /**
+   * For a task from a request: the time from which the id can refer to this task, and not to an
+   * earlier one; 0 for a generated id.
+   */
   requestedAt: "number?",
   /** For a task from a request by name: the `sequence` of that call, or its generated id. */
   call: "text?",
-  /** The agent that it will call, if its producer knew that. The worker decides. */
+  /** The agent that it will call, if its producer knew that. The worker has the last word. */
   agent: "taskName?",
   /** The spec's revision before a worker applied the definition, for `broker/nodes/forget.ts`. */
   requestRevision: "number?",
@@ -161,20 +173,26 @@ export const SPEC = {
   firstRound: "whole?",
   /** The signals that were unread at this revision were for another input, and are discarded. */
   signalsAfter: "number?",
-  /** Set if this run was started for a signal: how many from `signalOrStart` were read before. */
+  /**
+   * Set if this run was started for a signal from `signalOrStart`: how many such signals the
+   * earlier runs had read.
+   */
   signalsRead: "number?",
   /** Set when a workflow begins to undo its steps: how the workflow ends once they are undone. */
   ending: "ending?",
   /**
-   * Set if this run has inherited permits: all limits of the task. `limits` then omits those whose
-   * permits were inherited.
+   * Set if this run has taken over permits that the run before still held: all limits of the task.
+   * `limits` then omits those whose permits were inherited.
    */
   inherited: "limits?",
   /** Permits from before this revision were taken for another input, and are not inherited. */
   inputSince: "number?",
   /** How often the task got another input after it had begun. Transactional steps then rerun. */
   newInputs: "whole?",
-  /** Set if etask has created it in a store of layout 3; see `steps/seeds.ts`. */
+  /**
+   * Replaces id and creation time in its idempotency keys. Set if etask itself has created it, in a
+   * store of layout 3; see `steps/seeds.ts`.
+   */
   seed: "text?",
   /** Set if it runs the hook of a failed task. */
   hookOf: "hookOf?",
@@ -199,11 +217,11 @@ export interface HookRecord extends RecordOf<typeof HOOK> {
 export const ENDING = {
   at: "number",
   generation: "number",
-  /** The task's own priority. Until its end it has the highest. */
+  /** The task's own priority. While it undoes its steps, it has the highest. */
   priority: "number?",
 } as const;
 
-/** An end that is postponed until the steps are undone, with its time and generation. */
+/** The failure or cancel with which a workflow will end once its steps are undone. */
 export interface EndingRecord extends RecordOf<typeof ENDING> {
   readonly error?: TaskFailure | undefined;
   readonly reason?: FailReason | undefined;
@@ -212,7 +230,7 @@ export interface EndingRecord extends RecordOf<typeof ENDING> {
   readonly first?: FirstEndRecord;
 }
 
-/** The failure of a child that its parent's history has, with the revision and time of it. */
+/** How a child first failed, which is what its parent's history shows, even after a retry. */
 export interface FirstEndRecord {
   readonly revision: number;
   readonly at: number;
@@ -232,22 +250,25 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
   readonly absent?: readonly number[];
   /** For a chunk: how often each of its inputs has changed; absent: none has. */
   readonly newItems?: readonly number[];
-  /** The steps of this round that retries have forgotten, each with the generation that did. */
+  /** The steps of this round that retries have forgotten, each with that retry's generation. */
   readonly forgot?: Readonly<Record<string, number>>;
   /** What the last manual retry of a workflow has decided. */
   readonly retried?: {
     /** The generation that it has started. */
     readonly generation: number;
-    /** The keys of the steps whose failures stay. */
+    /** The keys of the failed steps that do not run again. */
     readonly keeps: readonly string[];
-    /** The keys of the steps that stay although they ran after an undone step. */
+    /** The keys of the steps that keep their results, although they ran after an undone step. */
     readonly stale: readonly string[];
-    /** The keys of the steps that stay although they may have sent a token that was replaced. */
+    /**
+     * The keys of the steps that keep their results, although they may have sent the token of a
+     * callback that now has a new one.
+     */
     readonly senders?: readonly string[];
     /** The `rerun` of child workflows: pairs of the key of a step and a name within its tasks. */
     readonly below?: readonly (readonly [key: string, name: string])[];
   };
-  /** For a step that was run again: the `askedAfter` of its parent's latest request. */
+  /** For a step that was run again: where in its history the parent last requested it. */
   readonly askedAfter?: readonly [revision: number, key: string, count: number];
   /** For a step that has started over: the digest of the input that its parent gave it. */
   readonly origin?: string;
@@ -266,7 +287,7 @@ export const PARENT = {
   root: "id?",
   /** 1: the step's success wakes the parent, as a failure does, so it can start another task. */
   wakes: "number?",
-  /** 1: its failure stops a map, whose other tasks must not start with its permits. */
+  /** 1: its failure stops a map, so the map's other tasks must not start with its freed permits. */
   stops: "number?",
   /**
    * 1: the parent or a task above it has `atMostOnce`, so older versions cannot read it;
@@ -280,7 +301,7 @@ export const PARENT = {
   keyed: "number?",
   /** 1: it was started with `largeResult`. */
   large: "number?",
-  /** The claim of the topmost task, if that has `unique.replace`; see `zombie-markers.ts`. */
+  /** The `unique/` key of the topmost task, if that has `replace`; see `zombie-markers.ts`. */
   claim: "text?",
 } as const;
 
@@ -363,22 +384,22 @@ export const COUNTED = {
   /** Set with `steps`: the trace of all its attempts, as `traceparent`. */
   trace: "text?",
   /**
-   * `told`: how many log lines and reports of progress the handler had written when it was left at
-   * a step. `toldAt`: the last result that the handler had received by then. A replay uses both to
-   * avoid writing these lines again.
+   * `told`: how many log lines and progress reports the handler had written when the workflow went
+   * to sleep. `toldAt`: the last result that the handler had received by then. A replay uses both
+   * to avoid writing these lines again.
    */
   told: "number?",
   toldAt: "number?",
   /**
-   * How long the handler stays awake. Set after a sleep has cut off a branch that was still
-   * working.
+   * How long the handler stays in memory while it waits for steps, if longer than usual. Set after
+   * putting the workflow to sleep has interrupted a branch that was still working.
    */
   awakeMs: "number?",
   /** Since when it is paused, or its input refused; see `task/steps/paused.ts`. */
   pausedAt: "number?",
   /** The keys of the permits that the task holds until it ends, also while it waits. */
   kept: "permits?",
-  /** What this run has paid to budgets. */
+  /** The costs that this run has paid to budgets (rate limits with costs). */
   paid: "paid?",
 } as const;
 
@@ -391,7 +412,7 @@ export const READY = {
   name: "text",
   /** When it became ready, if its position in the queue is that of an earlier time. */
   since: "number?",
-  /** A copy of `reserved` in the task's state. */
+  /** A copy of `reserved` in the task's state: the agent that keeps a slot for it. */
   reserved: "text?",
   expiresAt: "number?",
   parent: "parent?",
@@ -410,7 +431,7 @@ export interface ReadyRecord extends Partial<Counts>, RecordOf<typeof READY, Tas
 
 /** `due/…`: the task that becomes ready, with its whole spec if it has no state and is small. */
 export interface DueRecord extends Pick<SpecRecord, "id" | "name"> {
-  /** Decides which is promoted first if many are due at once. */
+  /** If many tasks are due at once, the Beat queues those with a higher priority first. */
   readonly priority?: number;
   /** For the counts of queues; absent before 0.5.0; compat(data). */
   readonly queue?: string;
@@ -426,7 +447,10 @@ export interface ResolvedRecord {
 
 /** The fields of {@link DeferredRecord}. */
 export const DEFERRED = {
-  /** The `dueAt` of its state. compat(data): not if a release before 0.5.0 has rescheduled it. */
+  /**
+   * The Beat's next check, and so the `dueAt` of the state. compat(data): the two differ if a
+   * release before 0.5.0 has rescheduled the task.
+   */
   checkAt: "number?",
   /** The run's own due time. */
   dueAt: "number?",
@@ -434,7 +458,10 @@ export const DEFERRED = {
   loop: "number?",
 } as const;
 
-/** How a deferred run continues; see `broker/retry/deferral.ts`. */
+/**
+ * The times of a *deferred* run: one that waits until the steps or hooks of earlier runs, or the
+ * tasks that it replaces, have ended; see `broker/retry/deferral.ts`.
+ */
 export interface DeferredRecord extends RecordOf<typeof DEFERRED> {}
 
 /** The fields of {@link AsleepRecord}. */
@@ -482,7 +509,7 @@ export const NEXT_STEP = {
   spec: "spec",
 } as const;
 
-/** A step that begins when the steps in `after` have succeeded. */
+/** A step that begins once the steps in `after` have succeeded, with their results as its input. */
 export interface NextStep extends Joined, RecordOf<typeof NEXT_STEP, TaskKinds> {
   /** Fields of its record that only the handler knows; see `step-record.ts`. */
   readonly asked?: object;
@@ -501,14 +528,14 @@ export interface SpecSummary
     Pick<SpecRecord, "round" | "replace">,
     Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce" | "agent"> {}
 
-/** `meta` */
+/** `meta`: the one record that describes the whole store. */
 export interface MetaRecord {
   /** Version of the key layout. */
   readonly schema: number;
   readonly createdAt: number;
   /** 1 until an app opens the store that needs more than layout 1, as one with a codec does. */
   readonly unused?: number;
-  /** Since layout 3: a random text, from which the seeds of ticks are derived. */
+  /** Since layout 3: a random text, from which the `seed` of each schedule's task is derived. */
   readonly salt?: string;
 }
 
@@ -522,7 +549,8 @@ export function recordEncoder(version: number): RecordEncoder {
   return (record) => {
     const members = JSON.stringify(record);
     if (members === "{}") return Buffer.from(`${head}}`, "latin1");
-    // The comma after the version overwrites the brace before the fields, so no text is copied.
+    // This yields `{"v":1,…}` without concatenating the JSON: write it behind the head, and then
+    // overwrite its opening brace with the comma.
     const bytes = Buffer.allocUnsafe(head.length + Buffer.byteLength(members));
     bytes.write(members, head.length, "utf8");
     bytes.set(opening);
@@ -533,14 +561,14 @@ export function recordEncoder(version: number): RecordEncoder {
 /** Encodes records that every version of etask may read. */
 export const encodeRecord: RecordEncoder = recordEncoder(RECORD_VERSION);
 
-const COUNTS = Object.entries(COUNTED)
+const NUMERIC_COUNTS = Object.entries(COUNTED)
   .filter(([, kind]) => kind.startsWith("number"))
   .map(([member]) => member as keyof Counts);
 
 /** The counters of a task, without those at their default. */
 export function countsOf(from: Partial<Counts>): Counts {
   const counts: Record<string, unknown> = { attempt: from.attempt ?? 0 };
-  for (const member of COUNTS) if (from[member]) counts[member] = from[member];
+  for (const member of NUMERIC_COUNTS) if (from[member]) counts[member] = from[member];
   if (from.trace !== undefined) counts.trace = from.trace;
   if (from.kept !== undefined) counts.kept = from.kept;
   if (from.paid !== undefined) counts.paid = from.paid;

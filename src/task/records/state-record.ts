@@ -1,10 +1,14 @@
 /**
- * `task/{id}#state`: the authoritative state of a task. Absent: it waits as its spec says, and was
- * never taken.
+ * The type of `task/{id}#state`, the record that says where a task is now. If it is absent, the
+ * task has never been taken by a worker, and waits as it was enqueued.
  *
- * Each state has the shared fields and some of its own. `next-state.ts` makes all states.
+ * Every state has the *shared* fields, including the counters (`Counts`), and some fields of its
+ * *own*, which `FIELDS_OF` lists. `next-state.ts` builds all states. The tables `SHARED` and `OWN`
+ * name the fields that are checked when the record is read, with their types; `?` marks an optional
+ * one.
+ *
  * compat(data): a record of 0.5.0 or earlier may still have fields of the state before it; the next
- * move drops them.
+ * change of state drops them.
  */
 import type { AgentChoice } from "../keys/names.ts";
 import type { FailReason } from "./entry-records.ts";
@@ -21,13 +25,19 @@ const SHARED = {
   worker: "text?",
   /** The release of that worker. */
   release: "text?",
-  /** The batch in which that worker took it. Worker and batch together are the record's nonce. */
+  /**
+   * The number of the batch in which that worker took it. With `worker`, it makes the record
+   * unique, so a writer can recognize its own write after a lost response.
+   */
   hand: "number?",
   /** When the running or last attempt was taken, by the worker's clock. */
   takenAt: "number?",
   /** Why the task failed, or why its last attempt did. */
   error: "failure?",
-  /** Waiting again, or moved: its position in the queue, where that differs from the spec. */
+  /**
+   * `queue`, `priority` and `sequence` are its position in the queue, if it was moved or requeued.
+   * They override those of the spec.
+   */
   queue: "queue?",
   priority: "priority?",
   sequence: "sequence?",
@@ -39,7 +49,7 @@ export interface SharedFields extends Counts, RecordOf<Omit<typeof SHARED, "stat
   readonly agent?: string;
   /** The worker that requeued or failed it, after `worker` had vanished. */
   readonly by?: string;
-  /** As `queue`, `priority` and `sequence`. */
+  /** Stored with `queue`, `priority` and `sequence`: the task has `when: "idle"`. */
   readonly idle?: true;
 }
 
@@ -53,11 +63,14 @@ const OWN = {
   asleep: "asleep?",
   /** It waits until earlier steps, hooks or replaced tasks have ended. */
   deferred: "deferred?",
-  /** Ended or deferred: the hooks that may not have ended. That of its own failure is the last. */
+  /**
+   * For an ended or deferred task: the ids of the tasks that run its `onFailed` hooks, and may not
+   * have ended. The hook for its current failure is the last.
+   */
   hooks: "ids?",
-  /** The agent for whose free slot the Beat has released a task with labels. */
+  /** For a task that chooses its agent by labels: the agent for whose free slot it was woken. */
   reserved: "text?",
-  /** The keys of permits that it holds while it runs. */
+  /** The keys by which it counts against its limits while it runs (*permits*). */
   permits: "permits?",
   /**
    * Once an attempt with `atMostOnce` has begun: its worker's lease time in ms, or 1. After the end
@@ -74,7 +87,7 @@ const OWN = {
 
 /** The fields that only some states have; `FIELDS_OF` says which. */
 interface OwnFields extends RecordOf<typeof OWN, TaskKinds> {
-  /** The agent that must have a free slot for it. */
+  /** The agent that it waits for, by name or by labels. */
   readonly calls?: AgentChoice;
   /** What it waits for, in words. A pending task has this only while it is paused. */
   readonly waitsFor?: string;
@@ -99,28 +112,31 @@ export const FIELDS_OF = {
 /** The checked fields of {@link StateRecord}, besides its counters. */
 export const STATE: typeof SHARED & typeof OWN = { ...SHARED, ...OWN };
 
-/** The fields of other states are `never`, so that a reader need not test the state first. */
-type With<Own extends OwnField> = SharedFields &
+/**
+ * A state with these own fields. Those of other states are typed as `never`, so that code can read
+ * any field without narrowing the state first.
+ */
+type StateWith<Own extends OwnField> = SharedFields &
   Pick<OwnFields, Own> & { readonly [Other in Exclude<OwnField, Own>]?: never };
 
 /** The task waits for a time, its steps, an agent or other tasks. */
-export interface ScheduledState extends With<(typeof FIELDS_OF.scheduled)[number]> {
+export interface ScheduledState extends StateWith<(typeof FIELDS_OF.scheduled)[number]> {
   readonly state: "scheduled";
   readonly dueAt: number;
 }
 
 /** The task waits for a worker. */
-export interface PendingState extends With<(typeof FIELDS_OF.pending)[number]> {
+export interface PendingState extends StateWith<(typeof FIELDS_OF.pending)[number]> {
   readonly state: "pending";
 }
 
 /** A worker has the task. */
-export interface RunningState extends With<(typeof FIELDS_OF.running)[number]> {
+export interface RunningState extends StateWith<(typeof FIELDS_OF.running)[number]> {
   readonly state: "running";
 }
 
 /** The task has ended, and holds no permits. */
-export interface EndedState extends With<(typeof FIELDS_OF.ended)[number]> {
+export interface EndedState extends StateWith<(typeof FIELDS_OF.ended)[number]> {
   readonly state: FinalState;
   readonly kept?: never;
 }

@@ -1,7 +1,11 @@
 /**
- * Statistics of ended attempts, by queue and task: counts per kind of ending, how long they ran,
- * and how long first attempts waited. Times are counted in fixed buckets, so the statistics of
- * several workers and minutes can be added up.
+ * Counts ended attempts: how they ended, how long they ran, and how long first attempts waited.
+ * Workers count in a {@link Statistics}, and store it every minute. Readers use the same class to
+ * add up the records of several workers and minutes, which works because times are counted in fixed
+ * buckets.
+ *
+ * Everything is counted per *kind*: a pair of queue and task type. Tables such as `TIMES` list the
+ * fields that are checked when a record is read, with their types; `?` marks an optional one.
  */
 
 import {
@@ -30,6 +34,7 @@ export const OTHERS = "_other";
 export type AttemptEnding =
   "succeeded" | "failed" | "cancelled" | "retry" | "timeout" | "snoozed" | "released";
 
+/** The field types that the tables in this file can name. */
 interface StatisticKinds extends Kinds {
   readonly numbers: readonly number[];
   readonly endings: Readonly<Partial<Record<AttemptEnding, number>>>;
@@ -52,7 +57,7 @@ const KIND = {
   queue: "text",
   name: "text",
   ended: "endings",
-  /** Those among `ended` whose error had `noAlert`. */
+  /** The attempts among `ended` whose error had `noAlert`, and so is expected. */
   routine: "endings?",
   ran: "times",
   /** How long first attempts were ready before they started. Later ones would include pauses. */
@@ -106,6 +111,7 @@ export class TimeCounter implements TimeCounts {
   maxMs = 0;
   readonly counts: number[] = new Array(TIME_BUCKETS_S.length + 1).fill(0);
 
+  /** Counts one time. */
   note(ms: number): void {
     this.sumMs += ms;
     if (ms > this.maxMs) this.maxMs = ms;
@@ -114,7 +120,7 @@ export class TimeCounter implements TimeCounts {
     this.counts[bucket] = (this.counts[bucket] ?? 0) + 1;
   }
 
-  /** Without a recorded longest time, the sum is its upper bound. */
+  /** Adds another histogram. If that has no longest time, its sum serves as an upper bound. */
   add({ sumMs, maxMs = sumMs, counts }: TimeCounts): void {
     this.sumMs += sumMs;
     this.maxMs = Math.max(this.maxMs, maxMs);
@@ -124,7 +130,7 @@ export class TimeCounter implements TimeCounts {
   }
 }
 
-class Kind implements KindStatistics {
+class KindCounter implements KindStatistics {
   readonly queue: string;
   readonly name: string;
   readonly ended: Partial<Record<AttemptEnding, number>> = {};
@@ -155,8 +161,8 @@ class Kind implements KindStatistics {
 
 /** Adds up statistics. Its size is bounded, however many queues and tasks there are. */
 export class Statistics {
-  readonly #kinds = new Map<string, Kind>();
-  #last: Kind | undefined;
+  readonly #kinds = new Map<string, KindCounter>();
+  #lastUsed: KindCounter | undefined;
 
   get kinds(): readonly KindStatistics[] {
     return [...this.#kinds.values()];
@@ -164,13 +170,13 @@ export class Statistics {
 
   /** Lists a task with counts of 0, before its first attempt. */
   expect(queue: string, name: string): void {
-    this.#of(queue, name);
+    this.#counterOf(queue, name);
   }
 
   /** Counts an attempt. */
   note(attempt: EndedAttempt, ending: AttemptEnding): void {
     const { queue, name, ranMs, waitedMs, lastedMs, failure } = attempt;
-    const kind = this.#of(queue, name);
+    const kind = this.#counterOf(queue, name);
     kind.count(ending, 1);
     if (failure?.noAlert) kind.countRoutine(ending, 1);
     kind.ran.note(ranMs);
@@ -181,7 +187,7 @@ export class Statistics {
   /** Adds the counts of other statistics. */
   add({ kinds }: StatisticsRecord): void {
     for (const { queue, name, ended, routine = {}, ran, waited, lasted } of kinds) {
-      const kind = this.#of(queue, name);
+      const kind = this.#counterOf(queue, name);
       for (const [ending, count] of Object.entries(ended)) {
         kind.count(ending as AttemptEnding, count);
       }
@@ -194,19 +200,20 @@ export class Statistics {
     }
   }
 
-  /** Checks the last one first, because most calls repeat it. */
-  #of(queue: string, name: string): Kind {
-    if (this.#last?.name === name && this.#last.queue === queue) return this.#last;
-    this.#last = this.#find(queue, name);
-    return this.#last;
+  /** The counters of a queue and task type. Most calls repeat the last pair, so that is cached. */
+  #counterOf(queue: string, name: string): KindCounter {
+    if (this.#lastUsed?.name === name && this.#lastUsed.queue === queue) return this.#lastUsed;
+    this.#lastUsed = this.#findOrCreate(queue, name);
+    return this.#lastUsed;
   }
 
-  #find(queue: string, name: string): Kind {
+  #findOrCreate(queue: string, name: string): KindCounter {
     const key = `${queue}/${name}`;
     const known = this.#kinds.get(key);
     if (known) return known;
-    if (this.#kinds.size >= KINDS_MAX && queue !== OTHERS) return this.#find(OTHERS, OTHERS);
-    const kind = new Kind(queue, name);
+    if (this.#kinds.size >= KINDS_MAX && queue !== OTHERS)
+      return this.#findOrCreate(OTHERS, OTHERS);
+    const kind = new KindCounter(queue, name);
     this.#kinds.set(key, kind);
     return kind;
   }

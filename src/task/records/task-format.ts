@@ -1,7 +1,11 @@
 /**
- * The format in which a task is stored: its keys, and the version of its records. It follows from
- * the task's features, so that only versions of etask that know them all handle the task
- * (`apart.ts`).
+ * Chooses the keys and the record version with which a task is stored.
+ *
+ * Processes with different versions of etask may share a store, and one that does not know a
+ * feature, such as steps, must not handle a task that uses it. So each task has a *level*, which
+ * follows from its features (`apart.ts`). A level has its own record version, its own shards
+ * (partitions of a queue), and a *marker*: a character that is put before the task's id in keys. A
+ * process looks only at the levels that it knows.
  */
 import { LEVELS, type Level, neededLevel, type TaskNeeds } from "../apart.ts";
 import { callKey } from "../keys/call-keys.ts";
@@ -10,14 +14,16 @@ import type { AgentChoice } from "../keys/names.ts";
 import { type ReadyPosition, readyKeyIn, shardOf } from "../keys/ready-keys.ts";
 import { type Counts, encodeRecord, type RecordEncoder, recordEncoder } from "./records.ts";
 
-/** The same object for all tasks that the same versions can handle. */
+/** The keys and encoders of one level. All tasks of that level share the object. */
 export class TaskFormat {
   readonly #level: Level;
   /** Encodes the task's records, and those of its index entries. */
   readonly encode: RecordEncoder;
   /**
-   * Encodes the permits that its state lists. A rescuer that could read them, but not the state,
-   * would free them. All versions that know permits can read version 2.
+   * Encodes the permits (the keys by which a task counts against limits) that its state lists. A
+   * process that cleans up after a dead worker would free a permit if it could read the permit but
+   * not the state. So above version 2, permits have the version of the state. Up to version 2 that
+   * is unnecessary, because every process that knows permits can read such a state.
    */
   readonly encodePermit: RecordEncoder;
 
@@ -38,8 +44,9 @@ export class TaskFormat {
   }
 
   /**
-   * The key under which it waits for an agent. A Beat deletes the entry of a task that it cannot
-   * read, but leaves one with a marker. Every Beat that knows these entries can read version 2.
+   * The key under which it waits for an agent. A Beat deletes such an entry if it cannot read the
+   * task, but leaves an entry with a marker alone. Version 2 needs no marker, because every Beat
+   * that knows these entries can read it.
    */
   callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
     return callKey(choice, at, id, this.#level.version > 2 ? this.#level.marker : "");
@@ -50,7 +57,7 @@ export class TaskFormat {
     return deadlineKey(at, this.#marked(id));
   }
 
-  /** The key by which it is swept. */
+  /** The key by which the Beat removes it after its retention. */
   expireKey(expireAt: number, id: string): string {
     return expireKey(expireAt, this.#marked(id));
   }
@@ -63,8 +70,8 @@ export class TaskFormat {
 const FORMATS = LEVELS.map((level) => new TaskFormat(level));
 
 /**
- * The format of a task; `counts` are those of its state, if it has one. `ended`: the format of the
- * entries that it has after its end, when all versions can read its state.
+ * The format of a task. `counts` are the counters of its state, if it has one. With `ended`, this
+ * is the format of the entries that it has after its end, when all versions can read its state.
  */
 export function formatOf(task: TaskNeeds, counts?: Partial<Counts>, ended?: boolean): TaskFormat {
   return FORMATS[neededLevel(task, counts, ended)] as TaskFormat;
@@ -73,5 +80,5 @@ export function formatOf(task: TaskNeeds, counts?: Partial<Counts>, ended?: bool
 /** The format of entries that only processes of this version should handle. */
 export const NEWEST: TaskFormat = FORMATS.at(-1) as TaskFormat;
 
-/** The format of step records and mail. */
+/** The format of the records of steps and signals. */
 export const WITH_STEPS: TaskFormat = formatOf({}, { steps: 1 });

@@ -1,7 +1,14 @@
 /**
- * Everything that belongs to an ended task besides its own records: all tasks below it, and the
- * step records of each. Most workflows are small, so three reads return all of it, and one commit
- * can remove it; `remove-tree.ts` handles larger ones.
+ * To remove an ended workflow, one must also remove its *belongings*: all of its descendant tasks,
+ * the records of steps (`step/`) and signals (`mail/`) of each, and some marker keys. Most
+ * workflows are small, so three range reads find all of that, and one commit can remove it. This
+ * file does those reads. `remove-tree.ts` uses it, and handles larger workflows.
+ *
+ * A *part* is one conditional transaction: guards (conditions on keys) and writes.
+ *
+ * Two things can keep an ended workflow from being removed. A step whose undo has failed can still
+ * be retried by itself. And a cancel without undos leaves a *no-undo marker*, which must stay until
+ * the `onFailed` hooks below the workflow have been ended.
  */
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { del, type Guard, keyAbsent, keyUnchanged, type Part } from "../../store/part.ts";
@@ -27,53 +34,62 @@ import { readNoUndoMarker } from "../steps/no-undo-marker.ts";
 /** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;
 
-const MARKERS = familiesRemovedBy("mark");
+/** The kinds of keys of which a workflow has at most one each: `bell/`, `over/` and `removing/`. */
+const MARKER_FAMILIES = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
   /** Whether all tasks below it have ended, and no cancel without undos is ending their hooks. */
   readonly ended: boolean;
-  /** Whether they are below a task with `unique.replace`, whose successor may read them. */
+  /** Whether the tasks are below one with `unique.replace`, whose replacement may read them. */
   readonly hasClaim: boolean;
+  /** The keys to delete. */
   readonly keys: readonly string[];
-  /** Hold until a step that {@link mayBeRetried} is retried, or the task gets such a marker. */
+  /**
+   * Conditions for the deletion: no step with a failed undo was retried since the read, and the
+   * workflow did not get a no-undo marker.
+   */
   readonly guards: readonly Guard[];
 }
 
 /**
- * Reads what belongs to a task; `undefined` if that is more than `most` keys. It reads little
- * beyond these keys, because each may have a payload.
+ * Reads the belongings of a task. Returns `undefined` if they have more than `keysMax` keys. It
+ * reads little more than that many, because each key may have a large value.
  */
 export async function readBelongings(
   store: Store,
   id: string,
-  most: number,
+  keysMax: number,
 ): Promise<Belongings | undefined> {
-  const reading = store.range(tasksRange(`${id}/`), { limit: most });
+  const reading = store.range(tasksRange(`${id}/`), { limit: keysMax });
   const records: Record<RemovedBy<"tree">, Promise<RangePage>> = {
-    step: store.range(stepsBelowRange(id), { limit: most, keysOnly: true }),
+    step: store.range(stepsBelowRange(id), { limit: keysMax, keysOnly: true }),
     mail: store.range(mailBelowRange(id), { limit: MAIL_MAX, keysOnly: true }),
   };
   const [below, ...pages] = await Promise.all([reading, ...Object.values(records)]);
   if (below.more || pages.some(({ more }) => more)) return undefined;
-  const owners = new Set([id]);
+  // `amongThese` yields the real descendants, and adds those that have steps to this set.
+  const workflowIds = new Set([id]);
   const read = { groups: groupsOf(below.entries), revision: below.revision };
-  const tasks = [...amongThese(read, owners)];
+  const tasks = [...amongThese(read, workflowIds)];
   const storedSteps = pages.flatMap(({ entries }) => entries.map(({ key }) => key));
   const keys = [
     ...tasks.flatMap(keysOf),
-    ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
-    // `removing/` and `over/` are deleted only with the task: they record the intent to remove it.
+    ...storedSteps.filter((key) => workflowIds.has(ownerInKey(key))),
+    // Of the top task's markers, only `bell/` goes here. `removing/` and `over/` record the intent
+    // to remove it, and so are deleted with the task itself.
     bellKey(id),
-    ...[...owners].slice(1).flatMap(markersOf),
+    ...[...workflowIds].slice(1).flatMap(markersOf),
   ];
-  if (keys.length > most) return undefined;
-  const markers = pages
+  if (keys.length > keysMax) return undefined;
+  const noUndoMarkers = pages
     .flatMap(({ entries }) => entries)
     .filter(({ key }) => key === noUndoKey(ownerInKey(key)));
-  const hooked = new Set(tasks.flatMap((task) => aboveHooks(id, task)));
-  const marked = markers.map(({ key }) => ownerInKey(key)).filter((owner) => hooked.has(owner));
-  const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, marked));
+  const idsAboveHooks = new Set(tasks.flatMap((task) => aboveHooks(id, task)));
+  const markedIds = noUndoMarkers
+    .map(({ key }) => ownerInKey(key))
+    .filter((owner) => idsAboveHooks.has(owner));
+  const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, markedIds));
   const guards = tasks.filter(mayBeRetried).map(unretried);
   if (!keys.includes(noUndoKey(id))) guards.push(keyAbsent(noUndoKey(id)));
   const hasClaim = tasks.some(({ task }) => task.spec.parent?.claim);
@@ -86,8 +102,8 @@ export function aboveHooks(top: string, { task: { spec, state } }: TaskBelow): s
 }
 
 /**
- * Whether a cancel without undos is under way below one of these tasks. Hooks outlive their tasks,
- * so they would start if a removal deleted its marker.
+ * Whether one of these tasks has a valid no-undo marker. The marker keeps the hooks below the task
+ * from starting. Hooks outlive their tasks, so they would start if a removal deleted it.
  */
 export async function isAnyMarked(store: Store, ids: Iterable<string>): Promise<boolean> {
   for (const id of ids) if (await readNoUndoMarker(store, id)) return true;
@@ -100,9 +116,10 @@ export function unretried({ task }: TaskBelow): Guard {
 }
 
 /**
- * Extends the part that removes a task to all that belongs to it; `undefined` if one part cannot
- * hold that. Several parts would not be atomic, because none may be guarded by a key that another
- * deletes. Of two writes to a key, the later one counts.
+ * Adds the deletion of a task's belongings to the part that removes the task itself. Returns
+ * `undefined` if that exceeds the size of one part. Several parts would not be atomic, because no
+ * part may have a guard on a key that another deletes. Of two writes to a key, the later one
+ * counts.
  */
 export function withBelongings(own: Part, { keys, guards }: Belongings): Part | undefined {
   const byKey = new Map([...own.writes, ...keys.map(del)].map((write) => [write.key, write]));
@@ -110,9 +127,12 @@ export function withBelongings(own: Part, { keys, guards }: Belongings): Part | 
   return Math.max(part.guards.length, part.writes.length) <= PART_OPS_MAX ? part : undefined;
 }
 
-/** The markers that a child workflow may have. The removal of a forgotten one may have begun. */
+/**
+ * The marker keys that a child workflow may have. They include `removing/`, because a child that a
+ * retry has discarded may be partly removed already.
+ */
 export function markersOf(id: string): string[] {
-  return MARKERS.map((family) => `${PREFIX[family]}${id}`);
+  return MARKER_FAMILIES.map((family) => `${PREFIX[family]}${id}`);
 }
 
 /** Whether a step has ended. */
@@ -125,7 +145,10 @@ export function mayBeRetried(below: TaskBelow): boolean {
   return stepEnded(below) && isUndoing(below.task.state);
 }
 
-/** All keys of a step that is a task. They fit into one part. */
+/**
+ * All keys of a child task: its records, its log, and its `failed/` entry if its undo has failed.
+ * They fit into one part.
+ */
 export function keysOf({ task: { id, spec, state }, entries }: TaskBelow): string[] {
   const letter = state && isUndoing(state) ? [failedEntry(spec, state)] : [];
   return [...[...entries, ...letter].map(({ key }) => key), ...(state?.logged ? logKeys(id) : [])];

@@ -1,6 +1,7 @@
 /**
- * Erased tasks stay in the store's history for some minutes, where the task feed could replay them.
- * So an erasure leaves a marker in that history, and the feed skips the tasks with its tag.
+ * An *erasure* removes all tasks with a tag, such as those of one customer. Removed tasks stay in
+ * the store's history for some minutes, from which the task feed could still replay them. So an
+ * erasure also leaves a marker in that history, and the feed skips the earlier tasks with its tag.
  */
 import { createHash } from "node:crypto";
 import { put } from "../../store/part.ts";
@@ -11,12 +12,12 @@ import { encodeRecord } from "../records/records.ts";
 
 const LEASE_MS = 60_000;
 
-/** `erased`: written and deleted at once, so that it lasts as long as the history. */
+/** The key of the marker. It is deleted right after it is written, so only the history has it. */
 export const ERASED_KEY: string = PREFIX.erased;
 
 /** Marks all tasks with the tag that have been removed so far as erased. */
 export async function markErasure(store: Store, tag: string): Promise<void> {
-  // A lease deletes the key even if this process dies.
+  // The key is written on a lease, so that it is deleted even if this process dies.
   let lease: LeaseId | undefined;
   try {
     lease = (await store.grant(LEASE_MS)).id;
@@ -26,7 +27,7 @@ export async function markErasure(store: Store, tag: string): Promise<void> {
       const reason = "The store was too slow to record the erasure. Erase the tag again.";
       throw new StoreUnavailableError(reason, "unknown");
     }
-    // An erasure is a way to free a full store.
+    // A full store refuses the marker. The erasure must still succeed, because it frees space.
     if (!(error instanceof StoreFullError)) throw error;
   } finally {
     if (lease !== undefined) await store.revoke(lease).catch(() => {});

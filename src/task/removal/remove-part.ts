@@ -1,4 +1,8 @@
-/** The keys that go in the same commit as their task. */
+/**
+ * Builds the deletions that remove one task: its records, its log, and its entries in indexes. They
+ * form one `Part`, a conditional transaction, so that they all happen or none does. The steps of a
+ * workflow are removed separately, by `remove-tree.ts`.
+ */
 import { del, type Part, type Write } from "../../store/part.ts";
 import { taskAsRead } from "../changes/change.ts";
 import { deadlineDeletes } from "../indexes/deadline-entries.ts";
@@ -27,7 +31,10 @@ export function recordDeletes(id: string, attempts: number, hasLog: boolean): Wr
   return deletes;
 }
 
-/** Deletes the markers that stand for the intent to remove a workflow, and so go last. */
+/**
+ * Deletes the markers `removing/{id}` and `over/{id}`. They record that a workflow's removal has
+ * begun, so that it can be finished after a crash, and must therefore be deleted last.
+ */
 export function intentDeletes(id: string): Write[] {
   return [del(removingKey(id)), del(overKey(id))];
 }

@@ -1,4 +1,9 @@
-/** Removes a task on request. Retention reads less; see `broker/sweep-entries.ts`. */
+/**
+ * Removes one task at a user's request. A plain task is removed by one conditional transaction
+ * (`removePart`). An ended workflow is removed together with all its steps (`removeTree`), which
+ * may take several commits. Removal after the retention time reads less; see
+ * `broker/sweep-entries.ts`.
+ */
 
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
@@ -16,7 +21,10 @@ import { isFinal } from "../records/state.ts";
 import { removePart } from "./remove-part.ts";
 import { removalOf, removeTree } from "./remove-tree.ts";
 
-/** Thrown for a workflow that can only be removed once etcd has space again. Others still can. */
+/**
+ * A full etcd accepts only deletions, but the removal of a large workflow begins with a write.
+ * Smaller tasks can still be removed.
+ */
 export class TooLargeForFullEtcdError extends StoreFullError {
   constructor(id: string, cause: StoreFullError) {
     super(
@@ -32,7 +40,8 @@ export class TooLargeForFullEtcdError extends StoreFullError {
 
 /**
  * Removes a task that waits or has ended, with all its records and steps. Returns whether the task
- * existed.
+ * existed. Findings that would outlive the task, such as that of a failed undo, are dismissed
+ * unless `findings` is `"keep"`.
  *
  * @throws TaskRunningError (`TASK_RUNNING`) while it runs, or sleeps between two of its steps.
  * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step of another one.
@@ -44,6 +53,8 @@ export async function removeTask(
   findings: "dismiss" | "keep" = "dismiss",
 ): Promise<boolean> {
   requireKnownKeys("remove", options, ["ifRevision"]);
+  // `changeTask` reads the task, calls this, and commits the returned `part`, if there is one. It
+  // starts over if the task has changed meanwhile.
   const decide = async (task: StoredTask): Promise<Decision<StoredTask>> => {
     const { parent } = task.spec;
     if (parent) throw new TaskHasParentError(id, parent.id);
@@ -54,17 +65,18 @@ export async function removeTask(
     if (!hasSteps(task.state)) return { part: removePart(task), answer: task };
     const revision = isFinal(state) ? await removeWorkflow(store, task) : undefined;
     if (revision !== undefined) return { answer: { ...task, readRevision: revision } };
-    throw await stillActive(store, task);
+    throw await stillActiveError(store, task);
   };
   try {
     const { answer: task, revision } = await changeTask(store, id, decide, options);
     const state = currentState(task.spec, task.state);
     const mayLeaveKeys = task.spec.tags || hasSteps(state) || state.logged;
     const goneAt = Math.max(revision, task.readRevision);
-    // The task is gone in any case, and after a failure the Beat cleans up.
+    // Tag entries, streams and the like are deleted after their task. If that fails, the task is
+    // gone all the same, and the Beat cleans up later.
     if (mayLeaveKeys) await cleanUpTrees(store, new Map([[id, goneAt]])).catch(() => {});
     if (findings === "keep") return true;
-    // After a failure a finding stays, and says how to dismiss it.
+    // If dismissing fails, the finding stays, and its text says how to dismiss it.
     if (mayHaveFinding(task.spec, state)) await dismissFindings(store, id).catch(() => {});
     if (hasSteps(state)) await dismissFindings(store, id, "steps").catch(() => {});
     return true;
@@ -75,7 +87,10 @@ export async function removeTask(
 }
 
 /** The error for a workflow that stays for now, although its removal may have begun. */
-async function stillActive(store: Store, { id, state }: StoredTask): Promise<TaskRunningError> {
+async function stillActiveError(
+  store: Store,
+  { id, state }: StoredTask,
+): Promise<TaskRunningError> {
   const { task } = await readRecords(store, id);
   if (task && isBeingRemoved(task)) {
     return new TaskRunningError(
@@ -91,9 +106,9 @@ async function stillActive(store: Store, { id, state }: StoredTask): Promise<Tas
 }
 
 /**
- * Removes an ended top-level task with all its steps. Returns a revision at which its id was free,
- * whichever process has finished that; `undefined` if it stays, because it or a step is active.
- * `also` is written with the first commit.
+ * Removes an ended top-level workflow with all its steps. `also` has further writes for the first
+ * commit. Returns a revision at which the id was free, even if another process finished the
+ * removal. Returns `undefined` if the workflow stays, because it or one of its steps is active.
  *
  * @throws TooLargeForFullEtcdError (`STORE_FULL`) when etcd is full and one part is not enough.
  */
@@ -109,7 +124,7 @@ export async function removeWorkflow(
   if (result?.applied) return result.revision;
   const now = await readRecords(store, task.id);
   if (now.specRevision === 0) return now.readRevision;
-  // The id was free just before its next task was created.
+  // If a newer task has reused the id, the id was free just before that task was created.
   const { createRevision = 0 } = now.task ?? {};
   return createRevision > task.createRevision ? createRevision - 1 : undefined;
 }

@@ -1,21 +1,23 @@
 /**
- * Removes a tree: an ended task, all tasks below it, and the records of their steps. Retention,
- * `remove`, `erase` and the Beat differ only in the {@link TreeRemoval} that they pass.
+ * Removes a *tree*: an ended workflow and its *belongings*, which are all of its descendant tasks
+ * and the records of their steps and signals. Retention, `remove`, `erase` and the Beat all use
+ * this, and differ only in the {@link TreeRemoval} that they pass. Nothing is removed before every
+ * task of the tree has ended.
  *
- * Nothing is removed before all of them have ended. A tree that fits one part is removed by that
- * part, which only deletes, so a full etcd accepts it.
+ * A *part* is one conditional transaction of limited size: guards (conditions on keys) and writes.
+ * A small tree is removed by a single part. That part only deletes, so even a full etcd accepts it.
+ * A larger tree takes three stages:
  *
- * For a larger one, `removing/{id}` is written, after which the task cannot be retried; it also
- * guards all further deletions. If little belongs to the task, the same commit deletes all of that.
- * Otherwise children are deleted before their parents, so that if the process dies half way, the
- * next one finds the rest. The commit that removes the task itself, last of all, deletes
- * `removing/{id}` as well.
+ * 1. The first commit writes `removing/{id}`. From then on no task of the tree can be retried, and
+ *    the later deletions require that key. Until then a step whose undo has failed can be retried
+ *    by itself, so this commit also requires that such steps are unchanged.
+ * 2. The belongings are deleted: in that same commit if they are few, and otherwise in batches.
+ *    Children go before their parents, so that if the process dies, the next one finds the rest.
+ * 3. The last commit removes the workflow itself, and `removing/{id}`.
  *
- * A step whose undo has failed can be retried until `removing/{id}` exists. So the commit that
- * writes that key is also guarded by the states of such steps.
- *
- * For a top-level task, the first commit is a recorded intent ({@link removalOf}): readers no
- * longer show the task, and the Beat finishes the removal if its caller dies.
+ * When a caller removes a top-level workflow ({@link removalOf}), the first commit also records
+ * that intent: readers no longer show the task, and the Beat finishes the removal if the caller
+ * dies.
  */
 
 import { PART_OPS_MAX } from "../../store/limits.ts";
@@ -50,11 +52,11 @@ import { removePart } from "./remove-part.ts";
 /** Most deletions per commit, a small share of the store's time. */
 export const DELETIONS_MAX = 200;
 
-/** With more failed undos than this, their guards may not fit into one part. */
+/** Most steps with a failed undo that get a guard each. More might not fit into one part. */
 const UNDO_GUARDS_MAX = 20;
 
 /** Entries per read. An entry under `mail/` may have 150 kB. */
-const PAGE: Record<RemovedBy<"tree">, number> = { step: DELETIONS_MAX, mail: 50 };
+const PAGE_SIZE: Record<RemovedBy<"tree">, number> = { step: DELETIONS_MAX, mail: 50 };
 
 /** An ended task as it was read, and what its removal writes. */
 export interface TreeRemoval {
@@ -63,7 +65,10 @@ export interface TreeRemoval {
   readonly guards: readonly Guard[];
   /** Further writes of the first commit. */
   readonly intent?: readonly Write[];
-  /** Removes the task itself. A caller with many trees omits it, and commits these together. */
+  /**
+   * The part that removes the task itself. A caller with many trees omits it, and removes their top
+   * tasks together afterwards.
+   */
   readonly last?: Part;
 }
 
@@ -76,8 +81,9 @@ export interface RemovedTree {
 }
 
 /**
- * The writes that hide a task. The marker is in its progress, which every reader of the task gets,
- * and every release removes with it.
+ * The writes that hide a task from users while it is being removed. They set `removing` in its
+ * progress record, which every reader of the task gets and every release deletes with the task. A
+ * failed task also leaves the list of failures.
  */
 export function hidingWrites(task: StoredTask): Write[] {
   if (isBeingRemoved(task)) return [];
@@ -93,10 +99,14 @@ export function hidingWrites(task: StoredTask): Write[] {
   return state.state === "failed" ? [progress, del(failedEntry(task.spec, state).key)] : [progress];
 }
 
-/** The removal of an ended top-level workflow that a caller asks for, with further writes. */
+/**
+ * Describes the removal of an ended top-level workflow at a caller's request. `also` has further
+ * writes for the first commit.
+ */
 export function removalOf(task: StoredTask, also: readonly Write[] = []): TreeRemoval {
   const { id } = task;
   const hiding = hidingWrites(task);
+  // The Beat looks at every workflow with an `over/` key, and so finds an unfinished removal.
   const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
   return { id, guards: taskAsRead(task), intent: [...intent, ...also], last: removePart(task) };
 }
@@ -116,7 +126,7 @@ export async function* removingTree(
 ): AsyncGenerator<void, RemovedTree> {
   const belongings = await readBelongings(store, tree.id, DELETIONS_MAX);
   if (belongings && !belongings.ended) return { isEmpty: false };
-  const whole = belongings && wholePart(tree, belongings);
+  const whole = belongings && asSinglePart(tree, belongings);
   if (whole) {
     const [result] = await store.commit([whole]);
     return { isEmpty: result?.applied === true, result };
@@ -126,13 +136,23 @@ export async function* removingTree(
   return { isEmpty, result };
 }
 
-/** The whole removal in one part, if it fits. `last` deletes what `intent` would put. */
-function wholePart({ guards, intent = [], last }: TreeRemoval, all: Belongings): Part | undefined {
+/**
+ * The whole removal as one part, if it fits. Where `intent` puts a key that `last` deletes, the
+ * deletion wins.
+ */
+function asSinglePart(
+  { guards, intent = [], last }: TreeRemoval,
+  all: Belongings,
+): Part | undefined {
   if (!last) return undefined;
   const writes = [...intent, ...last.writes];
   return withBelongings({ ...last, guards: [...guards, ...last.guards], writes }, all);
 }
 
+/**
+ * Stages 1 and 2. Returns whether all belongings are gone. `belongings` is `undefined` if there
+ * were too many to read at once.
+ */
 async function* deleteBelongings(
   store: Store,
   task: TreeRemoval,
@@ -140,51 +160,56 @@ async function* deleteBelongings(
 ): AsyncGenerator<void, boolean> {
   const { id, guards, intent = [] } = task;
   const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
-  // Each part has all guards, so they must not name a key that one of the parts deletes.
+  // Few belongings go in one commit of several parts. Each part repeats all guards, so this works
+  // only if no guard is on a key that one of the parts deletes.
   if (belongings?.guards.every(({ key }) => !belongings.keys.includes(key))) {
     const writes = [...first, ...belongings.keys.map(del)];
     return commitAll(store, [...guards, ...belongings.guards], writes);
   }
   if (!(await beginRemoval(store, task, first))) return false;
-  const begun = [keyPresent(removingKey(id))];
+  const whileRemoving = [keyPresent(removingKey(id))];
   let deletes: Write[] = [];
   for await (const keys of keysInOrder(store, id)) {
     if (deletes.length + keys.length > DELETIONS_MAX) {
-      if (!(await commitAll(store, begun, deletes))) return false;
+      if (!(await commitAll(store, whileRemoving, deletes))) return false;
       deletes = [];
       yield;
     }
     deletes.push(...keys.map(del));
   }
-  return commitAll(store, begun, deletes);
+  return commitAll(store, whileRemoving, deletes);
 }
 
-/** Commits `first` if all tasks below have ended. Returns whether they may be deleted now. */
+/**
+ * Stage 1: commits `first`, provided that all descendants have ended, and no cancel without undos
+ * is still ending their `onFailed` hooks. Returns whether they may be deleted now.
+ */
 async function beginRemoval(
   store: Store,
   { id, guards }: TreeRemoval,
   first: readonly Write[],
 ): Promise<boolean> {
-  const undos: Guard[] = [];
-  const hooked = new Set<string>();
+  const undoGuards: Guard[] = [];
+  const idsAboveHooks = new Set<string>();
   for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below)) return false;
-    for (const above of aboveHooks(id, below)) hooked.add(above);
-    if (!mayBeRetried(below) || undos.length > UNDO_GUARDS_MAX) continue;
-    undos.push(unretried(below));
+    for (const above of aboveHooks(id, below)) idsAboveHooks.add(above);
+    if (!mayBeRetried(below) || undoGuards.length > UNDO_GUARDS_MAX) continue;
+    undoGuards.push(unretried(below));
   }
-  if (await isAnyMarked(store, hooked)) return false;
-  const [result] = await store.commit([{ guards: [...guards, ...undos], writes: first }]);
+  if (await isAnyMarked(store, idsAboveHooks)) return false;
+  const [result] = await store.commit([{ guards: [...guards, ...undoGuards], writes: first }]);
   if (!result?.applied) return false;
-  if (undos.length <= UNDO_GUARDS_MAX) return true;
-  // Some steps had no guard. If one was retried, the removal goes on once it has ended again.
+  if (undoGuards.length <= UNDO_GUARDS_MAX) return true;
+  // Some steps had no guard, so check all again. If one was retried, the removal must wait until it
+  // has ended again.
   for await (const below of tasksBelow(store, id)) {
     if (!stepEnded(below)) return false;
   }
   return true;
 }
 
-/** The keys of all that belongs to a task, children first, in groups that go in one commit. */
+/** The keys of all belongings, children first. The keys of one group must be deleted together. */
 async function* keysInOrder(store: Store, id: string): AsyncGenerator<readonly string[], void> {
   const source = new PageReader(store);
   const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
@@ -201,11 +226,11 @@ async function* keysInOrder(store: Store, id: string): AsyncGenerator<readonly s
   yield [bellKey(id)];
 }
 
-/** The keys of a task's step records and mail, page by page. */
+/** The keys of the records of a task's steps and signals, page by page. */
 async function* storedSteps(source: RangeSource, id: string): AsyncGenerator<string[], void> {
   for (const family of familiesRemovedBy("tree")) {
     const range = prefixRange(`${PREFIX[family]}${id}#`);
-    const pages = pagesOf(source, range, { limit: PAGE[family], keysOnly: true });
+    const pages = pagesOf(source, range, { limit: PAGE_SIZE[family], keysOnly: true });
     for await (const { entries } of pages) yield entries.map(({ key }) => key);
   }
 }

@@ -1,9 +1,15 @@
 /**
- * The tokens and names of callbacks (rule 15 in `worker/steps/engine/README.md`).
+ * With `ctx.callback`, a workflow hands out a *token*, and waits until somebody completes it with a
+ * value. A token completes one wait, once (rule 15 in `worker/steps/engine/README.md`). This file
+ * builds and parses tokens, and names the steps behind them.
  *
- * A callback is two steps: a function whose result is a random seed, and a wait for a signal. The
- * token says where these are, and has a hash of the seed and the wait's key. A wait that runs again
- * gets a new key, so an old token never completes it.
+ * A callback is two steps: a function that records a random *seed*, and a wait for a signal. The
+ * token is the wait's address (workflow id and step) in base64url, followed by a hash of the seed
+ * and the wait's key, which nobody can guess.
+ *
+ * A step's *key* identifies its record. It is derived from the step's name (the *own* key), and
+ * gets a new prefix when a retry discards the step. So an old token never completes a wait that
+ * runs again.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { isId } from "../keys/names.ts";
@@ -12,7 +18,7 @@ import { currentKey, ownKey } from "./forgotten-steps.ts";
 import { keyOfStep } from "./step-names.ts";
 import type { StepRecord } from "./step-record.ts";
 
-/** `of` in the record of a seed. Other functions have no `of`. */
+/** Marks the record of a seed, in its field `of`. Other function steps lack that field. */
 export const CALLBACK_SEED = "callback";
 
 const SIGNAL_PREFIX = "etask.callback:";
@@ -22,7 +28,7 @@ const ADDRESS = /^([^#]+)#([A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99})$/;
 /** Where a token points. Until it is compared with the seed, anybody may have made this up. */
 export interface CallbackAddress {
   readonly id: string;
-  /** The key that follows from the wait's name. */
+  /** The wait's own key, without the prefix of a retry. */
   readonly own: string;
 }
 
@@ -31,7 +37,7 @@ export function callbackToken(id: string, key: string, seed: unknown): string {
   return Buffer.from(`${id}#${ownKey(key)}`).toString("base64url") + digestOf([seed, key]);
 }
 
-/** `undefined` if the text is no token. */
+/** The address in a token; `undefined` if the text is not a token. */
 export function addressOfToken(token: string): CallbackAddress | undefined {
   const encoded = TOKEN.exec(token)?.[1] ?? "";
   const [, id, own] = ADDRESS.exec(Buffer.from(encoded, "base64url").toString()) ?? [];
@@ -43,7 +49,7 @@ export function seedStepOf(key: string): string {
   return `${ownKey(key)}:token`;
 }
 
-/** The key of that step. */
+/** The current key of the step that records the seed for a wait. */
 export function seedKeyOf(spec: SpecRecord, key: string): string {
   return currentKey(spec, keyOfStep(seedStepOf(key), "function"));
 }

@@ -1,9 +1,11 @@
 /**
- * The unread signals of a workflow that is retried with another input. They were meant for the old
- * one, so the retry discards them, except those whose senders wait for an answer.
+ * When a workflow is retried with another input, its unread signals are discarded, because they
+ * were meant for the old input. Only signals whose senders wait for an answer (`ask`) stay.
  *
- * The retry only records that, as `signalsAfter` in the spec. The next attempt deletes them before
- * its handler runs. Their ids go with them, so that a sender can deliver them again.
+ * The retry itself deletes nothing. It stores the current revision as `signalsAfter` in the task's
+ * spec, and unread signals up to that revision count as discarded. The next attempt deletes them
+ * before its handler runs. It also deletes the records that remember their ids, so that a sender
+ * can send the same signals again.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -30,7 +32,7 @@ export async function discardedSignals(
   return entries.filter((entry) => isDiscarded(entry, signalsAfter));
 }
 
-/** Deletes them. Any process may do so. */
+/** Deletes a task's discarded signals. Any process may do so. */
 export async function deleteDiscarded(
   store: Store,
   { id, signalsAfter }: SpecRecord,
@@ -39,9 +41,11 @@ export async function deleteDiscarded(
   const entries = await discardedSignals(store, id, signalsAfter);
   if (entries.length === 0) return;
   const sent = await listAll(store, sentRange(id));
-  const ids = new Map(sent.entries.map((entry) => [readOr(entry, decodeSent)?.key, entry.key]));
+  const sentKeyBySignal = new Map(
+    sent.entries.map((entry) => [readOr(entry, decodeSent)?.key, entry.key]),
+  );
   await mapConcurrent(entries, ({ key, modRevision }) => {
-    const writes = [key, ids.get(key) ?? []].flat().map(del);
+    const writes = [key, sentKeyBySignal.get(key) ?? []].flat().map(del);
     return store.commit([{ guards: [keyUnchanged(key, modRevision)], writes }]);
   });
 }

@@ -1,7 +1,11 @@
 /**
- * A replay *diverges* if a workflow's code no longer fits its recorded steps (rule 16). These texts
- * explain that in its error and in `why`. Alerts may show them, so their only user data is step
- * names.
+ * Texts that explain a *divergence*: the code of a workflow has changed, so that its replay
+ * requests another step than the one that was recorded, or returns too early. A strict workflow is
+ * then paused (rule 16 in `worker/steps/engine/README.md`). In a `PathDivergence`, `requested`
+ * names the new step, if there is one, and `recorded` the step that the code has left out.
+ *
+ * The texts appear in the workflow's error and in `why`. Alerts may show them, so they contain no
+ * user data except step names.
  */
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
@@ -9,7 +13,9 @@ import { stepKey } from "../keys/step-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeStep, HANDLER_END, isWait, type PathDivergence } from "./step-record.ts";
 
-/** Reads whether the recorded step of a divergence is work, and not a sleep or wait. */
+/**
+ * Reads whether the step that the code has left out does work, as opposed to sleeping or waiting.
+ */
 export async function leavesOutWork(
   store: Store,
   id: string,
@@ -17,7 +23,7 @@ export async function leavesOutWork(
 ): Promise<boolean> {
   const entry = await store.get(stepKey(id, key));
   const record = entry && readOr(entry, decodeStep);
-  // A function that was cut off has only the record of its undo.
+  // A function that was interrupted has no record, except that of its undo. It is work too.
   return !record || !isWait(record);
 }
 
@@ -46,8 +52,8 @@ export function rollbackText(isStrict: boolean): string {
 }
 
 /**
- * The ways out of a divergence, the safest first, as one sentence without its period. `isWork`: the
- * recorded step is no sleep or wait, which cannot have former names.
+ * Advice on how to fix a divergence, the safest way first, as one sentence without its period.
+ * `isWork` says that the recorded step is not a sleep or a wait. Only then can `formerly` help.
  */
 export function exitsText(
   id: string,

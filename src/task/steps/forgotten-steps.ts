@@ -1,20 +1,30 @@
 /**
- * A manual retry or `again()` *forgets* steps, so that they run again (rule 12). That deletes
- * nothing: the keys of the steps are derived from the spec, so one write of the spec gives any
- * number of them new keys. A later attempt removes the records under the old keys.
+ * A manual retry or `again()` *forgets* steps: it discards their results, so that they run again
+ * (rule 12 in `worker/steps/engine/README.md`). That deletes nothing at first. Instead, the steps
+ * get new keys, under which there is no record yet. A later attempt removes the old records.
+ *
+ * A step's *own* key follows from its name. Its *current* key adds a prefix from two fields of the
+ * task's spec, so one write of the spec can forget any number of steps:
+ *
+ * - `round` rises when the task starts over, which forgets all steps;
+ * - `forgot` maps single steps to the generation (1 + manual retries) that forgot them.
+ *
+ * So the step `pay` has the key `pay` at first, `_2_pay` in round 2, and `_2-3_pay` once generation
+ * 3 has forgotten it. In a *chunk*, a task that runs the handler for several inputs, each key also
+ * begins with the index of its input, as in `0.pay`.
  */
 
 import { roundOf } from "../records/current.ts";
 import type { SpecRecord } from "../records/records.ts";
 
-type Forgetting = Pick<SpecRecord, "round" | "forgot" | "chunk">;
+type ForgettingFields = Pick<SpecRecord, "round" | "forgot" | "chunk">;
 
 /** A step's current key. `own` is the key that follows from its name, and never starts with `_`. */
-export function currentKey(spec: Forgetting, own: string): string {
+export function currentKey(spec: ForgettingFields, own: string): string {
   const { forgot } = spec;
   const round = roundOf(spec);
-  const since = forgot && Object.hasOwn(forgot, own) ? `-${forgot[own]}` : "";
-  return round === 1 && since === "" ? own : `_${round}${since}_${own}`;
+  const generationSuffix = forgot && Object.hasOwn(forgot, own) ? `-${forgot[own]}` : "";
+  return round === 1 && generationSuffix === "" ? own : `_${round}${generationSuffix}_${own}`;
 }
 
 /** The reverse of {@link currentKey}. */
@@ -37,15 +47,21 @@ export function stepOfRecord(key: string): string {
   return key.replace(/!(undo|answer)$/, "");
 }
 
-/** Whether a record belongs to a forgotten step, or is the undo of a step that is final. */
-export function isForgotten(spec: Forgetting, key: string): boolean {
+/**
+ * Whether the record under `key` belongs to a forgotten step. An undo also counts as forgotten if
+ * `forgot` lists it, which makes its step final: that step is never undone.
+ */
+export function isForgotten(spec: ForgettingFields, key: string): boolean {
   if (isUndoKey(key) && spec.forgot?.[key] !== undefined) return true;
   // The steps of a chunk begin with the index of their input.
   const step = stepOfRecord(spec.chunk ? key.replace(/^\d+\./, "") : key);
   return currentKey(spec, ownKey(step)) !== step;
 }
 
-/** Whether a retry has forgotten this forgotten step, and not `again` or a restart for a signal. */
+/**
+ * For a forgotten step: whether a manual retry forgot it, and not `again` or a restart for a
+ * signal.
+ */
 export function isForgottenByRetry(
   spec: Pick<SpecRecord, "round" | "firstRound" | "chunk">,
   key: string,
@@ -53,19 +69,23 @@ export function isForgottenByRetry(
   const { firstRound, chunk } = spec;
   const round = roundOf(spec);
   const step = chunk ? key.replace(/^\d+\./, "") : key;
-  const itsRound = Number(/^_(\d+)/.exec(step)?.[1] ?? 1);
-  // Only a retry forgets steps within a round, or begins a round with another input.
-  return itsRound === round || itsRound + 1 === firstRound;
+  const stepRound = Number(/^_(\d+)/.exec(step)?.[1] ?? 1);
+  // Only a retry forgets steps within a round. And only a retry with another input sets
+  // `firstRound`, to the round that it begins.
+  return stepRound === round || stepRound + 1 === firstRound;
 }
 
 /** Takes the records of forgotten steps out of `records`, and returns them. */
-export function takeForgotten<T>(spec: Forgetting, records: Map<string, T>): [string, T][] {
+export function takeForgotten<T>(spec: ForgettingFields, records: Map<string, T>): [string, T][] {
   const forgotten = spec.round ? [...records].filter(([key]) => isForgotten(spec, key)) : [];
   for (const [key] of forgotten) records.delete(key);
   return forgotten;
 }
 
-/** The key of the step that has started a task: `own` is the last part of its id. */
+/**
+ * The key of the step that has started a child task. `own` is the last segment of the child's id:
+ * that key itself, or for a task of a map the key and an index, as in `resize.00012`.
+ */
 export function stepOfTask(own: string, steps: Pick<ReadonlySet<string>, "has">): string {
   return steps.has(own) ? own : own.replace(/\.\d{5}$/, "");
 }

@@ -1,10 +1,14 @@
 /**
- * The order of the events in a workflow's history (rules 1 and 3), which every replay repeats.
+ * Orders the events in a workflow's history, such as the ends of its steps. Every replay must
+ * deliver them to the handler in the same order, the one in which they happened (rules 1 and 3 in
+ * `worker/steps/engine/README.md`).
  *
- * The end of a function or a task is stored when it happens, so its revision orders it, and its key
- * breaks ties. Timers, signals, maps and races are recorded only when they are delivered to the
- * handler, which may be hours after later events were stored. So their records say which event they
- * follow.
+ * A *position* in that order is `[revision, key, count]`. The end of a function or a task is stored
+ * when it happens, so its position is its revision, its key to break ties, and the count 0.
+ *
+ * Timers, signals, maps and races are recorded only when they are delivered, which may be hours
+ * after later events were stored. Their own revision would put them too late. So their records
+ * contain a position: that of the event before them, with a higher count.
  */
 import type { Position, StoredStep } from "./step-record.ts";
 
@@ -42,12 +46,13 @@ export function eventPosition(key: string, { record, revision }: StoredStep): Po
 }
 
 /**
- * The last position that an earlier call of the handler had reached, according to a record.
- * compat(data): older versions did not store it, and delivered every event before they wrote the
- * next record.
+ * How far in the history the handler had got when this record was written. compat(data): older
+ * versions did not store that. But they delivered every event before they wrote the next record, so
+ * the handler had seen everything before the record's revision.
  */
 export function reachedBy({ record, revision }: StoredStep): Position {
   const { position, askedAfter, fence } = record;
-  // Fence 0: written by the end of another step, without the handler.
+  // `fence` identifies the attempt that wrote the record. 0 means that the end of another step
+  // wrote it, without the handler, so it says nothing about the handler.
   return position ?? askedAfter ?? (fence === 0 ? START : endOf(revision - 1));
 }

@@ -1,16 +1,23 @@
 /**
- * Idempotency keys. A key stays through attempts and plain retries, and never serves two pieces of
- * work. It is derived from fields of the spec, and is not stored.
+ * Computes idempotency keys, such as `ctx.idempotencyKey`. A key stays the same through attempts
+ * and plain retries, and two pieces of work never share one. It is a hash of fields of the task's
+ * spec, and is not stored. The hash covers:
  *
- * - `id`, `createdAt` and `sequence` tell a task from an earlier one with the same id. A task that
- *   etask may create again has `seed` and `parentInputs` for that; see `seeds.ts`.
- * - `round` and `newInputs` never fall, so no key comes back with an earlier input. Steps have the
- *   round in their own key, as they have the retry that forgot them (`forgotten-steps.ts`).
- * - compat(data): `input` covers an edit by 0.4.0, which raises no count.
- * - An input of a chunk has its own value and count. When another one is corrected, the whole chunk
- *   runs again, but this one is the same work as before.
+ * - The task's identity. `id`, `createdAt` and `sequence` tell it from an earlier task with the
+ *   same id. A task that etask may create again after a restore, such as a step, has `seed` and
+ *   `parentInputs` in their place; see `seeds.ts`.
+ * - `round` and `newInputs`, which count how often the task has started over or got another input.
+ *   They never fall, so going back to an earlier input does not bring back an earlier key. For a
+ *   step, the step's key already contains the round, and the retry that last discarded the step
+ *   (`forgotten-steps.ts`).
+ * - The input itself. compat(data): this covers an edit by 0.4.0, which raises no count.
  *
- * Steps and rows that 0.4.0 has begun keep their keys, so those two formulas must not change.
+ * A *chunk* is a task with a list of inputs, each of which has a key from its own value and its own
+ * count of changes (`newItems`). When one input is corrected, the whole chunk runs again, but the
+ * other inputs keep their keys.
+ *
+ * Steps and rows that 0.4.0 has begun keep their keys, so the formulas for `function` and `row`
+ * must not change.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { roundOf } from "../records/current.ts";
@@ -31,10 +38,13 @@ export type Work =
   | { readonly is: "item"; readonly index: number }
   /** The function of `ctx.step`, or an undo. */
   | { readonly is: "function"; readonly step: string }
-  /** The row of `ctx.transaction`, in a database that several stores may share. */
+  /**
+   * The row by which `ctx.transaction` records its commit in the user's database. Several stores
+   * may share that database, so `store` identifies this one.
+   */
   | { readonly is: "row"; readonly step: string; readonly store: string };
 
-/** Most inputs with which a task can be created again and commit the same transactional step. */
+/** Most ids for the row of one transactional step; see {@link rowIdsOf}. */
 const ROWS_MAX = 16;
 
 /** The key of a piece of work: a UUID of version 8, for a row 32 hexadecimal digits. */
@@ -51,7 +61,7 @@ export function idempotencyKeyOf(spec: KeySource, work: Work): string {
     case "function":
       return uuidOf([...task, input, work.step]);
     case "row":
-      // Rows are swept by processes that may be unable to decrypt the input.
+      // The input is left out: old rows are deleted by processes that may be unable to decrypt it.
       return digestOf([work.store, ...identity, newInputs, work.step]);
   }
 }
@@ -63,9 +73,9 @@ export function identityOf(spec: KeySource): readonly unknown[] {
 }
 
 /**
- * The ids that the row of a transactional step may have. An id must not depend on an input, because
- * it is stored plain. So a task that is created again with another input finds the row of the
- * earlier one, and takes the next id.
+ * The ids that the row of a transactional step may have, in the order in which to try them. An id
+ * must not depend on the input, because it is stored unencrypted. So a task that is created again
+ * with the same seed but another input finds the earlier task's row, and takes the next id.
  */
 export function* rowIdsOf(spec: KeySource, step: string, store: string): Generator<string, void> {
   const first = idempotencyKeyOf(spec, { is: "row", step, store });
@@ -74,6 +84,7 @@ export function* rowIdsOf(spec: KeySource, step: string, store: string): Generat
   for (let count = 1; count < ROWS_MAX; count += 1) yield digestOf([first, count]);
 }
 
+/** Formats a hash as a UUID, with 8 as both its version and its variant digit. */
 function uuidOf(fields: readonly unknown[]): string {
   return digestOf(fields).replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12})$/, "$1-$2-8$3-8$4-$5");
 }

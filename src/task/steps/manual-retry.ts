@@ -1,7 +1,14 @@
 /**
- * Which failures run again after a manual retry (rule 10), and which races reopen. The engine and
- * the plan of a retry both ask this class. It gets the failures that stay from the task's spec,
- * where the retry has stored them (`broker/retry/decision.ts`).
+ * Decides which failed steps of a workflow run again after a manual retry. A failure that ended the
+ * workflow runs again, while one that the handler caught and dealt with is kept (rule 10 in
+ * `worker/steps/engine/README.md`). If a failure that runs again had decided a race, that race is
+ * *reopened*: its branches race again.
+ *
+ * The retry chooses the failures to keep, and stores their keys in the task's spec
+ * (`broker/retry/decision.ts`). {@link ManualRetry} applies that list, both for the worker that
+ * replays the workflow and for the plan that a dry run shows.
+ *
+ * A workflow's *generation* is 1 plus its manual retries. Each failure notes its generation.
  */
 import { isRaceKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
@@ -14,18 +21,24 @@ import { type PassedSteps, raceIn, type StoredStep } from "./step-record.ts";
 export interface RetryChoice {
   /** The step from which the task runs again. */
   readonly from?: string;
-  /** Failures, waits and stale steps that run again in any case. A child's are `child/step`. */
+  /**
+   * Steps that run again in any case: failed ones, waits, and successful ones that the plan warns
+   * of. A step of a child workflow is named `child/step`.
+   */
   readonly rerun?: readonly string[];
 }
 
-/** The task of a step. */
+/** The child task of a step. */
 export interface StepTask {
   readonly state?: StateRecord | undefined;
   /** All of its records, if it has ended without success. */
   readonly failed?: StoredTask | undefined;
 }
 
-/** The failed steps that a retry keeps. compat(data): `undefined` for a retry before 0.4.0. */
+/**
+ * The keys of the failed steps that the retry which began `generation` keeps. compat(data):
+ * `undefined` for a retry before 0.4.0, which stored no list.
+ */
 export function keptIn({ retried }: SpecRecord, generation: number): readonly string[] | undefined {
   return retried?.generation === generation ? retried.keeps : undefined;
 }
@@ -47,14 +60,24 @@ export class ManualRetry {
   /** The keys of races that were won by a failure which runs again. */
   readonly reopened: string[] = [];
   readonly #generation: number;
-  readonly #fatal: NonNullable<PassedSteps["fatal"]>;
-  readonly #kept: ReadonlySet<string>;
-  /** Only without `kept`: the failures that the handler has handled by a step which succeeded. */
-  readonly #handled = new Set<string>();
-  readonly #losers = new Set<string>();
+  /** The failures that have ended the workflow, each with the generation that it ended. */
+  readonly #fatalFailures: NonNullable<PassedSteps["fatal"]>;
+  readonly #keptFailures: ReadonlySet<string>;
+  /**
+   * The failures to which the handler responded with a step that succeeded. They are derived from
+   * the records only if there is no list of kept failures.
+   */
+  readonly #handledFailures = new Set<string>();
+  /** The steps that have lost a race which stays decided. They never run again. */
+  readonly #lostSteps = new Set<string>();
   /** The steps of the reopened races. */
-  readonly #racing = new Set<string>();
+  readonly #reopenedSteps = new Set<string>();
 
+  /**
+   * `generation` is the one that the retry has begun. `records` and `tasks` are the workflow's step
+   * records and child tasks, by key. `isForgotten` tells whether a retry has discarded the record
+   * of a step.
+   */
   constructor(
     generation: number,
     records: ReadonlyMap<string, StoredStep>,
@@ -63,12 +86,12 @@ export class ManualRetry {
     kept?: readonly string[],
     isForgotten: (key: string) => boolean = () => false,
   ) {
-    this.#kept = new Set(kept);
+    this.#keptFailures = new Set(kept);
     this.#generation = generation;
-    this.#fatal = fatal;
+    this.#fatalFailures = fatal;
     for (const [key, stored] of kept ? [] : records) {
       if (isRaceKey(key) || !hasSucceeded(stored, tasks.get(key))) continue;
-      for (const failure of stored.record.handles ?? []) this.#handled.add(failure);
+      for (const failure of stored.record.handles ?? []) this.#handledFailures.add(failure);
     }
     const runsAgain = (key: string) => {
       const stored = records.get(key);
@@ -81,30 +104,38 @@ export class ManualRetry {
       return race ? [{ key, ...race, mayReopen: race.failures?.some(runsAgain) }] : [];
     });
     for (const { lost, mayReopen } of races) {
-      if (!mayReopen) for (const key of lost) this.#losers.add(key);
+      if (!mayReopen) for (const key of lost) this.#lostSteps.add(key);
     }
-    // A race within the loser of another one stays as it is.
+    // Ask again, now that the losers are known: a race within the losing branch of another race is
+    // not reopened.
     for (const { key, failures, steps = [] } of races) {
       if (!failures?.some(runsAgain)) continue;
       this.reopened.push(key);
-      for (const step of steps) this.#racing.add(step);
+      for (const step of steps) this.#reopenedSteps.add(step);
     }
   }
 
-  /** Whether a step that failed in that generation runs again. */
+  /** Whether the failure of a step in `generation` is discarded, so that the step runs again. */
   forgets(key: string, generation: number): boolean {
-    const wasFatal = Object.hasOwn(this.#fatal, key) && (this.#fatal[key] ?? 0) >= generation;
-    return this.redoes(key, generation) && (wasFatal || !this.#handled.has(key));
+    const wasFatal =
+      Object.hasOwn(this.#fatalFailures, key) && (this.#fatalFailures[key] ?? 0) >= generation;
+    return this.redoes(key, generation) && (wasFatal || !this.#handledFailures.has(key));
   }
 
-  /** The same for a failure that the handler has not received as an error. */
+  /**
+   * Like {@link forgets}, but without asking whether the handler has dealt with the failure. This
+   * is for failures that it never received as an error, such as those that a map has collected.
+   */
   redoes(key: string, generation: number): boolean {
-    if (this.#kept.has(key)) return false;
-    return generation < this.#generation && !this.#losers.has(key);
+    if (this.#keptFailures.has(key)) return false;
+    return generation < this.#generation && !this.#lostSteps.has(key);
   }
 
-  /** Whether a wait keeps its deadline. Otherwise its timeout counts from the retry. */
+  /**
+   * Whether a wait keeps its deadline, as it does in a reopened race or a lost branch. Otherwise
+   * its timeout counts from the retry.
+   */
   keepsDeadline(key: string): boolean {
-    return this.#racing.has(key) || this.#losers.has(key);
+    return this.#reopenedSteps.has(key) || this.#lostSteps.has(key);
   }
 }

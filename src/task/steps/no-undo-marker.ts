@@ -1,10 +1,12 @@
 /**
- * The marker of a workflow that was cancelled without undos: no undo or hook starts below it. It is
- * deleted when all of them have ended (`broker/moves/terminate.ts`).
+ * When a workflow is cancelled with `undo: false`, no undo and no `onFailed` hook may start in any
+ * of its descendants. A *marker* key on the workflow records that. It is deleted when all
+ * descendants and hooks have ended (`broker/moves/terminate.ts`).
  *
- * A marker is valid only as long as the key `over/{id}` that was written with it exists. The start
- * of a new run deletes that key in every release, so a marker that is left behind stops no later
- * undo. Whoever reads such a marker deletes it.
+ * The marker is written together with `over/{id}`, the key that says that a workflow has ended
+ * while its children may be active. It is valid only as long as that same key exists. Every release
+ * deletes `over/{id}` when the workflow starts a new run, so a marker that is left behind cannot
+ * stop a later undo. Whoever reads an invalid marker deletes it.
  */
 import { del, type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -20,11 +22,11 @@ export interface NoUndoMarker {
   readonly id: string;
   /** How long the handlers below it have to stop. */
   readonly graceMs: number;
-  /** Hold while it is valid. */
+  /** Conditions for a commit that hold as long as the marker is valid. */
   readonly guards: readonly Guard[];
 }
 
-/** Marks a workflow that has ended `at` this time, or ends in the same commit. */
+/** The writes that mark a workflow, which has ended at the time `at` or ends in the same commit. */
 export function noUndoWrites(id: string, { at, graceMs }: CancelRecord): Write[] {
   return [put(noUndoKey(id), encodeRecord({ at, graceMs })), overWrite(id, at, true)];
 }
@@ -39,7 +41,8 @@ export async function readNoUndoMarker(
   const revision = marker.modRevision;
   const over = await store.get(overKey(id));
   if (!over || over.createRevision > revision) {
-    // A removal that read the task before the marker was written would never delete the marker.
+    // The marker is invalid. Delete it here, because a removal that read the task before the marker
+    // was written would leave it behind forever.
     const guards = [keyUnchanged(marker.key, revision)];
     await store.commit([{ guards, writes: [del(marker.key)] }]);
     return undefined;

@@ -1,7 +1,13 @@
 /**
- * An *ask* is a signal whose sender waits for an answer (rule 14). A workflow that starts over will
- * never answer those that it has received, so they are refused: by the worker that starts it over,
- * by a sender that asks again, and at the latest by the attempt that deletes the wait's record.
+ * An *ask* is a signal whose sender waits for the workflow's answer (rule 14 in
+ * `worker/steps/engine/README.md`). A workflow that starts over discards (*forgets*) its steps, and
+ * so will never answer the asks that its waits have received. This file *refuses* those asks: it
+ * stores an error as their answer, so that the senders stop waiting.
+ *
+ * Normally the worker that starts the workflow over does that. Otherwise a sender that asks again
+ * does, or at the latest the attempt that deletes the wait's record.
+ *
+ * An ask is identified by a digest, which is part of the key under which its answer is stored.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -42,13 +48,17 @@ export async function refuseAsks(
   });
 }
 
-/** The same for all forgotten waits of a task, whose next attempt may be far away. */
+/**
+ * Refuses the unanswered asks of all forgotten waits of a task. A sender calls this, because the
+ * task's next attempt may be a long time away.
+ */
 export async function refuseForgottenAsks(
   store: Store,
   clock: Clock,
   task: StoredTask,
 ): Promise<void> {
   const { id, spec } = task;
+  // A task that has never forgotten a step has no `round`.
   if (!spec.round) return;
   const { records } = await readAllSteps(store, id);
   const asks = openAsksIn(new Map(takeForgotten(spec, records)));

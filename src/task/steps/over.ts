@@ -11,11 +11,11 @@ import { WITH_STEPS } from "../records/task-format.ts";
 const OVER = {
   /** When the task ended. */
   at: "whole",
-  /** 1: it was written with the marker of a cancel without undos, so the Beat looks for that. */
+  /** 1: the workflow was cancelled without undos, so the Beat also looks for the no-undo marker. */
   marked: "number?",
 } as const;
 
-/** `over/{id}` */
+/** The value of `over/{id}`. */
 export interface OverRecord extends RecordOf<typeof OVER> {}
 
 const asOver = checked(COMMON, OVER);

@@ -1,14 +1,21 @@
 /**
- * A workflow that waits for a fix of its code (rule 13), or a task that waits for its encryption
- * key. It is stored like a snooze with an error, so every version can replay, cancel and time it
- * out.
+ * A task is *paused* if it cannot go on until a person fixes something. Either it is a workflow
+ * whose changed code fails in a replay (rule 13 in `worker/steps/engine/README.md`), or no process
+ * has the encryption key for its data. A paused task is tried again and again, with growing delays,
+ * which this file computes.
+ *
+ * A pause is stored like a snooze with an error, so every version of etask can replay the task,
+ * cancel it and time it out.
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import type { TaskFailure } from "../failure.ts";
 import { pauseCauseOf } from "../records/current.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
-/** The failure of a workflow whose undos no longer wait for its key. It is stored plain. */
+/**
+ * The failure of a workflow that gave up its undos while they waited for the encryption key. It is
+ * stored unencrypted.
+ */
 export const UNDOS_GIVEN_UP = {
   name: "UndoFailedError",
   code: "UNDO_FAILED",
@@ -18,9 +25,11 @@ export const UNDOS_GIVEN_UP = {
 const BACKOFF_MS_MIN = 1_000;
 /** The longest delay between two replays of a paused workflow. */
 export const REPLAY_BACKOFF_MS_MAX = 300_000;
-/** While releases differ, tries are this many times as frequent. */
+/**
+ * During a deploy, while workers have different releases, tries are this many times as frequent.
+ */
 const DEPLOY_SPEEDUP = 10;
-/** A divergence is reported as a problem once its pause has lasted this long. */
+/** A replay that does not match its history is reported once its pause has lasted this long. */
 const DIVERGENCE_GRACE_MS = 300_000;
 
 /** Whether a task is paused and waits to be tried again. */
@@ -34,7 +43,10 @@ export function waitsForKey(state: StateRecord | undefined): boolean {
   return pauseCauseOf(state) === "key";
 }
 
-/** The delay until the next try is about as long as the pause has lasted, so it doubles. */
+/**
+ * The delay until the next try. It is as long as the pause has lasted so far, so it doubles with
+ * each try, up to `msMax`. Jitter shortens it by up to a quarter.
+ */
 export function pauseDelayMs(
   state: StateRecord,
   { clock, random }: Runtime,

@@ -1,15 +1,18 @@
 /**
- * Seeds, from which the tasks that etask creates derive their idempotency keys. A seed follows from
- * the parent, the tick or the failed task, so a task that is created again after a restore has its
- * old keys. compat(data): only a store of layout 3 has seeds, because earlier releases would
- * ignore them.
+ * A task's idempotency keys normally depend on when it was created. That fails for tasks that etask
+ * creates itself: steps, the tasks of schedules (*ticks*), and `onFailed` hooks. After a restore
+ * from a backup they may be created a second time, and must then get the same keys. So their keys
+ * depend on a *seed*, which follows from the parent, the schedule's instant or the failed task.
  *
- * - `seed` depends on no input, and is stored plain. It goes back to the random sequence of a
- *   top-level task, or to the store's salt, so whoever receives a key cannot test guessed inputs.
- * - `parentInputs` is a digest of the inputs of all tasks above. Work for another input is other
- *   work at every depth. The digest would confirm a guessed input, so it is encoded like one.
+ * - `seed` depends on no input, and is stored unencrypted. It derives from the random part of a
+ *   top-level task's identity, or from the store's random salt. So whoever receives a key cannot
+ *   use it to test guessed inputs.
+ * - `parentInputs` is a digest of the inputs of all ancestors, so that another input at any level
+ *   gives other keys. The digest could confirm a guessed input, so it is encrypted like an input.
  *
  * Neither changes during the life of a task. These formulas must never change.
+ *
+ * compat(data): only a store of layout 3 has seeds, because earlier releases would ignore them.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { roundOf } from "../records/current.ts";
@@ -19,14 +22,18 @@ import { identityOf } from "./idempotency-key.ts";
 /** The fields of a spec that replace its time of creation in its keys. */
 export type Seed = Pick<SpecRecord, "seed" | "parentInputs">;
 
-/** A map starts thousands of tasks, and its workflow's input may be large. */
+/** Caches `parentInputs` by parent: a map starts thousands of tasks, and the input may be large. */
 const inputDigests = new WeakMap<SpecRecord, string>();
 
-/** The seed of a step's task. `id` ends with the step's key, which is new for a forgotten step. */
+/**
+ * The seed of a child task of the type `name`. `id` ends with the step's key, which changes when a
+ * retry discards the step, so that the step then gets a new seed.
+ */
 export function seedOfChild(parent: SpecRecord, id: string, name: string): Seed {
   const parentInputs = inputDigests.get(parent) ?? digestOf([parent.parentInputs, parent.input]);
   inputDigests.set(parent, parentInputs);
-  // The id of a parent that is a hook has the time of the failure.
+  // Leave out the parent's id. If the parent is a hook, its id contains the time of the failure,
+  // which would differ after a restore.
   const step = id.slice(parent.id.length + 1);
   const seed = digestOf(["child", identityOf(parent), parent.newInputs ?? 0, step, name]);
   return { seed, parentInputs };
@@ -37,7 +44,10 @@ export function seedOfTick(salt: string, id: string, name: string): Seed {
   return { seed: digestOf(["tick", salt, id, name]) };
 }
 
-/** The seed of the hook for one failure of a task. The spec may be encoded. */
+/**
+ * The seed of the hook for the failure of a task in `generation` (1 + its manual retries). The spec
+ * may still be encrypted.
+ */
 export function seedOfHook(failed: SpecRecord, generation: number): Seed {
   const { newInputs = 0, parentInputs } = failed;
   const seed = digestOf(["hook", identityOf(failed), roundOf(failed), newInputs, generation]);

@@ -1,10 +1,21 @@
 /**
  * With `ctx.run(…, { streams: true })`, a workflow *shows* the streams of a child to its own
- * readers (rule 7 of `docs/guides/streams.md`). This is a reader's cache of that tree of tasks.
+ * readers (rule 7 of `docs/guides/streams.md`), and that child may show its children. A reader
+ * keeps this tree in memory, as one {@link ShownTask} per task. It calls `refresh` to load the
+ * tree, passes the changes from its watch to `apply`, and calls `refresh` again when something is
+ * *stale*.
  *
- * For each shown child, the workflow stores a *link*: a part of its stream {@link LINKS}. The child
- * knows nothing of that, and stays the only writer of its streams. Resetting a link tells readers
- * to drop all chunks below it. If the child is shown again, it gets a new link and new part ids.
+ * A task's streams are stored as one *head* record, and one record for each *part*: the chunks that
+ * one piece of work, such as a try of a step, has written. To *reset* a part tells readers to drop
+ * its chunks.
+ *
+ * For each shown child, the workflow stores a *link*: a part of its special stream {@link LINKS}.
+ * The child knows nothing of that, and stays the only writer of its streams. Resetting a link drops
+ * all chunks of the child and its descendants. If the child is shown again, it gets a new link and
+ * new part ids.
+ *
+ * When a retry or `again()` discards (*forgets*) the child's step, the child is removed. Before
+ * that, its parts are listed in the link's field `below`, so that readers still know what to drop.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -33,6 +44,7 @@ import {
 /** Makes a read of the store, and may repeat it while the store is unavailable. */
 export type RetryingRead = <T>(read: (store: Store) => Promise<T>) => Promise<T>;
 
+/** The workflow that shows a task, and the id of its link to that task. */
 interface Link {
   readonly parent: ShownTask;
   readonly id: string;
@@ -41,32 +53,37 @@ interface Link {
 /** A task with the children that it shows, as they were last read. */
 export class ShownTask {
   readonly id: string;
-  /** `undefined` if it has not been created yet, was removed, or its link lists its parts. */
+  /**
+   * `undefined` if the task has not been created yet or was removed, or if its link has `below`.
+   */
   task: StoredTask | undefined;
+  /** The head and the part records of its streams. */
   streams: StoredStreams | undefined;
-  /** By the ids of their links. */
+  /** The children that it shows, by the ids of their links. */
   children: Map<string, ShownTask> = new Map();
-  /** The revisions at which its links were reset. */
+  /** For each of its links that was reset: the revision of that reset. */
   readonly resets: Map<string, Revision> = new Map();
-  /** It had succeeded before its streams were read, so they are complete. */
+  /** The task had succeeded before its streams were read, so they are complete. */
   isComplete = false;
-  readonly #above: Link | undefined;
+  /** `undefined` for the root of the tree. */
+  readonly #parentLink: Link | undefined;
   #isStale = true;
   /** The links below which {@link refresh} has something to read. */
   readonly #staleLinks = new Set<string>();
 
-  /** `origin`: the task itself, or the link that shows it. */
+  /** `origin` is the stored task for the root of the tree, and the parent's link for a child. */
   constructor(id: string, origin: StoredTask | Link) {
     this.id = id;
-    if ("parent" in origin) this.#above = origin;
+    if ("parent" in origin) this.#parentLink = origin;
     else this.task = origin;
   }
 
-  /** The next {@link refresh} reads it. */
+  /** Whether the next {@link refresh} reads this task again. */
   get isStale(): boolean {
     return this.#isStale;
   }
 
+  /** The prefix of the keys of its streams. */
   get prefix(): string | undefined {
     return this.task && streamsPrefix(this.id, this.task.createRevision);
   }
@@ -78,12 +95,13 @@ export class ShownTask {
 
   markStale(): void {
     this.#isStale = true;
-    this.#markLinksStale();
+    this.#markAncestorsStale();
   }
 
   /**
-   * Applies a change of the head or of a part's record, from a watch without gaps. Returns the id
-   * of a changed part. Marks the task as stale if other keys may have changed too.
+   * Applies a change of the head or of a part's record, which must come from a watch without gaps.
+   * Returns the id of the part, if one has changed. If other keys may have changed too, it marks
+   * the task as stale instead.
    */
   apply(entry: Entry): string | undefined {
     const { streams, prefix = "" } = this;
@@ -91,8 +109,10 @@ export class ShownTask {
     if (!streams?.head) return void this.markStale();
     const id = entry.key.slice(streamHeadKey(prefix).length);
     if (id === "") {
-      // The head is written with each record. Only a change of it can stand for deletions.
-      if (factsOf(decodeStreamHead(entry.value)) !== factsOf(streams.head)) this.markStale();
+      // This is the head, which is rewritten with every part record, usually unchanged. Only if its
+      // content has changed may other keys have been deleted.
+      if (headContentOf(decodeStreamHead(entry.value)) !== headContentOf(streams.head))
+        this.markStale();
       else streams.headRevision = entry.modRevision;
       return undefined;
     }
@@ -101,7 +121,8 @@ export class ShownTask {
     streams.parts.set(id, record);
     streams.records.set(id, entry);
     if (record.child === undefined) return id;
-    // A reset is stored in one commit with the first record that names it.
+    // The part is a link. A reset is committed together with the first version of the record that
+    // mentions it, so this entry has the revision of the reset.
     if (record.reset && !this.resets.has(id)) this.resets.set(id, entry.modRevision);
     if (!this.children.has(id)) {
       const shown = new ShownTask(`${this.id}/${record.child}`, { parent: this, id });
@@ -112,8 +133,9 @@ export class ShownTask {
   }
 
   /**
-   * Reads what is stale, here and below, and adds those tasks to `read`. Returns whether a task was
-   * found to be missing.
+   * Reads this task and its descendants, as far as they are stale, and adds those that it has read
+   * to `read`. Returns whether any of them does not exist. If a missing child may have been
+   * removed, this task is read again, because its link may now list the child's parts.
    */
   async refresh(withRetry: RetryingRead, read: Set<ShownTask> = new Set()): Promise<boolean> {
     let isMissing = false;
@@ -130,15 +152,17 @@ export class ShownTask {
       const missing = links.filter((_, index) => found[index]);
       if (missing.length === 0) break;
       isMissing = true;
-      this.#isStale = await this.#mayHaveRemoved(withRetry, missing);
+      this.#isStale = await this.#mayHaveBeenRemoved(withRetry, missing);
     } while (this.#isStale);
     return isMissing || !this.task;
   }
 
   /**
-   * A worker resets the links to unsuccessful children when the workflow succeeds. A resolve or an
-   * older version does not, so this treats them as reset at the workflow's end; compat(data). All
-   * tasks must be current as of `known`. Returns whether it has reset a link.
+   * Once the workflow has succeeded, treats its links to unsuccessful children as reset at its end.
+   * Normally the worker has stored these resets, and noted that in `settledBy`. compat(data): a
+   * resolve or an older version does not.
+   *
+   * All tasks must be up to date as of the revision `known`. Returns whether it has reset a link.
    */
   settle(known: Revision): boolean {
     const { state, stateRevision = 0 } = this.task ?? {};
@@ -146,17 +170,21 @@ export class ShownTask {
     const before = this.resets.size;
     const isSettled = this.streams?.head?.settledBy === state.takenAt && !state.resolved;
     for (const [link, { task }] of this.children) {
-      const counts = task ? task.state?.state === "succeeded" : isSettled;
-      if (!counts && !this.resets.has(link)) this.resets.set(link, stateRevision);
+      // For a child that no longer exists, trust the stored resets only if the worker made them.
+      const hasSucceeded = task ? task.state?.state === "succeeded" : isSettled;
+      if (!hasSucceeded && !this.resets.has(link)) this.resets.set(link, stateRevision);
     }
     return this.resets.size > before;
   }
 
-  /** Whether it is gone, or its removal has begun: it has succeeded and lacks a shown child. */
+  /**
+   * Whether the task is gone, or its removal has begun. A removal deletes children first, so it
+   * shows as a workflow that has succeeded by the revision `known` but lacks a child that it shows.
+   */
   isRemoved(known: Revision): boolean {
     if (!this.#hadSucceeded(known)) return !this.task;
-    const counts = (link: string) => !this.resets.has(link) && !this.hasLost(link);
-    return [...this.children].some(([link, child]) => counts(link) && child.isRemoved(known));
+    const isShown = (link: string) => !this.resets.has(link) && !this.hasLost(link);
+    return [...this.children].some(([link, child]) => isShown(link) && child.isRemoved(known));
   }
 
   /** Whether {@link refresh} has something to read. */
@@ -164,7 +192,9 @@ export class ShownTask {
     return this.#isStale || this.#staleLinks.size > 0;
   }
 
-  /** Whether a child was removed, and its link does not list its parts. */
+  /**
+   * Whether the child of a link was forgotten and removed, and the link does not list its parts.
+   */
   hasLost(link: string): boolean {
     const { child = "", below } = this.link(link);
     const isMissing = !below && !this.children.get(link)?.task;
@@ -178,7 +208,11 @@ export class ShownTask {
     return [...new Set([...own, ...shown.flatMap(([, child]) => child.names)])];
   }
 
-  /** Its parts, and those that it shows; `undefined` if some of them are no longer known. */
+  /**
+   * Its own parts and those of its shown descendants, whose ids are prefixed with that of their
+   * link. Returns `undefined` if some are no longer known: a stream's *floor* has risen, which
+   * means that old entries were deleted, or a child was lost.
+   */
   get parts(): PartBelow[] | undefined {
     if (Object.values(this.streams?.head?.floors ?? {}).some(Boolean)) return undefined;
     const all: PartBelow[] = [];
@@ -196,36 +230,41 @@ export class ShownTask {
     return this.task?.state?.state === "succeeded" && this.task.stateRevision <= at;
   }
 
-  #markLinksStale(): void {
-    if (!this.#above) return;
-    const { parent, id } = this.#above;
+  /** Notes in every ancestor which of its links leads to this task, so that `refresh` gets here. */
+  #markAncestorsStale(): void {
+    if (!this.#parentLink) return;
+    const { parent, id } = this.#parentLink;
     parent.#staleLinks.add(id);
-    parent.#markLinksStale();
+    parent.#markAncestorsStale();
   }
 
   /**
-   * Whether a task that is missing below these links may have been removed, rather than not be
-   * created yet. The parts of a child are listed in its link before any task below that is removed.
+   * Whether a task that is missing below these links may have been removed, as opposed to not
+   * created yet. That is possible if this workflow is gone or has ended, if it has forgotten the
+   * child, or if a link has changed: a child's parts are listed in its link before any task below
+   * it is removed.
    */
-  async #mayHaveRemoved(withRetry: RetryingRead, links: readonly string[]): Promise<boolean> {
+  async #mayHaveBeenRemoved(withRetry: RetryingRead, links: readonly string[]): Promise<boolean> {
     const headKey = streamHeadKey(this.prefix ?? "");
     const changes = await mapConcurrent(links, async (id) => {
       const entry = await withRetry((store) => store.get(headKey + id));
       return entry?.modRevision !== this.streams?.records.get(id)?.modRevision;
     });
-    const task = await this.#find(withRetry);
+    const task = await this.#readOwnTask(withRetry);
     if (!task?.state || task.createRevision !== this.task?.createRevision) return true;
     const isGone = (id: string) => isForgotten(task.spec, this.link(id).child ?? "");
     return changes.includes(true) || isFinal(task.state.state) || links.some(isGone);
   }
 
+  /** Reads the task and its streams, and rebuilds `children` from its links. */
   async #read(withRetry: RetryingRead): Promise<void> {
     this.#isStale = false;
-    const before = this.task ?? (await this.#find(withRetry));
+    const before = this.task ?? (await this.#readOwnTask(withRetry));
     const prefix = before && streamsPrefix(this.id, before.createRevision);
     const streams = prefix === undefined ? undefined : await this.#readStreams(withRetry, prefix);
-    // Streams are deleted after their task. So they were whole if the task is still there.
-    const after = streams?.head || this.task ? await this.#find(withRetry) : before;
+    // Read the task once more. Streams are deleted after their task, so they were whole if the same
+    // task is still there.
+    const after = streams?.head || this.task ? await this.#readOwnTask(withRetry) : before;
     this.task = after?.createRevision === before?.createRevision ? after : undefined;
     this.streams = this.task && streams;
     this.isComplete =
@@ -237,7 +276,7 @@ export class ShownTask {
       const kept = below ? undefined : previous.get(id);
       const shown = kept ?? new ShownTask(`${this.id}/${child}`, { parent: this, id });
       if (below) {
-        // It may be partly removed, so only the list counts.
+        // The child may be partly removed, so it is not read. The list in its link stands for it.
         shown.#isStale = false;
         shown.isComplete = true;
       }
@@ -247,6 +286,7 @@ export class ShownTask {
     for (const id of this.resets.keys()) if (!this.children.has(id)) this.resets.delete(id);
   }
 
+  /** Reads the head and the parts, and looks up the revision of each new reset of a link. */
   async #readStreams(withRetry: RetryingRead, prefix: string): Promise<StoredStreams> {
     const streams = await withRetry((store) => readStreams(store, prefix));
     const isNew = ([id, { child, reset }]: [string, StreamPartRecord]) =>
@@ -261,16 +301,20 @@ export class ShownTask {
     return streams;
   }
 
-  /** Another task may have the id of a step, and must not be shown. */
-  async #find(withRetry: RetryingRead): Promise<StoredTask | undefined> {
+  /**
+   * Reads this task. An unrelated task may have the id of a step, and must not be shown. So a child
+   * counts only if it names the parent, and was created after it.
+   */
+  async #readOwnTask(withRetry: RetryingRead): Promise<StoredTask | undefined> {
     const { task } = await withRetry((store) => readRecords(store, this.id));
-    if (!task || !this.#above) return task;
-    const parent = this.#above.parent.task;
+    if (!task || !this.#parentLink) return task;
+    const parent = this.#parentLink.parent.task;
     const isStep = parent && task.spec.parent?.id === parent.id;
     return isStep && task.createRevision > parent.createRevision ? task : undefined;
   }
 }
 
-function factsOf({ floors, firstRound, settledBy, shows }: StreamHead): string {
+/** The content of a head as a string, for comparison. */
+function headContentOf({ floors, firstRound, settledBy, shows }: StreamHead): string {
   return JSON.stringify([floors, firstRound, settledBy, shows]);
 }

@@ -1,4 +1,8 @@
-/** The names of steps and signals, and what is derived from them. */
+/**
+ * Validates the names of steps and signals, and derives a step's *key*: the form of its name that
+ * is used in the store. A short, plain name is its own key. Any other becomes its readable
+ * beginning and a hash, so `résumé #1` becomes `r-sum-1-` and 20 hexadecimal digits.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { digestOf } from "../../base/values/digest.ts";
@@ -38,6 +42,7 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
       `A step name must be a string of 1 to ${NAME_LENGTH_MAX} characters; got ${shown(name)}.`,
     );
   }
+  // The key of a `ctx.run` or `ctx.map` becomes part of task ids, which cannot contain spaces.
   const isInId = kind === "task" || kind === "tasks";
   if (PLAIN.test(name) && !(isInId && name.includes(" "))) return name;
   const readable = name.replace(/[^A-Za-z0-9.@]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
@@ -45,8 +50,9 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
 }
 
 /**
- * Maps the name of a `runAgent` step, `…:shown` (its stream) or `…:partial` (its partial answer),
- * to that of the call's first step, `…:start`. compat(data): only their names identify these steps.
+ * One call of `runAgent` records several steps with a common prefix. Given the name of its step
+ * `…:shown` (its stream) or `…:partial` (its partial answer), this returns the name of its first
+ * step, `…:start`. compat(data): only their names identify these steps.
  */
 export function turnStartOf(name: string, step: "shown" | "partial" = "shown"): string | undefined {
   return name.endsWith(`:${step}`) ? `${name.slice(0, -step.length)}start` : undefined;

@@ -1,4 +1,21 @@
-/** The records of a task's steps, under `step/`. */
+/**
+ * The stored records of a workflow's steps, and the functions that read them. When a workflow
+ * continues, its handler is called again from the start (a *replay*), and each step that has a
+ * record returns its recorded result. The rules are in `worker/steps/engine/README.md`.
+ *
+ * A step's record is `step/{id}#{key}`, where the key is derived from the step's name. Races and
+ * undos have records of the same type, in a separate range. The table `STEP` lists the fields that
+ * are checked when a record is read, with their types; `?` marks an optional one. In its comments,
+ * "it" is the step, and:
+ *
+ * - the handler *requests* a step by calling `ctx.step` or the like;
+ * - an *event* is something that the handler receives, such as a result, and the *history* is all
+ *   events in order;
+ * - a *try* is one call of a step's function;
+ * - the *generation* is 1 plus the workflow's manual retries;
+ * - a *map* is a `ctx.map`, and a *chunk* is one of its tasks that has several inputs;
+ * - a *divergence* is a replay that does not match the records, because the code has changed.
+ */
 
 import { decodeJson } from "../../base/values/json.ts";
 import { afterKey, type KeyRange, pagesOf } from "../../store/range.ts";
@@ -17,7 +34,7 @@ import {
 import type { ResolvedRecord, SpecRecord } from "../records/records.ts";
 import { currentKey } from "./forgotten-steps.ts";
 
-/** The kind of a step: a function, a task, many tasks, a time, or a signal. */
+/** The kind of a step: `ctx.step`, `ctx.run`, `ctx.map`, `ctx.sleep` or `ctx.waitFor`, in order. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
 
 /** Whether a step is a sleep, or waits for a signal or callback. */
@@ -26,8 +43,8 @@ export function isWait({ kind }: { readonly kind: StepKind }): boolean {
 }
 
 /**
- * In place of an item of a chunk that is stored separately. compat(data): older versions fail on a
- * number.
+ * A chunk's record has an item with the outcome of each input. If an item is stored under a key of
+ * its own, one of these numbers takes its place. compat(data): older versions fail on a number.
  */
 export const STORED = { succeeded: 1, failed: 2 } as const;
 
@@ -44,7 +61,7 @@ export function chunkKey(spec: SpecRecord): string {
 /** Most steps of one task. */
 export const STEPS_MAX = 1_000;
 
-/** The record of steps that the handler no longer reaches, under a name that no step can have. */
+/** The key of the record with {@link PassedSteps}. No step can have this name. */
 export const PASSED_STEPS = "~passed";
 
 interface StepKinds extends Kinds {
@@ -69,18 +86,21 @@ const STEP = {
   at: "number",
   /** When the step began, if that was earlier. */
   since: "number?",
-  /** The fence of the attempt that wrote it, which makes the record unique. */
+  /** The revision at which the attempt that wrote it took the task. It makes the record unique. */
   fence: "number",
   /**
-   * Milliseconds between the call of the handler and its request for this step, if that did not
-   * follow immediately from the call or from a result; else 0. Absent: not measured.
+   * Normally 0: the handler requested the step at its start, or directly after a result. If it
+   * awaited something else first, the ms between the handler's call and the request. Absent: not
+   * measured.
    */
   late: "number?",
   /** Set if I/O may have preceded its request: the revision of the last result before that. */
   after: "number?",
   /** 1: that I/O was only etask's reading of a map's results. */
   ownRead: "number?",
-  /** 1: the source of a map has requested it, which a replay need not read again. */
+  /**
+   * 1: the iterator that yields a map's inputs has requested it. A replay may skip that iterator.
+   */
   source: "number?",
   /** When the handler was first called; `ctx.now()` begins with this. */
   began: "number?",
@@ -112,27 +132,32 @@ const STEP = {
   storedAt: "number?",
   /** The sender of its signal waits for an answer; as in the signal's record. */
   ask: "text?",
-  /** 1: the handler has given this task its input, so it has waited for no other step. */
+  /** 1: the handler itself gave this child its input, which did not come from another step. */
   direct: "number?",
   /** 1: this undo also runs if its step has no result. */
   unsure: "number?",
-  /** 1: `failure` was the last try of a transaction, which has no tombstone yet. */
+  /**
+   * 1: `failure` is from the last try of a `ctx.transaction`, and the row that keeps that
+   * transaction from committing later (its *tombstone*) is not written yet.
+   */
   unsettled: "number?",
   /** How often a transaction has lost its connection without using a try. */
   cutOffs: "number?",
-  /** The lasting refusal of its database, which a transaction waits out. */
+  /** A lasting error of the database, for which a `ctx.transaction` waits until it is fixed. */
   refusal: "failure?",
   /** 1: this undo ended after the handler or failed after a cancel, so it is no event. */
   afterEnd: "number?",
-  /** Number of tasks. Once it is known, their inputs are not read from the handler again. */
+  /** For a map: the number of its tasks. Once it is known, the inputs are not read again. */
   total: "number?",
-  /** Number of inputs per task, which gets them as a list. */
+  /** For a map: the number of inputs per task, which gets them as a list. */
   chunk: "number?",
-  /** Number of tasks started so far, from the first one on. For an undo, 1: it has begun. */
+  /**
+   * For a map: how many tasks have been started, from the first on. For an undo, 1: it has begun.
+   */
   begun: "number?",
-  /** 1: all tasks have been started. */
+  /** For a map, 1: all tasks have been started. */
   all: "number?",
-  /** Number of their inputs, and of those that did not succeed. */
+  /** For a map: the number of its inputs. `failed` counts those that did not succeed. */
   inputs: "number?",
   failed: "number?",
   /** The input of a chunk that `error` is from, as in `row.00012[3]`. */
@@ -152,9 +177,12 @@ export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
   readonly position?: Position;
   /** The position of the last event that the handler had received when it requested the step. */
   readonly askedAfter?: Position;
-  /** The same for an answer. It does not extend the history, since a retry may forget the event. */
+  /**
+   * Like `askedAfter`, for a `ctx.answer`. It does not count as a point that the history has
+   * reached, because a retry may discard that event.
+   */
   readonly answeredAfter?: Position;
-  /** The keys of the steps in response to whose failures it was requested. */
+  /** The keys of the failed steps to which the handler responded by requesting this one. */
   readonly handles?: readonly string[];
   readonly tally?: MapTally;
 }
@@ -167,7 +195,7 @@ export interface MapTally {
   readonly known: number;
   /** The indexes of those that had not ended. */
   readonly open: readonly number[];
-  /** Inputs of the others, and the failed ones among them. */
+  /** The number of inputs of the tasks that had ended. `failed` counts the failed ones. */
   readonly inputs: number;
   readonly failed: number;
 }
@@ -182,7 +210,7 @@ export interface RaceRecord {
   readonly cancelled?: 1;
   /** List form: the keys of the steps that have lost, but that it has not stopped. */
   readonly spared?: readonly string[];
-  /** If failed steps have won it: their keys, and those of all of its steps. */
+  /** If failed steps have decided the race: their keys. `steps` then lists all of its steps. */
   readonly failures?: readonly string[];
   readonly steps?: readonly string[];
   /** 1: it has the list form, and could not stop one of its losers. */
@@ -201,11 +229,11 @@ export function racesIn(records: ReadonlyMap<string, StoredStep>): RaceRecord[] 
   return [...records].flatMap(([key, stored]) => (isRaceKey(key) && raceIn(stored)) || []);
 }
 
-const KINDS: readonly unknown[] = ["function", "task", "tasks", "time", "signal"];
+const STEP_KINDS: readonly unknown[] = ["function", "task", "tasks", "time", "signal"];
 const isFailedTry = fitting(COMMON, FAILED_TRY);
 const GUARDS: Guards<StepKinds> = {
   ...COMMON,
-  stepKind: (value) => KINDS.includes(value),
+  stepKind: (value) => STEP_KINDS.includes(value),
   failedTries: (value) => isListOf(value, isFailedTry),
 };
 const asStep = checked(GUARDS, STEP);
@@ -223,9 +251,12 @@ export interface StoredStep {
   readonly created: Revision;
 }
 
-/** A recorded step that the handler no longer reaches. */
+/** A recorded step that the handler no longer requests, as after a change of its code. */
 export interface PassedStep {
-  /** Results from this revision on are not held back until the handler asks for the step. */
+  /**
+   * A replay normally holds later results back until the handler has requested this step. For
+   * results from this revision on, it does not.
+   */
   readonly since?: Revision;
   /** The step has ended, and the handler asked for this one in its place. */
   readonly instead?: string;
@@ -236,7 +267,10 @@ export interface PassedStep {
   readonly left?: "skipped" | "resumed";
   /** The keys of the steps that were accepted in its place, or {@link HANDLER_END}. */
   readonly accepted?: readonly string[];
-  /** The first so many of `accepted` have not replaced it, because it was resumed after them. */
+  /**
+   * How many of `accepted`, from the first on, were added before this step and do not replace it,
+   * because the code requested it after them.
+   */
   readonly added?: number;
 }
 
@@ -252,27 +286,32 @@ export interface PathDivergence {
   readonly recorded: string;
   /** The keys of the steps that the code has left out. The first is `recorded`. */
   readonly skipped: readonly string[];
+  /** The steps whose undos may be lost if the new code is accepted. */
   readonly undosAtRisk: readonly string[];
 }
 
-/** What an operator needs in order to understand a divergence, and to accept it (rule 17). */
+/**
+ * What an operator needs in order to understand a divergence, and to accept it (rule 17: an
+ * acceptance covers one divergence). `since`: it concerns a `ctx.since`. `kind`: a step has changed
+ * its type.
+ */
 export type DivergenceFacts =
   { readonly is: "since" | "kind"; readonly name: string } | PathDivergence;
 
-/** The recorded steps that the handler of a task no longer reaches. */
+/** Notes about a workflow's history as a whole, above all the steps that are no longer reached. */
 export interface PassedSteps {
   /** By their names. */
   readonly steps: Readonly<Record<string, PassedStep>>;
   /** How many calls of the handler in a row started other steps than the call before. */
   readonly laps?: number;
   /**
-   * Failures that ended the workflow, with the generation. compat(data): before 0.4.0, only handled
-   * ones.
+   * The keys of the failed steps that ended the workflow, each with the generation. compat(data):
+   * before 0.4.0, only those that the handler had handled are listed.
    */
   readonly fatal?: Readonly<Record<string, number>>;
   /** The last event before a cancel, if the handler has received further ones after that. */
   readonly cancelled?: { readonly generation: number; readonly after: Position };
-  /** The divergence that has paused the attempt which was taken at that time. */
+  /** The divergence that last paused the workflow. `takenAt` identifies that attempt. */
   readonly diverged?: DivergenceFacts & { readonly takenAt: number | undefined };
 }
 
@@ -283,7 +322,7 @@ export interface StoredSteps {
   readonly revision: Revision;
 }
 
-/** Reads the recorded steps of a task, now or as of a revision. */
+/** Reads the records of a task's steps (its *journal*), now or as of the revision `at`. */
 export async function readJournal(store: Store, id: string, at?: Revision): Promise<StoredSteps> {
   const { steps, revision } = await readRange(store, stepRange(id), at);
   return { steps, passed: takePassed(steps), revision };
@@ -310,11 +349,12 @@ export interface AllSteps {
   readonly passed: StoredSteps["passed"];
 }
 
+/** Reads all records in a range, as of one revision, by their keys without the range's prefix. */
 async function readRange(store: Store, range: KeyRange, at: Revision | undefined) {
   const steps = new Map<string, StoredStep>();
   let { start, end } = range;
   let asOf = at;
-  // Each input of a chunk may have as many steps as a task.
+  // One page may not be enough: each input of a chunk may have as many steps as a whole task.
   for (;;) {
     const page = await store.range({ start, end }, asOf === undefined ? {} : { revision: asOf });
     asOf ??= page.revision;
@@ -348,7 +388,7 @@ export function passedIn(record: StepRecord | undefined): PassedSteps {
 }
 
 /** Records per read: results may be large, and one new record is enough. */
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 /** Whether any step of a task was recorded at `since` or later. */
 export async function hasStoredStepSince(
@@ -356,7 +396,7 @@ export async function hasStoredStepSince(
   id: string,
   since: Revision,
 ): Promise<boolean> {
-  for await (const { entries } of pagesOf(store, stepRange(id), { limit: PAGE })) {
+  for await (const { entries } of pagesOf(store, stepRange(id), { limit: PAGE_SIZE })) {
     if (entries.some(({ modRevision }) => modRevision >= since)) return true;
   }
   return false;

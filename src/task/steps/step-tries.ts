@@ -1,10 +1,13 @@
-/** The tries of a step's function, as its record keeps them. */
+/**
+ * A *try* is one call of the function of a `ctx.step`, which has its own retries. The step's record
+ * keeps some of the failed tries. This file adds to that list, and turns it into views for users.
+ */
 import { failureSummary, shownFailure } from "../failure.ts";
 import { type AttemptView, dateOf } from "../read/view.ts";
 import type { FailedTry, StepRecord } from "./step-record.ts";
 
-/** How many failed tries a step keeps: the first one and the latest. */
-const KEPT = 10;
+/** Most failed tries in a record: the very first one, and the most recent ones. */
+const FAILED_TRIES_MAX = 10;
 
 /** A try of a function, or an attempt of a task. Its number keeps growing after a manual retry. */
 export interface TryView
@@ -13,7 +16,10 @@ export interface TryView
     "attempt" | "startedAt" | "endedAt" | "retryAt" | "outcome" | "error"
   > {}
 
-/** The failed tries in a record. compat(data): one of 0.3.0 describes only the last. */
+/**
+ * The failed tries in a record. compat(data): a record of 0.3.0 has no list, and describes only its
+ * last try.
+ */
 export function failedTriesIn(record: Partial<StepRecord>): readonly FailedTry[] {
   const { failedTries, failure, error = failure, tries, at = 0, since = at, until } = record;
   if (failedTries) return failedTries;
@@ -28,7 +34,7 @@ export function withFailedTry(
 ): FailedTry[] {
   const next = { ...failed, attempt: nextNumber(before), error: failureSummary(failed.error) };
   const all = [...before, next];
-  return all.length > KEPT ? all.toSpliced(1, 1) : all;
+  return all.length > FAILED_TRIES_MAX ? all.toSpliced(1, 1) : all;
 }
 
 function nextNumber(failed: readonly FailedTry[]): number {

@@ -1,11 +1,20 @@
 /**
- * What a task stores of its streams. A *part* is the chunks that one piece of work, such as a try
- * of a step, has written. If the work is repeated, its part is *reset*, so readers drop it. There
- * is one head, a record for each part, and for each stream a log of batches and resets.
+ * The stored records of a task's streams (`ctx.stream`), whose values are called *chunks*.
+ *
+ * A *part* is the chunks that one piece of work, such as one try of a step, has written to one
+ * stream. If the work is repeated, its part is *reset*, which tells readers to drop those chunks. A
+ * task stores:
+ *
+ * - one *head*, with what applies to all of its streams;
+ * - one record for each part;
+ * - for each stream, a log whose entries are batches of chunks, or resets. An entry's position in
+ *   the log is its *offset*.
  *
  * Only the attempt that holds the task appends, at ever greater offsets. A part's record is stored
- * no later than its first batch. A batch is deleted only after the reset of its part, and any other
- * entry only after the stream's floor has risen above it.
+ * no later than its first batch. A batch is deleted only after the reset of its part. Any other
+ * entry is deleted only after the stream's *floor*, an offset in the head, has risen above it.
+ *
+ * The tables `HEAD` and `PART` list the checked fields with their types; `?` marks an optional one.
  */
 import { listAll } from "../../coordination/follower.ts";
 import { prefixRange } from "../../store/range.ts";
@@ -22,11 +31,14 @@ export const STREAM_BYTES_DEFAULT = 16_777_216;
 const HEAD = {
   /** For each stream, the offset below which a reader may have missed something; at first "". */
   floors: "textsByName",
-  /** The parts of earlier rounds are gone, or being deleted. */
+  /** The parts of earlier rounds are gone, or being deleted. `again()` begins a new round. */
   firstRound: "whole",
-  /** The `takenAt` of the last attempt that succeeded, and so has reset all that does not count. */
+  /**
+   * The `takenAt` of the last attempt that succeeded. That attempt has reset all parts that do not
+   * count, such as those of failed tries.
+   */
   settledBy: "number?",
-  /** 1: it has shown a child; see `shown-tasks.ts`. */
+  /** 1: the task passes on (*shows*) the streams of a child; see `shown-tasks.ts`. */
   shows: "number?",
 } as const;
 
@@ -34,17 +46,27 @@ const HEAD = {
 export interface StreamHead extends RecordOf<typeof HEAD> {}
 
 const PART = {
+  /** The name of the stream. */
   name: "text",
+  /**
+   * `round`, `generation` (1 + manual retries) and `fence` (the revision at which the task was
+   * taken) identify the attempt that wrote the part.
+   */
   round: "whole",
   generation: "whole",
   fence: "whole",
-  /** The prefix of its input in a chunk of a map; otherwise "". */
+  /**
+   * If the task runs its handler for several inputs of a map: the prefix of this input. Else "".
+   */
   input: "text",
   /** The key of the step whose try wrote it. */
   step: "text?",
   /** 1: no replay continues it, so the next call of the handler resets it. */
   once: "number?",
-  /** Its stored chunks, their size, and the offset of the last. These may lag while it is open. */
+  /**
+   * The number of its stored chunks, their size, and the offset of the last one. These may lag
+   * behind while the part is being written.
+   */
   count: "whole",
   bytes: "whole",
   last: "text?",
@@ -54,14 +76,20 @@ const PART = {
   ends: "texts?",
   /** 1: its batches stay despite the reset, because its step may count again. */
   kept: "number?",
-  /** The kept part that it repeats. It is complete once that one is no longer kept. */
+  /**
+   * The id of the `kept` part that this one copies. The copy is complete once that part is no
+   * longer `kept`.
+   */
   copyOf: "text?",
-  /** In a link: the key and the name of the step whose task it shows. */
+  /**
+   * For a *link*, a part that stands for the streams of a child: the key of the child's step. `as`
+   * is the name of that step.
+   */
   child: "text?",
   as: "text?",
 } as const;
 
-/** A part of a shown task, or of one that it shows. */
+/** A part of a child or a further descendant whose streams the task shows. */
 export interface PartBelow {
   readonly name: string;
   readonly part: string;
@@ -81,15 +109,16 @@ export interface HandlerPosition {
 
 /** The chunks that one piece of work has written to one stream. */
 export interface StreamPartRecord extends RecordOf<typeof PART> {
+  /** For a part that was written outside of any step: where the handler was. */
   readonly place?: HandlerPosition;
-  /** In the link to a forgotten child: the parts that it has shown. */
+  /** For the link to a child that a retry or `again()` has discarded: the parts that it showed. */
   readonly below?: readonly PartBelow[];
 }
 
-/** A batch; with a `count` of 0, a reset. */
+/** An entry of a stream's log: a batch of `count` chunks, or with a `count` of 0 a reset. */
 export interface StreamEntry {
   readonly count: number;
-  /** A list, or its envelope. */
+  /** The list of chunks, or its encrypted form. */
   readonly values?: unknown;
 }
 
@@ -141,15 +170,20 @@ export function streamFloor(head: StreamHead | undefined, name: string): string 
   return head && Object.hasOwn(head.floors, name) ? head.floors[name] : undefined;
 }
 
-/** What the records say of a try. `void`: its step was undone, forgotten or resolved. */
+/**
+ * How a try of a step has ended, according to the step's record. `void`: the step was undone,
+ * discarded, or resolved by a person.
+ */
 export interface TryFate {
   readonly is: "succeeded" | "failed" | "unrecorded" | "void";
+  /** The step has lost a race. */
   readonly hasLost: boolean;
 }
 
 /**
- * Judges the last try that an attempt has made of a step. Its earlier tries are reset before the
- * step is recorded, so the fence identifies it.
+ * Returns a function that tells how the last try of a step in one attempt has ended. The attempt's
+ * `fence` is enough to identify that try, because the parts of its earlier tries are reset before
+ * the step is recorded.
  */
 export function fateOfTries(
   spec: SpecRecord,

@@ -1,4 +1,11 @@
-/** What a task stores about the undo of its steps (rule 11). */
+/**
+ * Interprets what a workflow stores about undoing its steps. When a workflow fails or is cancelled,
+ * its children are cancelled, and then the `undo` of each successful step runs, in reverse order
+ * (rule 11 in `worker/steps/engine/README.md`).
+ *
+ * A step with an undo gets a second record, under the key `{step}!undo`, as soon as the step
+ * begins. That record has the same type as a step's, and `done` once the undo has ended.
+ */
 
 import { generationOf, isDeferred, isUndoing } from "../records/current.ts";
 import { isFinal } from "../records/state.ts";
@@ -8,7 +15,7 @@ import type { StepRecord, StoredStep } from "./step-record.ts";
 
 /**
  * The result in the record of an undo. `needless`: its step has failed, never began, or has undone
- * itself. `cut-off`: its step was stopped, so it is not known what that has done.
+ * itself. `cut-off`: its step was interrupted, so nobody knows what the step has done.
  */
 export type UndoResult = "undone" | "needless" | "cut-off";
 
@@ -17,7 +24,10 @@ export function hasClosed(state: StateRecord): boolean {
   return isFinal(state.state) || isUndoing(state);
 }
 
-/** Whether the tasks below this one that have not ended must be cancelled. */
+/**
+ * Whether a workflow's unfinished descendants must be cancelled. That includes a *deferred*
+ * workflow, whose new run waits until the tasks of its earlier run have ended.
+ */
 export function cancelsSteps(state: StateRecord): boolean {
   return hasClosed(state) || isDeferred(state);
 }
@@ -39,15 +49,19 @@ export function hasSkippedUndos(state: StateRecord | undefined): boolean {
 }
 
 /**
- * Whether a cancel without undos may have interrupted this one. A failed undo keeps its record
- * while a manual retry runs it again.
+ * Whether a cancel without undos may have interrupted this undo. That is so if the undo had begun
+ * and not ended. It is also so if the undo had failed before a manual retry (in an earlier
+ * generation), because its record still shows that failure while the retry runs it again.
  */
 export function isUndoInDoubt(undo: StepRecord, state: StateRecord | undefined): boolean {
   const isRetried = undo.error !== undefined && generationOf(undo) < generationOf(state);
   return hasSkippedUndos(state) && (undo.done ? isRetried : hasUndoBegun(undo));
 }
 
-/** Whether an undo that has not ended has something to undo, given the record of its step. */
+/**
+ * Whether an undo still has to run, given the record of its step. A failed step is undone only if
+ * it had `undoIfUnsure` (`unsure`).
+ */
 export function isUndoOwed(undo: StepRecord, step: StepRecord | undefined): boolean {
   return !undo.done && (undo.unsure === 1 || !step?.error);
 }

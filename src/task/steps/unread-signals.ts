@@ -1,4 +1,9 @@
-/** Reads the signals that a task has not received. */
+/**
+ * Reads the signals that were sent to a workflow, but that its handler has not received yet.
+ *
+ * Those from `signalOrStart` must not get lost: if the handler returns while one is unread, the
+ * workflow starts again to read it. The second half of this file provides the counts for that.
+ */
 
 import { PageReader } from "../../store/page-reader.ts";
 import { pagesOf } from "../../store/range.ts";
@@ -22,7 +27,11 @@ export interface UnreadSignal {
   readonly starts: boolean;
 }
 
-/** A task's unread signals, without discarded ones and those for an earlier task with its id. */
+/**
+ * A task's unread signals. It leaves out the values sent to callbacks, signals for an earlier task
+ * with the same id, and signals that a retry with another input has discarded. The latter are those
+ * up to the revision `signalsAfter`, unless their sender waits for an answer.
+ */
 export async function readUnread(store: Store, id: string): Promise<UnreadSignal[]> {
   const source = new PageReader(store);
   const unread: (UnreadSignal & { readonly asks: boolean })[] = [];
@@ -45,9 +54,11 @@ export async function readUnread(store: Store, id: string): Promise<UnreadSignal
 
 /** What `signalOrStart` has sent to a task. */
 export interface StartSignals {
-  /** The revision and the record of the last call; 0 if there was none. */
+  /** The revision of the last call; 0 if there was none. */
   readonly revision: Revision;
+  /** The record of the last call. */
   readonly call: Partial<StartRecord> | undefined;
+  /** How many of its signals the workflow has received so far, in all of its runs. */
   readonly read: number;
   readonly unread: number;
 }
@@ -56,13 +67,18 @@ export interface StartSignals {
 export async function readStartSignals(store: Store, id: string): Promise<StartSignals> {
   const start = await store.get(startKey(id));
   if (!start) return { revision: 0, call: undefined, read: 0, unread: 0 };
+  // Each call rewrites this key, so the key's version is the number of calls.
   const { modRevision: revision, version: sent } = start;
   const all = await readUnread(store, id);
   const unread = all.filter((signal) => signal.starts && signal.revision <= revision).length;
   return { revision, call: readOr(start, decodeMail), read: sent - unread, unread };
 }
 
-/** Whether a run that succeeds starts again: not if it was started for a signal and read none. */
+/**
+ * Whether a workflow that succeeds must start again, because a signal from `signalOrStart` is
+ * unread. It does not if this run was started for such a signal (`signalsRead` is the count at its
+ * start) and has read none, because it would then loop forever.
+ */
 export function startsAgain({ signalsRead }: SpecRecord, { read, unread }: StartSignals): boolean {
   return unread > 0 && read !== signalsRead;
 }

@@ -223,7 +223,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     bug: "a manual retry starts the losers of every race again",
     edits: [
       edit(MANUAL_RETRY, "if (!failures?.some(runsAgain)) continue;", ""),
-      edit(MANUAL_RETRY, " && !this.#losers.has(key);", ";"),
+      edit(MANUAL_RETRY, " && !this.#lostSteps.has(key);", ";"),
     ],
     shownBy: { mode: "retry", seeds: [945, 1191, 1197] },
   },
@@ -285,7 +285,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 10,
     bug: "a manual retry repeats a failure that was handled",
-    edits: [edit(MANUAL_RETRY, "if (this.#kept.has(key)) return false;", "")],
+    edits: [edit(MANUAL_RETRY, "if (this.#keptFailures.has(key)) return false;", "")],
     shownBy: { mode: "retry", seeds: [12, 31, 221] },
   },
   {

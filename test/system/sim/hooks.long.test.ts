@@ -35,7 +35,7 @@ test.each([
     name: "starting over cancels the hook of a child",
     caughtBy: "H3",
     file: "src/task/steps/forgotten-steps.ts",
-    find: "return itsRound === round || itsRound + 1 === firstRound;",
+    find: "return stepRound === round || stepRound + 1 === firstRound;",
     replace: "return true;",
   },
   {
