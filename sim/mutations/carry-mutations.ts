@@ -172,8 +172,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/app/erase/erase-task.ts",
-        find: "if (task === root && mail.length < PART_OPS_MAX)",
-        replace: "if (task === root && mail.length < 0)",
+        find: "if (task === root && signalKeys.length < PART_OPS_MAX)",
+        replace: "if (task === root && signalKeys.length < 0)",
       },
     ],
     caughtBy: ["R10"],

@@ -1,6 +1,15 @@
 /**
- * Runs the SDK's own loop over durable models and tools. The SDK ends its call when a tool needs
- * approval, so each answer begins another call, which continues where the last one stopped.
+ * The main loop of `runAgent`. It runs the AI SDK's `streamText`, which alternates between calling
+ * the model and running the tools that the model asks for. The model and the tools are wrapped so
+ * that each of their calls is a workflow step, which a replay does not repeat.
+ *
+ * A turn (one call of `runAgent`) normally needs one call of `streamText`. But `streamText` returns
+ * when a tool needs a person's approval. The loop then waits for the answers, appends them to the
+ * messages, and calls `streamText` again.
+ *
+ * In this file, a `Step` is the SDK's step, not a workflow's: one response of the model with its
+ * tool results. A "part" is an event of the SDK's stream, and a "chunk" is the same event in the
+ * format that browsers get.
  */
 
 import { FinalError } from "../task/failure.ts";
@@ -22,14 +31,17 @@ import { UiChunks } from "./ui-chunks.ts";
 type Step = ai.StepResult<ai.ToolSet>;
 type StepRequest = Parameters<NonNullable<SdkCall["prepareStep"]>>[0];
 
-/** Ends a call once its approved tools have run, because `stopWhen` allows no further step. */
+/**
+ * Thrown from `prepareStep` to end a call of `streamText` after the approved tools have run, but
+ * before it calls the model again. See `#isStopping`.
+ */
 const STOP = new Error("The stop condition is met.");
 
 const NO_MESSAGES = "runAgent got no messages. Store the user's message before its turn starts.";
 
 /**
- * SDK settings that our steps apply instead. The SDK would count replays and waits in its timeouts,
- * or would do recorded work again.
+ * Turns off the SDK settings that our workflow steps apply instead. The SDK would count replays and
+ * waits in its timeouts, or would repeat work that is already recorded.
  */
 const APPLIED_BY_STEPS = {
   maxRetries: 0,
@@ -41,21 +53,31 @@ const APPLIED_BY_STEPS = {
   onError: () => {},
 };
 
-/** The SDK's calls for one turn. */
+/** Calls `streamText` as often as one turn needs, and collects the results. */
 export class AgentLoop {
-  /** The chunks of the message, without those of a model call that is not recorded. */
+  /**
+   * The chunks of the assistant's message so far. A response appears here only once its step is
+   * recorded, so failed tries of a model call are left out.
+   */
   readonly chunks: ai.UIMessageChunk[] = [];
   readonly #turn: Turn;
   readonly #tools: RecordedTools;
   readonly #models: ModelSteps;
   readonly #ui: UiChunks;
-  /** The steps and messages of the calls that have ended. */
+  /** The steps and response messages of the `streamText` calls that have ended. */
   readonly #steps: Step[] = [];
   readonly #responses: ai.ModelMessage[] = [];
-  /** The recorded ids of approvals, by the SDK's. */
+  /** Maps the SDK's id of an approval, which differs in each replay, to our recorded id. */
   readonly #approvalIds = new Map<string, string>();
-  /** What `prepareStep` passes on from step to step. */
+  /**
+   * The messages, instructions and contexts for the next call of `streamText`, including the
+   * changes that the user's `prepareStep` has made.
+   */
   #carried: Partial<StepRequest> & { messages: ai.ModelMessage[] };
+  /**
+   * Set if `stopWhen` is already met when the approvals are answered. The next call of `streamText`
+   * then only runs the approved tools.
+   */
   #isStopping = false;
 
   constructor(turn: Turn) {
@@ -78,12 +100,14 @@ export class AgentLoop {
       toolApproval: durablePolicy(turn),
       experimental_download: turn.downloads.note,
       prepareStep: (request: StepRequest) => this.#prepare(request),
-      stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
+      stopWhen: ({ steps }: { steps: Step[] }) =>
+        this.#isStopConditionMet([...this.#steps, ...steps]),
     };
     await this.#show(this.#ui.start());
     for (;;) {
       const call = { ...settings, ...this.#carried, ...turn.callbacks.after(this.#steps) };
       const result = ai.streamText(call as unknown as SdkCall);
+      // Runs until the model is done, or until tools need approval.
       const requests = await this.#read(result.stream);
       if (!this.#isStopping) {
         this.#steps.push(...(await result.steps));
@@ -95,18 +119,24 @@ export class AgentLoop {
       if (requests.length === 0 || !canResume(last, requests)) {
         const isParsed = last.finishReason === "stop" && !this.#isStopping;
         const output = isParsed ? await this.#models.output(last, () => result.output) : undefined;
-        const whole = this.#result(last, output);
-        await turn.callbacks.end(this.#steps, whole.responseMessages);
-        return whole;
+        const turnResult = this.#result(last, output);
+        await turn.callbacks.end(this.#steps, turnResult.responseMessages);
+        return turnResult;
       }
+      // The workflow sleeps here until each approval has been answered or has timed out.
       const content = await turn.ctx.all(requests.map((request) => this.#answer(request)));
       const answers = { role: "tool", content } as const;
       this.#responses.push(answers);
       this.#carried.messages = [...this.#carried.messages, ...last.response.messages, answers];
-      this.#isStopping = await this.#stops(this.#steps);
+      this.#isStopping = await this.#isStopConditionMet(this.#steps);
     }
   }
 
+  /**
+   * Our `prepareStep`, which the SDK calls before each model call. It calls the user's
+   * `prepareStep` as if the whole turn were one call of `streamText`, and wraps the chosen model so
+   * that its call becomes a workflow step.
+   */
   async #prepare(request: StepRequest) {
     if (this.#isStopping) {
       this.#responses.push(...request.responseMessages);
@@ -134,12 +164,16 @@ export class AgentLoop {
     return { ...prepared, model: this.#models.durable(prepared?.model ?? request.model) };
   }
 
-  async #stops(steps: Step[]): Promise<boolean> {
+  /** Evaluates the user's `stopWhen`. The default stops after one step. */
+  async #isStopConditionMet(steps: Step[]): Promise<boolean> {
     const conditions = [this.#turn.call.stopWhen ?? ai.isStepCount(1)].flat();
     return (await Promise.all(conditions.map((isMet) => isMet({ steps })))).some(Boolean);
   }
 
-  /** Writes one SDK call's parts to the chat. Resolves to the approvals that need a person. */
+  /**
+   * Writes the parts of one `streamText` call to the chat. Resolves to the approval requests that a
+   * person must answer.
+   */
   async #read(parts: AsyncIterable<SdkPart>): Promise<ApprovalRequest[]> {
     const turn = this.#turn;
     const requests: ApprovalRequest[] = [];
@@ -164,11 +198,19 @@ export class AgentLoop {
     return requests;
   }
 
+  /**
+   * Adds a chunk to the message, and writes it to the task's stream. Chunks of a `LIVE` type, such
+   * as text, are not written here, because the model's step wrote them as they arrived.
+   */
   async #show(chunk: ai.UIMessageChunk): Promise<void> {
     this.chunks.push(chunk);
     if (!LIVE.test(chunk.type)) await this.#turn.unlessFailed(() => this.#turn.write(chunk));
   }
 
+  /**
+   * Waits for the answer to one approval request, shows it in the chat, and returns it in the form
+   * that the SDK expects.
+   */
   async #answer(request: ApprovalRequest): Promise<ai.ToolApprovalResponse> {
     const { providerExecuted } = request.toolCall;
     const answer = await answerTo(this.#turn, request);
@@ -179,6 +221,7 @@ export class AgentLoop {
     return { ...response, approvalId: request.approvalId } as ai.ToolApprovalResponse;
   }
 
+  /** Builds the result of the turn from its last step and the token usage of all steps. */
   #result({ text, finishReason }: Step, output: unknown) {
     const sum = (count: keyof AgentResult["usage"]) =>
       this.#steps.reduce((total, { usage }) => total + (usage[count] ?? 0), 0);
@@ -193,8 +236,8 @@ export class AgentLoop {
 }
 
 /**
- * Whether the loop can go on once `requests` are answered. It cannot if the response was cut short,
- * or has called a tool without `execute`.
+ * Whether the loop can call the model again once `requests` are answered. It cannot if the response
+ * was cut short, or if a tool call would stay without a result because its tool has no `execute`.
  */
 function canResume({ content, toolCalls, finishReason }: Step, requests: ApprovalRequest[]) {
   const handled = new Set(requests.map(({ toolCall }) => toolCall.toolCallId));
@@ -204,8 +247,8 @@ function canResume({ content, toolCalls, finishReason }: Step, requests: Approva
       handled.add(part.toolCall.toolCallId);
     }
   }
-  const isWhole = finishReason === "stop" || finishReason === "tool-calls";
+  const isComplete = finishReason === "stop" || finishReason === "tool-calls";
   return (
-    isWhole && toolCalls.every((call) => call.providerExecuted || handled.has(call.toolCallId))
+    isComplete && toolCalls.every((call) => call.providerExecuted || handled.has(call.toolCallId))
   );
 }

@@ -1,4 +1,13 @@
-/** Records what approval policies decide, and waits for the answers of people. */
+/**
+ * Makes the AI SDK's tool approvals durable, for `runAgent`.
+ *
+ * Before the SDK runs a tool call, it asks the user's approval policy (`toolApproval`, or the
+ * tool's `needsApproval`) whether the call may run or needs a person's consent. We evaluate the
+ * policy in a workflow step, so a replay gets the same decision. If a person must decide, the
+ * workflow sleeps until the browser sends the answer as a signal.
+ *
+ * A `Turn` is the state of one call of `runAgent`, and `turn.name(…)` builds the name of a step.
+ */
 
 import { type ApprovalAnswer, approvalSignal, CHAT_STREAM } from "../client/chat-stream.ts";
 import { StepMisusedError } from "../task/define/steps.ts";
@@ -12,7 +21,10 @@ type Policy = Extract<SdkCall["toolApproval"], (...given: never[]) => unknown>;
 /** The SDK's request to approve a tool call. */
 export type ApprovalRequest = ai.ToolApprovalRequestOutput<ai.ToolSet>;
 
-/** The tools that have an approval policy. */
+/**
+ * The names of the tools that have an approval policy, or `"all"` if one function decides for every
+ * tool.
+ */
 export function guardedTools({ toolApproval = {}, tools = {} }: SdkCall): ToolCallFacts["guarded"] {
   if (typeof toolApproval === "function") return "all";
   return Object.keys(tools).filter(
@@ -20,22 +32,29 @@ export function guardedTools({ toolApproval = {}, tools = {} }: SdkCall): ToolCa
   );
 }
 
-/** The call's policies as steps, so that a replay gets the same decisions. */
+/**
+ * The `toolApproval` function that we pass to the SDK. It evaluates the user's policy in a step. A
+ * tool that had no policy when the model called it gets no step.
+ */
 export function durablePolicy(turn: Turn): Policy {
-  const asked = new Set<string>();
+  const evaluatedCallIds = new Set<string>();
   return async (request) => {
     const { toolCallId, toolName } = request.toolCall;
     const { guarded = "all" } = turn.toolCalls.get(toolCallId) ?? {};
     if (guarded !== "all" && !guarded.includes(toolName)) return undefined;
-    // The SDK asks again before it runs a tool that a person has approved.
-    const name = turn.name(asked.has(toolCallId) ? "recheck" : "policy", toolCallId);
-    asked.add(toolCallId);
+    // The SDK asks a second time before it runs a tool that a person has approved. That evaluation
+    // needs a step name of its own.
+    const name = turn.name(evaluatedCallIds.has(toolCallId) ? "recheck" : "policy", toolCallId);
+    evaluatedCallIds.add(toolCallId);
     const work = () => decide(turn.call, request).catch((error) => Promise.reject(storable(error)));
     return turn.unlessFailed(() => turn.ctx.step(name, work)) as Promise<ai.ToolApprovalStatus>;
   };
 }
 
-/** Asks the policies in the SDK's order. */
+/**
+ * Evaluates the first policy that exists, in the SDK's order: `toolApproval` as a function, its
+ * entry for this tool, and the tool's own `needsApproval`.
+ */
 async function decide(
   { toolApproval = {}, tools = {} }: SdkCall,
   request: Parameters<Policy>[0],
@@ -51,14 +70,17 @@ async function decide(
   }
   if (policy) return policy;
   const { needsApproval: needs } = tool ?? {};
-  const asks =
+  const isNeeded =
     typeof needs === "function"
       ? await needs(input as never, { toolCallId, messages, context } as never)
       : needs;
-  return asks ? "user-approval" : undefined;
+  return isNeeded ? "user-approval" : undefined;
 }
 
-/** The recorded id of an approval, which pages see. The SDK's own id differs in each replay. */
+/**
+ * The id of an approval as browsers see it. It is recorded with the model's response, whereas the
+ * SDK's own id differs in each replay.
+ */
 export function approvalIdOf(
   turn: Turn,
   { approvalId, toolCall }: Omit<ApprovalRequest, "type">,
@@ -66,7 +88,13 @@ export function approvalIdOf(
   return turn.toolCalls.get(toolCall.toolCallId)?.approvalId ?? approvalId;
 }
 
-/** @throws StepMisusedError (`STEP_MISUSED`) if no page would see a tool's request for input. */
+/**
+ * Checks that a browser can see, and so answer, a tool's request for input. It cannot if this
+ * workflow itself runs below a `taskTool`, or writes to another stream than the chat's. `needs` and
+ * `instead` are the problem and the advice for the error message.
+ *
+ * @throws StepMisusedError (`STEP_MISUSED`) if no browser would see the request.
+ */
 export function requireAnswerable(turn: Turn, needs: string, instead: string): void {
   if (turn.ctx.id.includes(`/${TASK_TOOL_PREFIX}`)) {
     throw new StepMisusedError(
@@ -81,7 +109,7 @@ export function requireAnswerable(turn: Turn, needs: string, instead: string): v
   }
 }
 
-/** Waits for the answer to a request, and denies it if none comes in time. */
+/** Waits for the signal that answers a request. After `approvalTimeout`, returns a denial. */
 export async function answerTo(turn: Turn, request: ApprovalRequest): Promise<ApprovalAnswer> {
   const { approvalTimeout: timeout } = turn.options;
   const signal = { name: approvalSignal(approvalIdOf(turn, request)) };

@@ -1,7 +1,15 @@
 /**
- * Decides when a turn asks the page for the outputs of browser tools: once each other call has been
- * shown with its result, or waits for an approval. A page sends outputs only after its stream has
- * ended, so asking earlier would hide those results, and would count their time toward a timeout.
+ * Decides when `runAgent` asks the browser to run its tools. A browser tool has no code in the
+ * worker: the browser computes its output, and sends it to the workflow.
+ *
+ * One response of the model may call several tools, some in the worker and some in the browser. The
+ * browser's calls are collected, and requested together once every other call has shown its result
+ * or waits for an approval. The request ends the browser's stream, because a browser sends outputs
+ * only after that. So asking earlier would hide the results of the other calls, and would count
+ * their running time toward the browser tool's timeout.
+ *
+ * The agent's loop reports each event ("part") of the AI SDK's stream to `note`, and a browser tool
+ * calls `ask` when the SDK executes it.
  */
 
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
@@ -12,67 +20,82 @@ import { browserOptionsOf } from "./browser-tools.ts";
 import type { ai, SdkCall, SdkPart } from "./sdk.ts";
 import type { ToolCall } from "./tool-call.ts";
 
-interface CallsOfTurn {
+/** What this file needs of a turn, which is one call of `runAgent`. */
+interface TurnDeps {
+  /** The user's settings for the SDK. */
   readonly call: SdkCall;
+  /** All tool calls that the model has made, by id. `call` is set once one is known to be valid. */
   readonly toolCalls: ReadonlyMap<string, { readonly call?: ToolCall }>;
+  /** Writes to the stream that browsers read. */
   write(chunk: { readonly type: string }): Promise<void>;
 }
 
-const RESULTS = ["tool-result", "tool-error", "tool-output-denied"];
+/** The types of the parts that end a tool call. */
+const RESULT_TYPES = ["tool-result", "tool-error", "tool-output-denied"];
 
-/** The browser tools' calls of one turn. */
+/** Tracks the tool calls of one turn, and requests the outputs of those in the browser. */
 export class BrowserCalls {
-  readonly #turn: CallsOfTurn;
-  /** By id: whether a call that has been shown is still to be executed. */
-  readonly #isDue = new Map<string, boolean>();
-  /** By id: the calls that the page has not been asked for yet. */
+  readonly #turn: TurnDeps;
+  /**
+   * By tool call id: true while the call is waiting to be executed or is running, and false if it
+   * has a result, waits for an approval, or is not ours to run. A call that has not appeared in the
+   * stream yet has no entry.
+   */
+  readonly #isUnfinished = new Map<string, boolean>();
+  /** By tool call id: the calls that the browser has not been asked to run yet. */
   readonly #unasked = new Map<string, { call: BrowserCall; asked: Deferred<void> }>();
-  /** Applies `toolCallConcurrency`. In the SDK, a waiting call would block those behind it. */
+  /**
+   * A semaphore that applies `toolCallConcurrency` if there are browser tools. Under the SDK's own
+   * limit, a call that waits for the browser would block the calls behind it.
+   */
   readonly #limit: Turnstile | undefined;
 
-  constructor(turn: CallsOfTurn) {
+  constructor(turn: TurnDeps) {
     this.#turn = turn;
-    const { tools = {}, toolCallConcurrency: most } = turn.call;
-    if (most === undefined || !Object.values(tools).some(browserOptionsOf)) return;
-    this.#limit = new Turnstile(requireInteger("toolCallConcurrency", most, 1, 1e9));
+    const { tools = {}, toolCallConcurrency: concurrency } = turn.call;
+    if (concurrency === undefined || !Object.values(tools).some(browserOptionsOf)) return;
+    this.#limit = new Turnstile(requireInteger("toolCallConcurrency", concurrency, 1, 1e9));
   }
 
-  /** The settings for the SDK's calls. */
+  /** Overrides for the SDK's settings: turns its concurrency limit off if ours applies. */
   get settings(): object {
     return this.#limit ? { toolCallConcurrency: undefined } : {};
   }
 
   /** Runs a call when `toolCallConcurrency` allows it. Browser tools do not count. */
   limited<Out>(toolCallId: string, run: () => Promise<Out>): Promise<Out> {
-    const runs = this.#runs(toolCallId);
-    return this.#limit && runs && runs !== "browser" ? this.#limit.pass(run) : run();
+    const executor = this.#executorOf(toolCallId);
+    return this.#limit && executor && executor !== "browser" ? this.#limit.pass(run) : run();
   }
 
-  /** The chunk, with a flag if it shows a call that the page must not run before it is asked. */
+  /**
+   * Adds the flag `inBrowser` to a chunk that announces a call of a browser tool, so that the
+   * browser does not run the call before it is asked to. Returns other chunks unchanged.
+   */
   marked(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
     const isCall = chunk.type === "tool-input-available";
-    const inBrowser = isCall && this.#runs(chunk.toolCallId) === "browser";
+    const inBrowser = isCall && this.#executorOf(chunk.toolCallId) === "browser";
     return inBrowser ? ({ ...chunk, inBrowser } as ai.UIMessageChunk) : chunk;
   }
 
-  /** Notes a part of the SDK's stream that has been shown. */
+  /** Updates the state of a tool call from a part that has just been shown in the chat. */
   note(part: SdkPart): void {
     if (part.type === "tool-call") {
-      this.#isDue.set(part.toolCallId, this.#runs(part.toolCallId) !== undefined);
+      this.#isUnfinished.set(part.toolCallId, this.#executorOf(part.toolCallId) !== undefined);
     } else if (part.type === "tool-approval-request" && !part.isAutomatic) {
-      this.#isDue.set(part.toolCall.toolCallId, false);
-    } else if (RESULTS.includes(part.type) && !Object(part).preliminary) {
-      this.#isDue.set(Object(part).toolCallId, false);
+      this.#isUnfinished.set(part.toolCall.toolCallId, false);
+    } else if (RESULT_TYPES.includes(part.type) && !Object(part).preliminary) {
+      this.#isUnfinished.set(Object(part).toolCallId, false);
     }
     this.#askIfIdle();
   }
 
   /** Notes that a call's approval has its answer, so that the SDK will run or deny it. */
   noteAnswer(toolCallId: string): void {
-    this.#isDue.set(toolCallId, this.#runs(toolCallId) !== undefined);
+    this.#isUnfinished.set(toolCallId, this.#executorOf(toolCallId) !== undefined);
   }
 
-  /** Resolves when the request for the call's output has been written to the stream. */
+  /** Queues a call for the browser. Resolves when the request has been written to the stream. */
   ask(call: BrowserCall): Promise<void> {
     const asked = createDeferred<void>();
     this.#unasked.set(call.toolCallId, { call, asked });
@@ -80,16 +103,21 @@ export class BrowserCalls {
     return asked.promise;
   }
 
-  #runs(toolCallId: string) {
+  /**
+   * How a call is executed: `"step"`, `"task"` or `"browser"`. `undefined` if we do not execute it,
+   * as when the model's provider does.
+   */
+  #executorOf(toolCallId: string) {
     const { call } = this.#turn.toolCalls.get(toolCallId) ?? {};
     return call?.part.providerExecuted ? undefined : call?.record.tool?.runs;
   }
 
+  /** Requests all queued calls at once, unless some other call is still unseen or unfinished. */
   #askIfIdle(): void {
     if (this.#unasked.size === 0) return;
     for (const id of this.#turn.toolCalls.keys()) {
-      const isDue = this.#isDue.get(id);
-      if (isDue === undefined || (isDue && !this.#unasked.has(id))) return;
+      const isUnfinished = this.#isUnfinished.get(id);
+      if (isUnfinished === undefined || (isUnfinished && !this.#unasked.has(id))) return;
     }
     const waiting = [...this.#unasked.values()];
     this.#unasked.clear();

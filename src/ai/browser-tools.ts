@@ -1,4 +1,10 @@
-/** Tools whose output comes from the page. The workflow sleeps until it does. */
+/**
+ * Defines tools for `runAgent` that run in the user's browser instead of the worker. When the model
+ * calls one, the workflow sleeps until the browser sends the output.
+ *
+ * `browserTool` only marks a tool: it adds a placeholder `execute`, by which `runAgent` recognizes
+ * the tool and which it never calls. `checkedOutput` validates the browser's answer.
+ */
 
 import { InvalidOptionsError } from "../base/errors.ts";
 import { durationMs } from "../base/time/duration.ts";
@@ -47,7 +53,13 @@ export function browserOptionsOf(tool: object | undefined): BrowserToolOptions |
   return BROWSER_TOOLS.get(Object(tool).execute);
 }
 
-/** The output that the model gets. @throws FinalError with the error that it gets instead. */
+/**
+ * Validates a browser's answer against the tool's `outputSchema`, and returns the output for the
+ * model.
+ *
+ * @throws FinalError if the browser reported an error, or its output cannot be used. The model then
+ * gets that error in place of an output.
+ */
 export async function checkedOutput(
   tool: ai.Tool | undefined,
   { output, errorText }: BrowserOutput,

@@ -1,11 +1,18 @@
-/** Calls the user's callbacks as if the turn were one call of the SDK. */
+/**
+ * Calls the callbacks that the user has passed to `runAgent`, such as `onStepEnd` and `onEnd`.
+ *
+ * One call of `runAgent` (a turn) may call the AI SDK's `streamText` several times, because each
+ * wait for an approval ends that call. The user should not notice this. So `onStart` and `onEnd`
+ * are called once, and step numbers continue from one `streamText` call to the next. A `Step` here
+ * is the SDK's: one response of the model with its tool results.
+ */
 
 import type { ai, SdkCall } from "./sdk.ts";
 
 type Step = ai.StepResult<ai.ToolSet>;
 type Callback = ((event: never) => unknown) | undefined;
 
-/** The fields of `onEnd` that collect those of all steps. */
+/** The fields of the `onEnd` event that concatenate the same-named lists of all steps. */
 const COLLECTED = [
   "content",
   "files",
@@ -21,20 +28,21 @@ const COLLECTED = [
 
 /** The callbacks of one turn. */
 export class TurnCallbacks {
-  /** Resolves when the callbacks so far have returned. */
+  /** Resolves when all callbacks so far have returned. They run one at a time on this chain. */
   idle: Promise<unknown> = Promise.resolve();
   readonly #call: SdkCall;
+  /** The SDK's latest `onEnd` event, which is held back until the turn ends. */
   #lastEnd: object = {};
 
   constructor(call: SdkCall) {
     this.#call = call;
   }
 
-  /** The callbacks for a call of the SDK that follows these steps. */
+  /** The callback settings for the next `streamText` call, given the steps of the earlier ones. */
   after(earlier: readonly Step[]): object {
     const call = this.#call;
     const { length } = earlier;
-    const numbered = (event: { stepNumber: number }) => event.stepNumber + length;
+    const stepNumberInTurn = (event: { stepNumber: number }) => event.stepNumber + length;
     return {
       ...(length > 0 && { onStart: undefined, experimental_onStart: undefined }),
       onChunk: this.#queued(call.onChunk),
@@ -47,13 +55,13 @@ export class TurnCallbacks {
       onStepStart: (event: { stepNumber: number; steps: Step[] }) =>
         this.#notify(call.onStepStart ?? call.experimental_onStepStart, {
           ...event,
-          stepNumber: numbered(event),
+          stepNumber: stepNumberInTurn(event),
           steps: [...earlier, ...event.steps],
         }),
       onStepEnd: (step: Step) =>
         this.#notify(
           call.onStepEnd ?? call.onStepFinish,
-          Object.assign(step, { stepNumber: numbered(step) }),
+          Object.assign(step, { stepNumber: stepNumberInTurn(step) }),
         ),
       onEnd: (event: object) => {
         this.#lastEnd = event;
@@ -61,7 +69,7 @@ export class TurnCallbacks {
     };
   }
 
-  /** Calls `onEnd` with the whole turn. */
+  /** Calls the user's `onEnd` with the steps, messages and token usage of the whole turn. */
   end(steps: readonly Step[], responseMessages: readonly ai.ModelMessage[]): Promise<unknown> {
     const lists = COLLECTED.map((name) => [
       name,
@@ -86,7 +94,7 @@ export class TurnCallbacks {
     return callback && ((event) => void this.#notify(callback, event));
   }
 
-  /** Like the SDK, this ignores what a callback throws. */
+  /** Runs a callback after the earlier ones. Like the SDK, this ignores what it throws. */
   #notify(callback: Callback, event: object): Promise<unknown> {
     if (!callback) return Promise.resolve();
     this.idle = this.idle.then(() => callback(event as never)).catch(() => {});
@@ -105,5 +113,7 @@ function sum(one: unknown, other: unknown): unknown {
   if (one === undefined || other === undefined) return one ?? other;
   if (typeof one === "number") return one + Number(other);
   const names = Object.keys({ ...Object(one), ...Object(other) });
-  return Object.fromEntries(names.map((at) => [at, sum(Object(one)[at], Object(other)[at])]));
+  return Object.fromEntries(
+    names.map((name) => [name, sum(Object(one)[name], Object(other)[name])]),
+  );
 }

@@ -1,4 +1,15 @@
-/** Moves the SDK's downloads into the step of a model call. In a replay, a URL may be gone. */
+/**
+ * Downloads the files that a prompt refers to by URL, for `runAgent`.
+ *
+ * The AI SDK normally downloads them before each model call. In a workflow it would do that again
+ * in every replay, when the URL may be gone. So the SDK gets a download function that only notes
+ * the URLs (`Downloads.note`), and the real download happens inside the workflow step of the model
+ * call (`Downloads.prompt`), which a replay skips.
+ *
+ * An attachment is a file whose URL a chat's user has sent from the browser. If an attachment of an
+ * earlier message is permanently unavailable, a short text replaces it, so that the chat can
+ * continue. A "part" is one item of a message's content, such as a text or a file.
+ */
 
 import { FinalError } from "../task/failure.ts";
 import { ai, type Model, type ModelParams, type ModelPart } from "./sdk.ts";
@@ -7,15 +18,17 @@ type Prompt = ModelParams["prompt"];
 type Answer = Awaited<ReturnType<Model["doStream"]>>;
 type DownloadRequest = Parameters<ai.Experimental_DownloadFunction>[0][number];
 
-/** The fields under which a prompt can have files. */
-const NESTING = ["content", "output", "value"];
+/** The fields of a prompt under which files can be nested. */
+const NESTING_FIELDS = ["content", "output", "value"];
 
 const ATTACHMENT_BYTES_MAX = 32 * 2 ** 20;
-const GONE = { type: "text", text: "[The attached file is no longer available.]" };
+/** The part that replaces an unavailable attachment. */
+const GONE_NOTICE = { type: "text", text: "[The attached file is no longer available.]" };
 const TEMPORARY_STATUSES = [408, 409, 425, 429];
 
 /**
- * Downloads an attachment. Refuses redirects, because `allowUrl` has checked only the first URL.
+ * Creates the download function for attachments. It refuses redirects, because the chat's
+ * `allowUrl` option has checked only the first URL.
  */
 async function attachmentDownload(): Promise<ReturnType<typeof ai.createDownload>> {
   await requireFetchOption();
@@ -32,8 +45,9 @@ async function attachmentDownload(): Promise<ReturnType<typeof ai.createDownload
 }
 
 /**
- * An old SDK ignores the option `fetch`, and so would follow redirects. The same versions throw
- * when they get a list of URLs, which is how this detects them.
+ * Throws if the SDK is too old to support the option `fetch`, and so would follow redirects. Those
+ * versions also throw when their download function gets a list of URLs, which is how this detects
+ * them.
  */
 async function requireFetchOption(): Promise<void> {
   try {
@@ -46,45 +60,47 @@ async function requireFetchOption(): Promise<void> {
   }
 }
 
-/** The downloads of one turn. */
+/** The downloads of one call of `runAgent`. */
 export class Downloads {
+  /** The user's own `experimental_download`, which replaces the SDK's download function. */
   readonly #custom: ai.Experimental_DownloadFunction | undefined;
-  /** By URL: whether the model can fetch it. */
-  readonly #wanted = new Map<string, boolean>();
-  /** The URLs of earlier attachments that cannot be fetched for good, and so are left out. */
-  readonly #gone = new Set<string>();
+  /** The URLs that the SDK has asked for, each with whether the model can fetch it itself. */
+  readonly #notedUrls = new Map<string, boolean>();
+  /** The URLs of earlier attachments that are permanently unavailable. */
+  readonly #goneUrls = new Set<string>();
 
   constructor(custom?: ai.Experimental_DownloadFunction) {
     this.#custom = custom;
   }
 
-  /** The SDK's `experimental_download`, which only notes what it asks for. */
+  /** Passed to the SDK as `experimental_download`. Notes the URLs, and downloads nothing. */
   readonly note: ai.Experimental_DownloadFunction = async (requests) =>
     requests.map(({ url, isUrlSupportedByModel }) => {
-      this.#wanted.set(url.href, isUrlSupportedByModel);
+      this.#notedUrls.set(url.href, isUrlSupportedByModel);
       return null;
     });
 
-  /** The prompt with the files that the SDK has asked for. */
+  /** Downloads the noted URLs, and returns the prompt with the files' contents in their place. */
   async prompt({ prompt }: ModelParams, signal: AbortSignal): Promise<Prompt> {
-    if (this.#wanted.size === 0) return prompt;
+    if (this.#notedUrls.size === 0) return prompt;
     const earlier = earlierAttachments(prompt);
     return withFiles(prompt, async (part) => {
-      const isSupported = this.#wanted.get(urlOf(part));
+      const isSupported = this.#notedUrls.get(urlOf(part));
       if (isSupported === undefined) return part;
-      if (!earlier.has(part)) return this.#file(part, isSupported, signal);
-      if (this.#gone.has(urlOf(part))) return GONE;
-      return this.#file(part, isSupported, signal).catch((error) => {
+      if (!earlier.has(part)) return this.#download(part, isSupported, signal);
+      if (this.#goneUrls.has(urlOf(part))) return GONE_NOTICE;
+      return this.#download(part, isSupported, signal).catch((error) => {
         if (!this.#isPermanent(error)) throw error;
-        this.#gone.add(urlOf(part));
-        return GONE;
+        this.#goneUrls.add(urlOf(part));
+        return GONE_NOTICE;
       });
     });
   }
 
   /**
-   * Calls the model. A provider that fetches files itself does not say which one is gone. So after
-   * a refusal the worker tries each earlier attachment, and asks again without the missing ones.
+   * Calls the model. A provider that fetches URLs itself refuses the whole request if one file is
+   * gone, and does not say which. So after a refusal the worker tries to download each earlier
+   * attachment, and calls the model once more without the missing ones.
    */
   async send(model: Model, params: ModelParams & { abortSignal: AbortSignal }): Promise<Answer> {
     try {
@@ -93,21 +109,23 @@ export class Downloads {
       if (!isRefusal(refusal)) throw refusal;
       const gone = new Set<object>();
       for (const part of earlierAttachments(params.prompt)) {
-        await this.#file(part, false, params.abortSignal).catch((error) => {
+        await this.#download(part, false, params.abortSignal).catch((error) => {
           if (isRefusal(error)) gone.add(part);
         });
       }
       if (gone.size === 0) throw refusal;
-      for (const part of gone) this.#gone.add(urlOf(part));
-      const prompt = await withFiles(params.prompt, (part) => (gone.has(part) ? GONE : part));
+      for (const part of gone) this.#goneUrls.add(urlOf(part));
+      const prompt = await withFiles(params.prompt, (part) =>
+        gone.has(part) ? GONE_NOTICE : part,
+      );
       return model.doStream({ ...params, prompt });
     }
   }
 
-  /** A part of a response, with its file if that has come as a URL. */
+  /** If a part of the model's response is a file given by URL, returns it with the content. */
   async part(part: ModelPart, signal: AbortSignal): Promise<ModelPart> {
     const isUrl = "data" in part && part.data.type === "url";
-    return isUrl ? ((await this.#file(part, false, signal)) as ModelPart) : part;
+    return isUrl ? ((await this.#download(part, false, signal)) as ModelPart) : part;
   }
 
   /**
@@ -120,45 +138,52 @@ export class Downloads {
     return error.statusCode === undefined ? !error.cause : error.statusCode < 400;
   }
 
-  async #file(part: object, isUrlSupportedByModel: boolean, abortSignal: AbortSignal) {
+  /**
+   * Downloads the file of a part, and returns the part with the content in place of the URL.
+   * Returns the part unchanged if the download is left to the model.
+   */
+  async #download(part: object, isUrlSupportedByModel: boolean, abortSignal: AbortSignal) {
     const { data, mediaType } = Object(part);
     const request = { url: data.url, isUrlSupportedByModel, abortSignal };
     const file = this.#custom
       ? (await this.#custom([request]))[0]
       : await downloadBySdk(part, request);
     if (!file) return part;
-    const isFull = /\/[^*]/.test(mediaType);
-    const type = isFull ? mediaType : (file.mediaType ?? mediaType);
+    // A media type such as "image/png" is kept. One without a subtype, or with a wildcard, is
+    // replaced by the type that the download reports.
+    const hasSubtype = /\/[^*]/.test(mediaType);
+    const type = hasSubtype ? mediaType : (file.mediaType ?? mediaType);
     return { ...part, mediaType: type, data: { type: "data", data: file.data } };
   }
 }
 
-/** The file of a part; `undefined` if the model fetches it. */
+/** Downloads a part's file with the SDK's function; `undefined` if the model fetches it. */
 async function downloadBySdk(part: object, request: DownloadRequest) {
   if (request.isUrlSupportedByModel) return undefined;
-  const download = isFromPage(part) ? await attachmentDownload() : ai.createDownload();
+  const download = isAttachment(part) ? await attachmentDownload() : ai.createDownload();
   return download(request);
 }
 
-/** A copy of a prompt, or of a value in it, in which each file is replaced. */
+/** Copies a prompt, or a value in it, and passes each file part through `replace`. */
 async function withFiles<Value>(value: Value, replace: (file: object) => unknown): Promise<Value> {
   if (Array.isArray(value)) {
     return (await Promise.all(value.map((each) => withFiles(each, replace)))) as Value;
   }
   const node = Object(value);
   if (node.type === "file") return replace(node) as Value;
-  const field = node.type === "json" ? undefined : NESTING.find((name) => name in node);
+  const field = node.type === "json" ? undefined : NESTING_FIELDS.find((name) => name in node);
   return field ? { ...node, [field]: await withFiles(node[field], replace) } : value;
 }
 
-/** The files that pages have attached as URLs to the questions before the last one. */
+/** The attachments of all user messages except the last one. */
 function earlierAttachments(prompt: Prompt): Set<object> {
   const questions = prompt.filter((message) => message.role === "user").slice(0, -1);
   const parts = questions.flatMap(({ content }) => content);
-  return new Set(parts.filter((part) => isFromPage(part) && urlOf(part) !== ""));
+  return new Set(parts.filter((part) => isAttachment(part) && urlOf(part) !== ""));
 }
 
-function isFromPage(part: object): boolean {
+/** Whether a part is an attachment. The chat's HTTP handler sets this flag. */
+function isAttachment(part: object): boolean {
   return Object(part).providerOptions?.etask?.fromPage === true;
 }
 

@@ -1,4 +1,13 @@
-/** Decides what an error means: for retries, for the budget, and for the model. */
+/**
+ * Classifies and cleans the errors of model calls and tools in `runAgent`. The functions here
+ * answer four questions:
+ *
+ * - What may be stored? Errors of the AI SDK and of HTTP clients carry the whole request, with its
+ *   credentials and the prompt, which must be removed first (`storable`).
+ * - Should a failed model call be retried, and when (`modelFailure`)?
+ * - Has the provider done any work, so that tokens must be charged to a budget (`isRejection`)?
+ * - Is the error a tool's own, which the model should be told about (`thrownByTool`)?
+ */
 
 import { isEtaskError } from "../base/errors.ts";
 import type { FailureHints } from "../index.ts";
@@ -6,21 +15,25 @@ import { responseError } from "../kinds/http/index.ts";
 import { ai, type ModelParams } from "./sdk.ts";
 
 const CAUSES_MAX = 10;
-const NOT_CONNECTED = ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "UND_ERR_CONNECT_TIMEOUT"];
-/** Errors of the SDK that come before any request. */
-const NOT_SENT = /^AI_(Load|Unsupported|InvalidArgument|InvalidPrompt|NoSuchModel)/;
+const NOT_CONNECTED_CODES = ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "UND_ERR_CONNECT_TIMEOUT"];
+/** The names of the SDK's errors that are thrown before any request is sent. */
+const NOT_SENT_NAMES = /^AI_(Load|Unsupported|InvalidArgument|InvalidPrompt|NoSuchModel)/;
 /** Codes of etask that describe the work of a tool, and not a fault of the workflow. */
 const TOOL_CODES = /^(FINAL_ERROR|HTTP_|RPC_|COMMAND_)/;
 /** Where the errors of HTTP clients keep the request or the response. */
 const EXCHANGE_FIELDS = ["config", "headers", "options", "request", "response"];
 const CREDENTIALS = /\b(Bearer [\w.~+/=-]+|sk-[\w-]{8,})/g;
-/** Pieces of a text that look the same in JSON, and are too long to be in a message by chance. */
+/**
+ * Cuts a prompt's text into pieces to search for in an error message. A piece has no character that
+ * JSON would escape, and is too long to be in the message by chance.
+ */
 const QUOTABLE = /[^"\\\n\r\t]{16,32}/g;
-const LABELS = ["type", "toolName", "toolCallId", "providerOptions"];
+/** The fields of a prompt that hold metadata and not the user's text. */
+const METADATA_FIELDS = ["type", "toolName", "toolCallId", "providerOptions"];
 const MESSAGE_LENGTH_MAX = 4_096;
 
 /** The error and its causes. */
-function chainOf(error: unknown): Record<string, unknown>[] {
+function causeChainOf(error: unknown): Record<string, unknown>[] {
   const chain = [];
   for (let each = error; each && chain.length < CAUSES_MAX; each = Object(each).cause) {
     chain.push(Object(each));
@@ -28,6 +41,7 @@ function chainOf(error: unknown): Record<string, unknown>[] {
   return chain;
 }
 
+/** The error's HTTP status, if that is 4xx or 5xx. */
 function statusOf(error: unknown): number | undefined {
   const { statusCode } = Object(error);
   return Number.isInteger(statusCode) && statusCode >= 400 && statusCode < 600
@@ -35,11 +49,14 @@ function statusOf(error: unknown): number | undefined {
     : undefined;
 }
 
-/** A copy without the fields and causes in which the SDK keeps the request and the response. */
+/**
+ * Copies only the error's name, message, stack, code and status. This drops the fields and causes
+ * in which the SDK keeps the request and the response.
+ */
 function withoutExchange(error: unknown): Error {
   const { name = "Error", message = error, stack } = Object(error);
   const copy = new Error(typeof message === "string" ? message : "The provider sent an error.");
-  const code = chainOf(error).find((each) => typeof each.code === "string")?.code;
+  const code = causeChainOf(error).find((each) => typeof each.code === "string")?.code;
   return Object.assign(copy, { name, code, statusCode: statusOf(error) }, stack && { stack });
 }
 
@@ -48,7 +65,9 @@ function textsIn(value: unknown): string[] {
   if (typeof value === "string") return [value];
   const node = Object(value);
   if (node.type === "file") return [];
-  return Object.entries(node).flatMap(([key, each]) => (LABELS.includes(key) ? [] : textsIn(each)));
+  return Object.entries(node).flatMap(([key, each]) =>
+    METADATA_FIELDS.includes(key) ? [] : textsIn(each),
+  );
 }
 
 /** A copy of the error without credentials, and without passages that it quotes from the prompt. */
@@ -64,22 +83,35 @@ function withoutPrompt(error: unknown, { prompt }: ModelParams): Error {
   return Object.assign(copy, { message, stack });
 }
 
-/** The error as it may be stored: one of the SDK or of an HTTP client loses its request. */
+/**
+ * Makes an error safe to store. Most errors are returned unchanged. If the error or a cause comes
+ * from the SDK or an HTTP client, the result is a copy without the request and the response, which
+ * keeps etask's retry hints such as `final`.
+ */
 export function storable(error: unknown): unknown {
   const hasRequest = (each: object) =>
     ai.AISDKError.isInstance(each) || EXCHANGE_FIELDS.some((field) => field in each);
-  if (!chainOf(error).some(hasRequest)) return error;
+  if (!causeChainOf(error).some(hasRequest)) return error;
   const { final, retryAfterMs, pausesLimit, noAlert } = Object(error);
   return Object.assign(withoutExchange(error), { final, retryAfterMs, pausesLimit, noAlert });
 }
 
-/** Whether an error that came in place of a response shows that the provider did no work. */
+/**
+ * Whether a model call failed before the provider did any work: the provider answered with an error
+ * status, or the request never reached it. Only for errors that came in place of a response.
+ */
 export function isRejection(error: unknown): boolean {
-  const isNotConnected = chainOf(error).some(({ code }) => NOT_CONNECTED.includes(String(code)));
-  return statusOf(error) !== undefined || isNotConnected || NOT_SENT.test(Object(error).name);
+  const isNotConnected = causeChainOf(error).some(({ code }) =>
+    NOT_CONNECTED_CODES.includes(String(code)),
+  );
+  return statusOf(error) !== undefined || isNotConnected || NOT_SENT_NAMES.test(Object(error).name);
 }
 
-/** The failure of a try of a model call, with the hints for its retry. */
+/**
+ * Converts the error of a model call into the error that its step throws. The result quotes nothing
+ * of the prompt, and has etask's retry hints: `final` (do not retry), `retryAfterMs`, and
+ * `pausesLimit` (the limit to pause when the provider sends `Retry-After`).
+ */
 export async function modelFailure(
   error: unknown,
   params: ModelParams,
@@ -89,8 +121,8 @@ export async function modelFailure(
   const { name, isRetryable, responseHeaders, cause } = Object(error);
   const status = statusOf(error);
   const failure = withoutPrompt(error, params);
-  if (status === undefined) return Object.assign(failure, { final: NOT_SENT.test(name) });
-  // The gateway keeps the response in the cause.
+  if (status === undefined) return Object.assign(failure, { final: NOT_SENT_NAMES.test(name) });
+  // The SDK's gateway provider keeps the response's headers in the cause.
   const headers = responseHeaders ?? cause?.responseHeaders ?? {};
   const http = await responseError(new Response(null, { status, headers }), { pausesLimit });
   const hints: FailureHints = {
@@ -101,9 +133,12 @@ export async function modelFailure(
   return Object.assign(failure, hints);
 }
 
-/** What a tool has thrown, if that is why its step failed; `undefined` for etask's own errors. */
+/**
+ * Unwraps the `STEP_FAILED` error of a tool's step, and returns what the tool threw. Returns
+ * `undefined` if the step failed for a reason of etask's own, or if `error` is no step's failure.
+ */
 export function thrownByTool(error: unknown): unknown {
   const isStep = (each: unknown) => isEtaskError(each) && each.code === "STEP_FAILED";
-  const thrown = isStep(error) ? chainOf(error).find((each) => !isStep(each)) : undefined;
+  const thrown = isStep(error) ? causeChainOf(error).find((each) => !isStep(each)) : undefined;
   return isEtaskError(thrown) && !TOOL_CODES.test(thrown.code) ? undefined : thrown;
 }

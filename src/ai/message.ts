@@ -1,11 +1,17 @@
-/** The assistant's message, in a form that is valid input for the next turn. */
+/**
+ * Builds the assistant's message that `runAgent` returns and saves, from the chunks (the AI SDK's
+ * UI events) that were streamed.
+ */
 
 import { ai, jsonCopy } from "./sdk.ts";
 import { validParts } from "./valid-parts.ts";
 
 type Part = ai.UIMessage["parts"][number];
 
-/** Builds a message from its chunks, which may stop anywhere. */
+/**
+ * Builds a message from its chunks. They may stop anywhere, as after a cancel, so `validParts`
+ * repairs or drops whatever a provider would refuse when the message is sent back as history.
+ */
 export async function uiMessageOf(
   id: string,
   chunks: readonly ai.UIMessageChunk[],

@@ -1,4 +1,16 @@
-/** Makes each call of a model a step. The SDK gets a response only from the step's record. */
+/**
+ * Makes each call of a language model in `runAgent` a workflow step.
+ *
+ * The AI SDK gets a wrapped model. When the SDK calls it:
+ *
+ * 1. A step calls the real model, streams the response to browsers, parses its tool calls and
+ *    structured output, and records all that as its result. A replay skips this.
+ * 2. The recorded response is handed to the SDK as if the provider were streaming it.
+ *
+ * So the SDK only ever sees recorded responses, and behaves alike in the first run and in a replay.
+ * A "part" is one event of the provider's stream, a turn is one call of `runAgent`, and an `Offer`
+ * is the user's settings with the names of the tools that the model was offered.
+ */
 
 import { digestOf } from "../base/values/digest.ts";
 import { systemRandom } from "../base/values/random.ts";
@@ -15,17 +27,20 @@ import { unparsedCall } from "./unparsed-calls.ts";
 /** The result of a model call's step. */
 interface ResponseRecord {
   readonly parts: readonly ModelPart[];
-  /** The ids of its approvals are derived from this. */
+  /** A random value from which the approval ids of the response's tool calls are derived. */
   readonly secret: string;
+  /** The tools that had an approval policy when the response was recorded. */
   readonly guarded: ToolCallFacts["guarded"];
-  /** One for each of its tool calls. compat(data): 0.5.0 has not recorded them. */
+  /** The parsed form of each tool call, in order. compat(data): 0.5.0 did not record this. */
   readonly calls?: readonly ToolCallRecord[];
+  /** The parsed structured output, if the user asked for one and this is the final response. */
   readonly output?: OutputRecord;
 }
 
 const RETRIES_DEFAULT = 4;
 /** The SDK's own backoff, so that a given `maxRetries` outlasts the same outage as in the SDK. */
-const PAUSES = { delay: "2s", jitter: "none" } as const;
+const BACKOFF = { delay: "2s", jitter: "none" } as const;
+/** Rules of thumb for estimating the tokens of a call before the provider reports them. */
 const CHARACTERS_PER_TOKEN = 4;
 const ANSWER_TOKENS = 1_000;
 const FILE_TOKENS = 1_500;
@@ -34,10 +49,17 @@ const FILE_TOKENS = 1_500;
 export class ModelSteps {
   readonly #turn: Turn;
   readonly #tools: RecordedTools;
-  #count = 0;
-  /** The output of the last response, and its value if that step has just run. */
+  /** The number of model calls so far, which goes into each step's name. */
+  #callCount = 0;
+  /**
+   * The structured output of the last response. `value` is set only if the step has just run, and
+   * not in a replay.
+   */
   #output: { record: OutputRecord | undefined; value: unknown } | undefined;
-  /** How much of the prompt is measured, so that a replay reads each message once. */
+  /**
+   * How many messages of the prompt `#estimate` has measured, and their tokens. The prompt grows
+   * with each call, so only the new messages need to be read.
+   */
   #measured = { messages: 0, tokens: 0 };
 
   constructor(turn: Turn, tools: RecordedTools) {
@@ -45,7 +67,10 @@ export class ModelSteps {
     this.#tools = tools;
   }
 
-  /** The structured output of the last response. `parse` applies the current schema. */
+  /**
+   * Returns the structured output of the last response, as it was recorded. `parse` applies the
+   * current schema to the response's text, and is the fallback if nothing was recorded.
+   */
   async output(
     last: ai.StepResult<ai.ToolSet>,
     parse: () => PromiseLike<unknown>,
@@ -60,6 +85,7 @@ export class ModelSteps {
     const provider = globalThis.AI_SDK_DEFAULT_PROVIDER ?? ai.gateway;
     const model = ai.wrapLanguageModel({
       model: typeof given === "string" ? provider.languageModel(given) : given,
+      // With `stream: false`, the provider is called without streaming.
       middleware: this.#turn.stream === false ? ai.simulateStreamingMiddleware() : [],
     });
     return ai.wrapLanguageModel({
@@ -70,17 +96,19 @@ export class ModelSteps {
     });
   }
 
+  /** Runs or replays one model call, and returns its recorded response as a stream. */
   async #step(model: Model, params: ModelParams) {
     const turn = this.#turn;
     const { maxRetries = RETRIES_DEFAULT, timeout: limits } = turn.call;
-    const { retry = { ...PAUSES, attempts: maxRetries + 1 }, estimate = this.#estimate(params) } =
+    const { retry = { ...BACKOFF, attempts: maxRetries + 1 }, estimate = this.#estimate(params) } =
       turn.options;
     const timeout = typeof limits === "object" ? (limits.stepMs ?? limits.totalMs) : limits;
-    this.#count += 1;
+    this.#callCount += 1;
     const offer = { settings: turn.call, names: params.tools?.map(({ name }) => name) ?? [] };
+    // Set only if the step runs now. It saves parsing the response a second time.
     let fresh: Awaited<ReturnType<typeof parseResponse>> | undefined;
     const recorded: unknown = await turn.ctx.step(
-      turn.name("model", this.#count),
+      turn.name("model", this.#callCount),
       async (step): Promise<unknown> => {
         fresh = await parseResponse(offer, await tryModel(turn, { model, params, estimate }, step));
         return {
@@ -96,7 +124,8 @@ export class ModelSteps {
     const { parts, secret, guarded, calls, output } = recorded as ResponseRecord;
     for (const part of parts) {
       if (part.type !== "tool-call" && part.type !== "tool-approval-request") continue;
-      // A provider that asks for approval must get its own id back.
+      // We derive the approval id of a tool call from the record, so it is the same in each replay.
+      // A provider that asks for approval itself must get its own id back.
       const approvalId =
         part.type === "tool-call" ? digestOf([secret, part.toolCallId]) : part.approvalId;
       turn.toolCalls.set(part.toolCallId, { approvalId, guarded });
@@ -105,26 +134,35 @@ export class ModelSteps {
     return { stream: streamOf(await this.#forSdk(offer, parts, calls, fresh?.calls)) };
   }
 
+  /**
+   * Prepares the recorded parts for the SDK. Each tool call is registered with `RecordedTools`,
+   * which makes the SDK use the recorded input instead of parsing it again. A call that has no
+   * record is reconstructed by `unparsedCall`.
+   */
   async #forSdk(
     offer: Offer,
     parts: readonly ModelPart[],
     records: readonly ToolCallRecord[] = [],
     fresh: readonly ToolCall[] = [],
   ): Promise<ModelPart[]> {
-    const given = [...parts];
-    let count = 0;
-    for (const [at, part] of parts.entries()) {
+    const sdkParts = [...parts];
+    let callIndex = 0;
+    for (const [index, part] of parts.entries()) {
       if (part.type !== "tool-call") continue;
-      const record = records[count];
+      const record = records[callIndex];
       const call = record
-        ? ToolCall.recorded(offer, part, record, fresh[count])
+        ? ToolCall.recorded(offer, part, record, fresh[callIndex])
         : await unparsedCall(this.#turn, offer, part, "model");
-      given[at] = this.#tools.add(call);
-      count += 1;
+      sdkParts[index] = this.#tools.add(call);
+      callIndex += 1;
     }
-    return given;
+    return sdkParts;
   }
 
+  /**
+   * Estimates the tokens of a call's prompt, tools and answer. Token budgets are charged this
+   * amount until the real usage is known.
+   */
   #estimate({ prompt, tools, maxOutputTokens = ANSWER_TOKENS }: ModelParams): number {
     const isLonger = this.#measured.messages > 0 && prompt.length > this.#measured.messages;
     const { messages, tokens } = isLonger
@@ -147,7 +185,10 @@ async function parseResponse(offer: Offer, response: readonly ModelPart[]) {
   return { parts, calls, output: await parseOutput(offer.settings, parts) };
 }
 
-/** A file costs far less than its bytes would as text. */
+/**
+ * Estimates tokens from the length of the JSON. A file counts as a fixed amount, because it costs
+ * far less than its bytes would as text.
+ */
 function tokensOf(value: unknown = []): number {
   let files = 0;
   const json = JSON.stringify(value, (_key, each) => {

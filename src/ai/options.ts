@@ -1,4 +1,8 @@
-/** What `runAgent` takes and returns. */
+/**
+ * The options and the result of `runAgent`, with the checks of its arguments. `sdkCallOf` converts
+ * the forms in which a user may describe the call (a prompt, model messages, UI messages or a
+ * `ToolLoopAgent`) into one argument for the AI SDK's `streamText`.
+ */
 
 import { InvalidOptionsError } from "../base/errors.ts";
 import { durationMs } from "../base/time/duration.ts";
@@ -82,7 +86,7 @@ const OPTIONS = [
 ];
 const USE_SAVE = "Store the message with save, or pass this callback in the call.";
 const ONE_MESSAGE = "Each call is one message; add to it with messageWriter.";
-/** The other options of the SDK's UI stream, with what to do instead. */
+/** Options of the SDK's UI stream that `runAgent` does not support, with what to do instead. */
 const REFUSED = {
   originalMessages: "Pass the history as messages in the call; save gets only the new message.",
   generateMessageId: "The id must be the same in each replay; read it from the message in save.",
@@ -94,6 +98,7 @@ const REFUSED = {
   onStepFinish: USE_SAVE,
 };
 const AGENT_STEPS_DEFAULT = 20;
+/** Matches the names of an agent's callback settings, such as `onStepEnd`. */
 const CALLBACK = /^(experimental_)?on[A-Z]/;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
@@ -120,9 +125,12 @@ function requireType(name: string, given: unknown, type: "function" | "boolean")
   throw new InvalidOptionsError(`${name} must be a ${type}; got ${shown(given)}.`);
 }
 
-/** The argument for `streamText`, with the settings of its agent, and with model messages. */
+/**
+ * Builds the argument for `streamText` from the user's call. An `agent` is replaced by its
+ * settings, and a prompt or UI messages are converted to model messages.
+ */
 export async function sdkCallOf(given: object): Promise<SdkCall & { messages: ai.ModelMessage[] }> {
-  const call = "agent" in Object(given) ? await callOfAgent(given) : await converted(given);
+  const call = "agent" in Object(given) ? await callOfAgent(given) : await withModelMessages(given);
   const { prompt, messages = prompt, ...settings } = call;
   if (!call.model || !messages || (prompt !== undefined && call.messages)) {
     throw new InvalidOptionsError(
@@ -139,12 +147,18 @@ export async function sdkCallOf(given: object): Promise<SdkCall & { messages: ai
   return { ...settings, messages: [{ role: "user", content: messages }] };
 }
 
-async function converted(given: object, tools = Object(given).tools): Promise<SdkCall> {
+/**
+ * Copies the call. UI messages, which have `parts`, are converted to model messages. Before that,
+ * etask's markers are removed from them, and unfinished answers are repaired.
+ */
+async function withModelMessages(given: object, tools = Object(given).tools): Promise<SdkCall> {
   const { messages } = Object(given);
   const isUi = Array.isArray(messages) && messages.some((message) => "parts" in Object(message));
   if (!isUi) return { ...given } as SdkCall;
-  const models = await ai.convertToModelMessages(validHistory(messages.map(unmarked)), { tools });
-  return { ...given, messages: models } as SdkCall;
+  const modelMessages = await ai.convertToModelMessages(validHistory(messages.map(unmarked)), {
+    tools,
+  });
+  return { ...given, messages: modelMessages } as SdkCall;
 }
 
 /** Does what a `ToolLoopAgent` does before it calls `streamText`. */
@@ -158,7 +172,7 @@ async function callOfAgent(given: object): Promise<SdkCall> {
   const call = {
     ...settings,
     stopWhen: settings.stopWhen ?? ai.isStepCount(AGENT_STEPS_DEFAULT),
-    ...(await converted(prompt, settings.tools)),
+    ...(await withModelMessages(prompt, settings.tools)),
     options: options === undefined ? options : await validated(settings.callOptionsSchema, options),
   };
   const callbacks = Object.entries(settings).filter(([name]) => CALLBACK.test(name));

@@ -1,13 +1,28 @@
-/** A model's response: how it is shown live, recorded, and given to the SDK. */
+/**
+ * Processes a model's response in `runAgent`. The provider streams it as "parts": events such as
+ * `text-delta` or `tool-call`. Inside the workflow step of the model call, each part is:
+ *
+ * 1. passed through the user's stream transforms (`transformed`),
+ * 2. collected for the step's result (`Recording`),
+ * 3. converted to a "chunk", the format for browsers, if it can be shown live (`liveChunkOf`).
+ *
+ * After the step, and in each replay, `streamOf` turns the recorded parts back into a stream for
+ * the AI SDK. A `ModelPart` is a part as the provider sends it, and an `SdkPart` is one as the SDK
+ * passes it on.
+ */
 
 import { ai, jsonCopy, type ModelPart, type SdkCall, type SdkPart } from "./sdk.ts";
 
 type Delta = Extract<ModelPart, { type: "text-delta" | "reasoning-delta" }>;
 
-/** The types of chunks that are written while the model answers; all others wait for its step. */
+/**
+ * The types of the chunks that are sent to browsers while the model is still answering. All other
+ * chunks are sent only after the response has been recorded.
+ */
 export const LIVE: RegExp =
   /^(start-step|custom|source.*|(text|reasoning|tool-input)-(start|delta|end))$/;
-const WORDS = /^(text|reasoning)-(start|delta|end)$/;
+const TEXT_OR_REASONING = /^(text|reasoning)-(start|delta|end)$/;
+/** The types of the parts that a replay does not need. */
 const UNRECORDED = ["raw", "ping", "tool-input-delta", "tool-input-end"];
 const ID_LENGTH_MAX = 200;
 
@@ -15,6 +30,7 @@ function isDelta(part: { type: string }): part is Delta {
   return part.type === "text-delta" || part.type === "reasoning-delta";
 }
 
+/** The SDK calls the content of a delta `text`, where a provider calls it `delta`. */
 function sdkPartOf(part: ModelPart): SdkPart {
   return (isDelta(part) ? { ...part, text: part.delta } : part) as SdkPart;
 }
@@ -25,7 +41,11 @@ export function liveChunkOf(part: ModelPart, tools: ai.ToolSet): ai.UIMessageChu
   return ai.toUIMessageChunk(sdkPartOf(part), { tools, sendSources: true });
 }
 
-/** Applies `experimental_transform` to text and reasoning, before anybody sees them. */
+/**
+ * Applies the user's `experimental_transform` to text and reasoning, before they are shown or
+ * recorded. All other parts travel through the transforms wrapped as `raw` parts, and are unwrapped
+ * afterwards.
+ */
 export async function* transformed(
   parts: ReadableStream<ModelPart>,
   { experimental_transform: transforms = [], tools = {} }: SdkCall,
@@ -36,6 +56,7 @@ export async function* transformed(
   let stream = parts.pipeThrough(
     new TransformStream<ModelPart, SdkPart>({
       start(controller) {
+        // A transform may end the response early, which then needs a `finish` part.
         stopStream = () => {
           const finishReason = { unified: "stop", raw: undefined };
           const usage = { inputTokens: {}, outputTokens: {} };
@@ -45,33 +66,35 @@ export async function* transformed(
       },
       transform: (part, controller) =>
         controller.enqueue(
-          WORDS.test(part.type) ? sdkPartOf(part) : { type: "raw", rawValue: part },
+          TEXT_OR_REASONING.test(part.type) ? sdkPartOf(part) : { type: "raw", rawValue: part },
         ),
     }),
   );
   for (const transform of list) stream = stream.pipeThrough(transform({ tools, stopStream }));
   for await (const part of stream) {
     if (part.type === "raw") yield part.rawValue as ModelPart;
-    if (!WORDS.test(part.type)) continue;
+    if (!TEXT_OR_REASONING.test(part.type)) continue;
     const { text, ...rest } = part as { text?: string };
     yield { ...rest, ...(text !== undefined && { delta: text }) } as ModelPart;
   }
 }
 
-/** Collects the parts of one response, with one delta for each text. */
+/** Collects the parts of one response for storage. The deltas of each text are merged into one. */
 export class Recording {
   readonly parts: ModelPart[] = [];
+  /** By type and id: the recorded delta to which further deltas of that text are appended. */
   readonly #deltas = new Map<string, Delta>();
-  /** By the provider's id: the ids of the tool calls whose input is arriving. */
-  readonly #open = new Map<string, string[]>();
-  readonly #ids: Set<string>;
+  /** For the tool calls whose input is still arriving: our unique ids, by the provider's id. */
+  readonly #streamingCallIds = new Map<string, string[]>();
+  /** The tool call ids that are taken. */
+  readonly #usedIds: Set<string>;
 
-  /** `usedIds` are those of the turn's earlier tool calls. */
+  /** `usedIds` are the ids of the earlier tool calls in this call of `runAgent`. */
   constructor(usedIds: Iterable<string>) {
-    this.#ids = new Set(usedIds);
+    this.#usedIds = new Set(usedIds);
   }
 
-  /** Adds a part, and returns it as readers must see it. */
+  /** Records a part. Returns it for display, with its tool call id made unique. */
   add(given: ModelPart): ModelPart {
     const part = this.#withUniqueId(given);
     const key = "id" in part ? `${part.type.split("-")[0]} ${part.id}` : "";
@@ -88,33 +111,42 @@ export class Recording {
     return part;
   }
 
-  /** Gives each tool call a unique id: ids name steps, but some providers repeat them. */
+  /**
+   * Gives each tool call a unique id. The ids go into step names, but some providers repeat them. A
+   * call that the provider executes itself keeps its id.
+   */
   #withUniqueId(part: ModelPart): ModelPart {
     if ("providerExecuted" in part && part.providerExecuted) return part;
     if (part.type === "tool-input-start") {
-      const id = this.#unused(part.id);
-      this.#open.set(part.id, [...(this.#open.get(part.id) ?? []), id]);
+      const id = this.#reserveId(part.id);
+      this.#streamingCallIds.set(part.id, [...(this.#streamingCallIds.get(part.id) ?? []), id]);
       return { ...part, id };
     }
     if (part.type === "tool-input-delta") {
-      return { ...part, id: this.#open.get(part.id)?.at(-1) ?? part.id };
+      return { ...part, id: this.#streamingCallIds.get(part.id)?.at(-1) ?? part.id };
     }
     if (part.type !== "tool-call") return part;
-    const toolCallId = this.#open.get(part.toolCallId)?.shift() ?? this.#unused(part.toolCallId);
+    const toolCallId =
+      this.#streamingCallIds.get(part.toolCallId)?.shift() ?? this.#reserveId(part.toolCallId);
     return { ...part, toolCallId };
   }
 
-  #unused(wanted: string): string {
+  /** Reserves and returns `wanted`, or a generated id if `wanted` is empty, too long or taken. */
+  #reserveId(wanted: string): string {
     let id = wanted;
-    for (let n = this.#ids.size; !id || id.length > ID_LENGTH_MAX || this.#ids.has(id); n += 1) {
+    for (
+      let n = this.#usedIds.size;
+      !id || id.length > ID_LENGTH_MAX || this.#usedIds.has(id);
+      n += 1
+    ) {
       id = `call_etask_${n}`;
     }
-    this.#ids.add(id);
+    this.#usedIds.add(id);
     return id;
   }
 }
 
-/** For a model that does not stream, this part comes with the response's headers and body. */
+/** Drops the HTTP headers and body, which this part has if the model does not stream. */
 function withoutResponse(part: Extract<ModelPart, { type: "response-metadata" }>): ModelPart {
   const { type, id, modelId, timestamp } = part;
   return { type, id, modelId, timestamp } as ModelPart;
@@ -130,6 +162,7 @@ export function streamOf(parts: readonly ModelPart[]): ReadableStream<ModelPart>
   });
 }
 
+/** Restores the timestamp, which was stored as a string. */
 function revived(part: ModelPart): ModelPart {
   if (part.type === "response-metadata" && part.timestamp) {
     return { ...part, timestamp: new Date(part.timestamp) };

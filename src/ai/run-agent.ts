@@ -1,4 +1,8 @@
-/** `runAgent`: one turn of a model and its tools, as steps of a workflow. */
+/**
+ * The entry point `runAgent`, which runs one turn of an AI agent inside a workflow: it calls the
+ * model and the tools that the model asks for, until the model has answered. `AgentLoop` does that
+ * work, and `SavedMessage` builds the assistant's message and passes it to the option `save`.
+ */
 
 import type { TaskContext } from "../index.ts";
 import { AgentLoop } from "./agent-loop.ts";
@@ -44,7 +48,7 @@ export function runAgent<
   call: RunAgentCall<Tools, Runtime, Out>,
   options?: RunAgentOptions<Message>,
 ): Promise<AgentResult<ai.InferGenerateOutput<Out>, Message>>;
-/** The same for a `ToolLoopAgent`. */
+/** Runs a `ToolLoopAgent` in a workflow, with the same steps and output as a plain call. */
 export function runAgent<
   CallOptions,
   Tools extends ai.ToolSet,
@@ -66,16 +70,19 @@ export async function runAgent(
 ): Promise<AgentResult<unknown>> {
   checkOptions(options);
   requireSdk();
+  // The message's id comes from a step, so that it is the same in every replay.
   const id = await ctx.step(stepName(options, "start"), (step) => step.id);
   const turn = new Turn(ctx, await sdkCallOf(withoutOwnMessage(id, call)), options, id);
   const loop = new AgentLoop(turn);
   const message = new SavedMessage(turn, loop.chunks);
+  // Lets `messageWriter` find the message.
   beginMessage(message);
   message.saveOnUndo();
   try {
     const result = await turn.watch(loop.run()).catch(async (error) => {
       await turn.call.onError?.({ error });
-      // This error is not copied: callers catch it by its class, and it does not hold the prompt.
+      // `storable` copies an SDK error without its request, which has the prompt. This error is
+      // exempt: callers catch it by its class, and it does not hold the prompt.
       throw ai.NoObjectGeneratedError.isInstance(error) ? error : storable(error);
     });
     return { ...result, message: await message.finish() };
@@ -84,7 +91,10 @@ export async function runAgent(
   }
 }
 
-/** The call with the history as it was before this turn, which may have saved its message since. */
+/**
+ * Cuts the history off before this turn's own message. A handler that loads the history again in a
+ * replay may find that message there, because the turn has saved it since.
+ */
 function withoutOwnMessage(id: string, call: object): object {
   const { messages } = Object(call);
   const own = Array.isArray(messages) ? messages.findIndex((each) => each?.id === id) : -1;

@@ -1,4 +1,14 @@
-/** Builds the message of a turn from its transcript, and passes it to `save`. */
+/**
+ * Builds the assistant's message of one call of `runAgent` (a turn), and passes it to the user's
+ * `save` option. The message is built from chunks, the AI SDK's UI events, which the turn's
+ * `Transcript` reads back from the task's stream.
+ *
+ * The message is saved on three occasions:
+ *
+ * - Normally, in a step at the end of the turn (`finish`).
+ * - Again whenever user code adds a chunk with `messageWriter` after the turn (`adder`).
+ * - As far as it got, in an undo, if the workflow is cancelled or fails (`saveOnUndo`).
+ */
 
 import { hidden, isReasoning, isTransient } from "../client/chat-parts.ts";
 import { storedSteps, withLateResults } from "./late-results.ts";
@@ -17,25 +27,27 @@ export class SavedMessage {
   /** Whether `runAgent` has neither returned nor thrown. */
   isRunning = true;
   readonly #loopChunks: Chunks;
-  /** The chunks of the finished message. */
+  /** The chunks of the message, once `finish` has completed. */
   #finished: ai.UIMessageChunk[] | undefined;
-  /** The number of chunks that were added after that. */
-  #added = 0;
+  /** The number of chunks that user code has added since `finish`. */
+  #addedCount = 0;
+  /** The end of the chain on which the save steps call `save`, one at a time. */
   #saving: Promise<unknown> = Promise.resolve();
-  #partial: Promise<void> | undefined;
+  /** The step that carries the undo of `saveOnUndo`. */
+  #undoStep: Promise<void> | undefined;
 
-  /** `loopChunks` is the loop's own list, which keeps growing. */
+  /** `loopChunks` is the list to which the agent's loop appends its chunks, so it keeps growing. */
   constructor(turn: Turn, loopChunks: Chunks) {
     this.turn = turn;
     this.#loopChunks = loopChunks;
   }
 
-  /** Has the message saved as far as it got, if the workflow is cancelled or fails. */
+  /** Registers an undo that saves the partial message if the workflow is cancelled or fails. */
   saveOnUndo(): void {
     const { turn } = this;
     if (!turn.options.save) return;
     const undo = async () => {
-      if (this.#finished && this.#added === 0) return;
+      if (this.#finished && this.#addedCount === 0) return;
       if (await this.#wouldShorten()) return;
       const stored = await turn.transcript.partial(this.#loopChunks);
       const message = await this.#messageOf(await withLateResults(turn, stored, this.#loopChunks));
@@ -44,16 +56,17 @@ export class SavedMessage {
     };
     const undoing = { undo, undoIfUnsure: true, undoRetry: SAVE_RETRY } as const;
     // An empty step that only carries the undo. A manual retry repeats it, and nothing else.
-    this.#partial = turn.ctx.step(turn.name("partial"), () => {}, undoing);
-    this.#partial.catch(() => {});
+    this.#undoStep = turn.ctx.step(turn.name("partial"), () => {}, undoing);
+    this.#undoStep.catch(() => {});
   }
 
   /** Saves the finished message, and resolves to it. */
   async finish(): Promise<ai.UIMessage> {
     const { ctx, transcript, options } = this.turn;
-    await this.#partial;
-    // This empty step flushes the stream, which is stored before a step's result. compat(data): a
-    // workflow that passed this point without the step has recorded a later one.
+    await this.#undoStep;
+    // All chunks must be stored before they are read back. An empty step ensures that, because the
+    // stream is flushed before a step's result. compat(data): `ctx.since` skips the step in a
+    // workflow that has already passed this point without it.
     const name = this.turn.name("shown");
     if (ctx.since(name)) await ctx.step(name, () => {});
     const chunks = await transcript.whole(this.#loopChunks);
@@ -63,25 +76,32 @@ export class SavedMessage {
     return message;
   }
 
-  /** A function that adds the app's chunks. After the turn, each one saves the message again. */
+  /**
+   * Returns the function with which `messageWriter` adds chunks. During the turn it only writes
+   * them to the stream. After the turn, each chunk that is not transient also saves the message
+   * again, in a step.
+   */
   adder(): (chunk: ai.UIMessageChunk) => Promise<void> {
     const { transcript, options } = this.turn;
     const write = transcript.adder();
     return (chunk) => {
       const finished = this.#finished;
       if (!finished || isTransient(chunk)) return write(chunk);
-      if (this.#added === 0) transcript.markReturn();
-      this.#added += 1;
+      // The marker keeps these late chunks out of the message that `finish` builds in a replay.
+      if (this.#addedCount === 0) transcript.markReturn();
+      this.#addedCount += 1;
       const written = write(chunk);
       if (!options.save) return written;
       finished.push(chunk);
-      return this.#saveStep(this.turn.name("save", this.#added), () => this.#messageOf(finished));
+      return this.#saveStep(this.turn.name("save", this.#addedCount), () =>
+        this.#messageOf(finished),
+      );
     };
   }
 
   /**
-   * Whether saving now could replace a saved message with a shorter one. Without a stream, a replay
-   * that has ended early has only some of the chunks.
+   * Whether the undo could replace a completely saved message with a shorter one. That can happen
+   * with `stream: false`: the chunks then come from the replay, which may have ended early.
    */
   async #wouldShorten(): Promise<boolean> {
     const { turn } = this;
@@ -102,6 +122,7 @@ export class SavedMessage {
     return ctx.step(name, afterEarlier, { retry: SAVE_RETRY });
   }
 
+  /** Builds the message. With `sendReasoning: false`, reasoning is marked as not for browsers. */
   async #messageOf(chunks: Chunks): Promise<ai.UIMessage> {
     const { transcript, options } = this.turn;
     const message = await uiMessageOf(transcript.id, structuredClone(chunks));

@@ -1,4 +1,7 @@
-/** The AI SDK, and the types of its providers, which it does not export by name. */
+/**
+ * Imports the AI SDK (the package `ai`) for this folder. Also names the types of its model
+ * providers, which it does not export, and has small helpers for its schemas and values.
+ */
 
 // Named imports would fail with a SyntaxError under an older `ai`.
 import * as ai from "ai";
@@ -31,7 +34,10 @@ export function requireSdk(): void {
   );
 }
 
-/** The value as its schema, if it has one, returns it. */
+/**
+ * Validates a value, and returns what the schema makes of it. Without a schema, returns the value
+ * unchanged. Throws the schema's error for an invalid value.
+ */
 export async function validated(
   schema: ai.FlexibleSchema | undefined,
   value: unknown,
@@ -42,11 +48,13 @@ export async function validated(
 }
 
 /**
- * A copy as the SDK would send it, with bytes in base64. A BigInt becomes its digits. `convert`
- * gets each instance of a class, and returns the object whose fields are copied.
+ * Copies a value through JSON, as the SDK would send it: bytes become base64, and a BigInt becomes
+ * a string of digits. If `convert` is given, each instance of a class is replaced by what `convert`
+ * returns for it.
  */
 export function jsonCopy<Value>(value: Value, convert?: (instance: object) => object): Value {
   const json = JSON.stringify(value, function (this: Record<string, unknown>, key, each) {
+    // `each` has already been through `toJSON`, which hides that it was a Buffer.
     const given = this[key];
     if (typeof given === "bigint") return String(given);
     if (given instanceof Uint8Array) return Buffer.from(given).toString("base64");

@@ -1,24 +1,32 @@
-/** Reads a task's own streams in its handler. */
+/**
+ * Lets `runAgent` read back what its own task has written to a stream, from which it builds the
+ * assistant's message. The events are cached for each run of the handler, so a handler that calls
+ * `runAgent` many times reads each event from the store only once.
+ */
 
 import { isEtaskError } from "../base/errors.ts";
 import type { StreamEvent, TaskContext } from "../index.ts";
 
-/** The events read so far, by stream, so that many calls of `runAgent` read each event once. */
-const COPIES = new WeakMap<TaskContext, Map<string, Promise<StreamEvent[]>>>();
+/** The events read so far, by the handler's context and the stream's name. */
+const CACHED_EVENTS = new WeakMap<TaskContext, Map<string, Promise<StreamEvent[]>>>();
 
-/** The stored events of a stream. There are none in `runHandler`, which stores no task. */
+/**
+ * All stored events of a stream. There are none under the test helper `runHandler`, which stores no
+ * task.
+ */
 export function storedEvents(ctx: TaskContext, stream: string): Promise<StreamEvent[]> {
-  const copies = COPIES.get(ctx) ?? new Map<string, Promise<StreamEvent[]>>();
+  const copies = CACHED_EVENTS.get(ctx) ?? new Map<string, Promise<StreamEvent[]>>();
   const known = copies.get(stream) ?? Promise.resolve([]);
   const read = known
-    .then((events) => continued(ctx, stream, events))
-    // The cursor may be too old, or the last read may have failed.
-    .catch(() => continued(ctx, stream, []));
-  COPIES.set(ctx, copies.set(stream, read));
+    .then((events) => withNewEvents(ctx, stream, events))
+    // Start from the beginning if the cursor is too old, or the previous read has failed.
+    .catch(() => withNewEvents(ctx, stream, []));
+  CACHED_EVENTS.set(ctx, copies.set(stream, read));
   return read;
 }
 
-async function continued(ctx: TaskContext, stream: string, known: readonly StreamEvent[]) {
+/** The `known` events, followed by those that were stored after the last of them. */
+async function withNewEvents(ctx: TaskContext, stream: string, known: readonly StreamEvent[]) {
   const events = [...known];
   const options = { follow: false, after: known.at(-1)?.cursor };
   try {

@@ -1,7 +1,14 @@
 /**
- * A tool call is parsed once, in the step of the model call that made it. Its record then says
- * whether the call is valid, what its input is, and what kind of step runs it, even if a deploy
- * changes the tool. The current tool only decides whether a call that has not run yet still may.
+ * A model's call of a tool in `runAgent`, together with the record that makes it replayable.
+ *
+ * A call is parsed once, inside the workflow step of the model call that made it
+ * (`ToolCall.parse`). The record says whether the call is valid, what its input is, and whether it
+ * runs as a step, as a child task or in the browser. Replays use the record (`ToolCall.recorded`),
+ * even if a deploy has changed the tool. The current tool matters only for a call that has not run
+ * yet: `runnable` checks that it can still run that call.
+ *
+ * A call's `part` is the event in the provider's stream, with the tool's name and the input as JSON
+ * text. "Shown" means as users have seen it in the chat.
  */
 
 import { digestOf } from "../base/values/digest.ts";
@@ -20,9 +27,9 @@ export interface ToolRecord {
   readonly title?: string;
   readonly metadata?: object;
   readonly supportsDeferredResults?: boolean;
-  /** Absent for a tool without `execute`. */
+  /** How its calls are executed. Absent for a tool without `execute`. */
   readonly runs?: "step" | "task" | "browser";
-  /** The name of its task. */
+  /** If `runs` is `"task"`: the name of that task. */
   readonly task?: string;
 }
 
@@ -31,37 +38,43 @@ export interface ToolCallRecord extends ValueRecord {
   /** Absent if no tool had that name. */
   readonly tool?: ToolRecord;
   readonly error?: { readonly name: string; readonly message: string };
-  /** The step of `repairToolCall` follows. */
+  /** Set if the call is invalid, and the user's `repairToolCall` runs next, in its own step. */
   readonly repairs?: true;
 }
 
-/** The settings of a model call, and the names of the tools that are active in it. */
+/** What a model call was made with: the user's settings, and the names of the active tools. */
 export interface Offer {
   readonly settings: SdkCall;
   readonly names: readonly string[];
 }
 
-/** Begins the step name of a task that runs as a tool, and so is in the ids of all tasks below. */
+/**
+ * The prefix of the step name under which a tool runs as a child task. A child's id contains its
+ * step's name, so the ids of that task and of all its descendants contain this prefix.
+ */
 export const TASK_TOOL_PREFIX = "tool@";
 
 /** The tools from `taskTool`, keyed by `execute`, so that a copy of a tool is recognized too. */
 export const TASK_TOOLS: WeakMap<object, { task: AnyTask; input(given: unknown): unknown }> =
   new WeakMap();
 
-/** A long error keeps this much of each end. It quotes the input, which is recorded anyway. */
+/**
+ * A long error message is stored as this many characters from each end. Such a message quotes the
+ * input, which is recorded anyway.
+ */
 const ERROR_HALF_MAX = 8_000;
 
-/** The tool of that name, which may be any text of a model. */
+/** Looks a tool up. The name comes from a model and may be anything, such as `constructor`. */
 export function toolNamed(tools: ai.ToolSet | undefined, name: string): ai.Tool | undefined {
   return tools && Object.hasOwn(tools, name) ? (tools[name] as ai.Tool) : undefined;
 }
 
-/** A tool call with its record, and with the current tools. */
+/** One tool call: what the model sent, its record, and the current tools (`offer`). */
 export class ToolCall {
   readonly offer: Offer;
   readonly part: CallPart;
   readonly record: ToolCallRecord;
-  /** What the current schema makes of it. */
+  /** The input as the current schema parses it. Computed when it is first needed. */
   #parsed: Promise<unknown> | undefined;
 
   constructor(offer: Offer, part: CallPart, record: ToolCallRecord, parsed?: Promise<unknown>) {
@@ -79,12 +92,14 @@ export class ToolCall {
       const { json, ...input } = recordValue(await parsed, part.input);
       const record = { ...input, ...(tool && { tool }) };
       if (json === undefined) return new ToolCall(offer, part, record, parsed);
-      // With the defaults in the text, the input is stored once, and a later schema gets them too.
+      // The schema has changed the input, as by adding defaults. If the changed input parses to
+      // itself, it replaces the model's text. It is then stored only once, and a later schema gets
+      // the defaults too. Otherwise both the text and the changed input are stored.
       const filled = { ...part, input: JSON.stringify(json) };
-      const again = await parseInput(offer, filled)
+      const reparsedDigest = await parseInput(offer, filled)
         .then((value) => digestOf(recordValue(value, filled.input)))
         .catch(() => undefined);
-      if (again === digestOf(input)) return new ToolCall(offer, filled, record, parsed);
+      if (reparsedDigest === digestOf(input)) return new ToolCall(offer, filled, record, parsed);
       return new ToolCall(offer, part, { ...record, json }, parsed);
     } catch (error) {
       const { repairToolCall, experimental_repairToolCall } = offer.settings;
@@ -100,7 +115,10 @@ export class ToolCall {
     }
   }
 
-  /** A call from a step's result. `fresh` spares the schema a second run after that step. */
+  /**
+   * Rebuilds a call from a step's result. If the step has just run, `fresh` is the call that it
+   * parsed, which saves running the schema again.
+   */
   static recorded(
     offer: Offer,
     part: CallPart,
@@ -112,20 +130,24 @@ export class ToolCall {
   }
 
   /**
-   * Parses the input of a `taskTool` early. That happens outside of any step, so a slow schema must
-   * finish before the response's first tool starts, or a replay would reorder the tools' results.
+   * For a tool that runs as a child task, parses the input ahead of time. That parsing is outside
+   * of any step, so a slow schema must finish before the response's first tool starts. Otherwise a
+   * replay could see the tools' results in another order.
    */
   async prepare(): Promise<void> {
     if (this.record.tool?.runs === "task") await this.#parse().catch(() => {});
   }
 
-  /** The input for callbacks and messages. */
+  /** The recorded input, for callbacks and messages. Plain JSON if it cannot be fully restored. */
   async shownInput(): Promise<unknown> {
     const restored = await this.#restore();
     return restored ? restored.value : jsonOf(this.record, this.part.input);
   }
 
-  /** Why the call is invalid, in the words that were shown. */
+  /**
+   * The error of an invalid call, with the recorded message. This is the original error if it is
+   * still at hand, and otherwise a new one of the same SDK class or with the same name.
+   */
   async error(): Promise<unknown> {
     const { name, message = "" } = this.record.error ?? {};
     const { toolName, input: toolInput } = this.part;
@@ -140,9 +162,11 @@ export class ToolCall {
   }
 
   /**
-   * The current tool, and a new copy of the recorded input.
+   * Checks that the current code can run this call. Returns the current tool, and a new copy of the
+   * recorded input.
    *
-   * @throws FinalError if that tool cannot run the call as it was shown.
+   * @throws FinalError if the tool is gone, runs in another way now, or would get another input
+   * than the one that was shown.
    */
   async runnable(): Promise<{ tool: ai.Tool; input: unknown }> {
     const { toolName } = this.part;
@@ -167,12 +191,13 @@ export class ToolCall {
     return this.#parsed;
   }
 
+  /** Rebuilds the recorded input; `undefined` if that needs the schema, and the schema differs. */
   #restore() {
     return restoreValue(this.record, this.part.input, () => this.#parse());
   }
 }
 
-/** The record of the current tool. */
+/** Extracts the settings to record from a tool of the current code. */
 export function recordTool(tool: ai.Tool | undefined): ToolRecord | undefined {
   if (!tool) return undefined;
   const { type, title, metadata, supportsDeferredResults } = Object(tool);
@@ -190,7 +215,10 @@ function recordError(error: unknown): { name: string; message: string } {
   return { name: String(name), message: ends.join("…") };
 }
 
-/** Does what the SDK does with a call, and throws its errors. */
+/**
+ * Finds the tool, then parses, validates and refines the input as the AI SDK would, with the same
+ * errors.
+ */
 async function parseInput({ settings, names }: Offer, part: CallPart): Promise<unknown> {
   const { toolName, input: toolInput } = part;
   const tool = names.includes(toolName) ? toolNamed(settings.tools, toolName) : undefined;

@@ -1,4 +1,16 @@
-/** Makes each call of a tool a step, or a child task. */
+/**
+ * Runs the tools that a model calls in `runAgent`, so that a replay does not run them again.
+ *
+ * The AI SDK gets each tool with a replaced `execute` (`durableTools`). That function runs the call
+ * in one of three ways (`runTool`):
+ *
+ * - An ordinary tool runs in a workflow step.
+ * - A tool from `taskTool` runs as a child task.
+ * - A tool from `browserTool` runs in the user's browser, while the workflow waits for a signal.
+ *
+ * An error that the tool throws goes to the model. Any other error fails the turn, which is the
+ * whole call of `runAgent`.
+ */
 
 import { types } from "node:util";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -39,7 +51,10 @@ export interface TaskToolOptions<Input, TaskInput> {
   readonly input?: (input: Input) => TaskInput;
 }
 
-/** After each such amount of a tool's preliminary output, half as many values are shown. */
+/**
+ * Each time a tool has streamed this much preliminary output, the share of its values that are
+ * shown is halved.
+ */
 const PREVIEW_CHARACTERS = 131_072;
 
 /**
@@ -88,19 +103,27 @@ export function durableTools(turn: Turn): ai.ToolSet {
   return Object.fromEntries(entries);
 }
 
-/** The `execute` of a tool, which a deploy may have removed since the call. */
+/**
+ * The `execute` that the SDK calls for the tool of this name. It does not need the tool to exist,
+ * because a replay may get to a call whose tool a deploy has removed.
+ */
 export function durableExecute(turn: Turn, name: string): Execute {
   return (input, execution) => {
     const run = async () => {
-      const output = await forModel(turn, () => runTool(turn, name, input, execution));
+      const output = await withToolErrorsOnly(turn, () => runTool(turn, name, input, execution));
       turn.outputs.set(execution.toolCallId, output);
+      // The output cannot be copied as JSON. Return it as it is, so that the step fails with an
+      // error that names the field.
       return output;
     };
     return turn.browserCalls.limited(execution.toolCallId, run);
   };
 }
 
-/** An invalid call after `repairToolCall`, which is a step, since it may ask a model. */
+/**
+ * Passes an invalid call to the user's `repairToolCall`, and returns the repaired call, or the
+ * original if there is no repair. This is a step, because a repair may ask a model.
+ */
 export async function repaired(
   turn: Turn,
   call: ToolCall,
@@ -109,6 +132,7 @@ export async function repaired(
   const { offer, part } = call;
   const { toolCallId } = part;
   const repair = turn.call.repairToolCall ?? turn.call.experimental_repairToolCall;
+  // Set only if the step runs now, and not in a replay.
   let fresh: ToolCall | undefined;
   const work = async ({ signal: abortSignal }: StepContext) => {
     const active = Object.entries(turn.call.tools ?? {}).filter(([name]) =>
@@ -123,22 +147,29 @@ export async function repaired(
     fresh = await ToolCall.parse(offer, { ...part, ...changes, toolCallId });
     return { ...fresh.part, parsed: fresh.record };
   };
-  const result = await forModel(turn, () => toolStep(turn, turn.name("repair", toolCallId), work));
+  const result = await withToolErrorsOnly(turn, () =>
+    toolStep(turn, turn.name("repair", toolCallId), work),
+  );
   if (!result) return call;
   const { parsed, ...changes } = result as { parsed?: ToolCallRecord };
   const changed = { ...part, ...changes, toolCallId };
   if (parsed) return ToolCall.recorded(offer, changed, parsed, fresh);
+  // compat(data): 0.5.0 recorded a repair without its parsed form.
   return unparsedCall(turn, offer, changed, "repair").catch((error) => turn.fail(error));
 }
 
-/** Runs `step`. The model sees what this throws, so any error but the tool's own fails the turn. */
-function forModel(turn: Turn, step: () => Promise<unknown>): Promise<unknown> {
+/**
+ * Runs `step` on behalf of the SDK, which reports every rejection to the model. So this rejects
+ * only with what the tool itself has thrown. Any other error fails the turn.
+ */
+function withToolErrorsOnly(turn: Turn, step: () => Promise<unknown>): Promise<unknown> {
   return turn.unlessFailed(step).catch((error) => {
     const thrown = thrownByTool(error);
     return thrown ? Promise.reject(thrown) : turn.fail(error);
   });
 }
 
+/** Runs `work` as a step with the `toolRetry` policy, and makes its result or error storable. */
 async function toolStep(turn: Turn, name: string, work: (step: StepContext) => Promise<unknown>) {
   const run = async (step: StepContext) => {
     const output = await work(step).catch((error) => Promise.reject(storable(error)));
@@ -153,7 +184,10 @@ async function toolStep(turn: Turn, name: string, work: (step: StepContext) => P
   return turn.ctx.step(name, run, { retry, largeResult: true });
 }
 
-/** A JSON copy of a tool's output. Warns of lost getters, which the step cannot see in a copy. */
+/**
+ * Copies a tool's output as JSON. The copy loses the getters of class instances. A step normally
+ * warns of that, but it sees only the copy, so the warning is given here.
+ */
 function storedOutput(output: unknown, step: string, task: string): unknown {
   const byClass = new Map<object, object>();
   const copy = jsonCopy(output, (instance) => {
@@ -167,7 +201,10 @@ function storedOutput(output: unknown, step: string, task: string): unknown {
   return copy;
 }
 
-/** Converts a `Map` or `Set`, which JSON shows as empty. Throwing would fail finished work. */
+/**
+ * Converts a `Map` or `Set`, which JSON would store as `{}`, to an object or array. Refusing them
+ * would fail a tool call whose work is already done.
+ */
 function contentOf(instance: object): object {
   if (types.isSet(instance)) return [...instance];
   if (!types.isMap(instance)) return instance;
@@ -175,17 +212,20 @@ function contentOf(instance: object): object {
   return hasTextKeys ? Object.fromEntries(instance) : [...instance];
 }
 
+/** Runs one call in the way that was recorded for it: in the browser, as a task, or as a step. */
 async function runTool(
   turn: Turn,
   toolName: string,
-  passed: unknown,
+  sdkInput: unknown,
   execution: Execution,
 ): Promise<unknown> {
   const { toolCallId } = execution;
+  // A call has no record if it was approved in the history that was passed to `runAgent`, or if
+  // another tool makes it. It then uses the current tool, and the input from the SDK.
   const call = turn.toolCalls.get(toolCallId)?.call;
   // A call that the history has approved, or that another tool makes, has no record.
   const current = toolNamed(turn.call.tools, toolName) as ai.Tool;
-  const runnable = async () => call?.runnable() ?? { tool: current, input: passed };
+  const runnable = async () => call?.runnable() ?? { tool: current, input: sdkInput };
   const { task, runs } = (call ? call.record.tool : recordTool(current)) ?? {};
   if (runs === "browser") return runInBrowser(turn, toolName, toolCallId);
   if (task !== undefined) {
@@ -201,6 +241,7 @@ async function runTool(
     const { tool, input } = await runnable();
     await turn.callbacks.idle;
     const abortSignal = signalOf(turn.call, toolName, step);
+    // `toolCallKey` and `messageWriter` read the last two fields.
     const given = { ...execution, abortSignal, idempotencyKey: step.id, [TURN]: turn };
     const result = (tool.execute as Execute).call(tool, input, given);
     if (!(Symbol.asyncIterator in Object(result))) return result;
@@ -208,33 +249,41 @@ async function runTool(
   });
 }
 
-/** Waits for the page's first answer. A step checks it, so that a replay needs no schema. */
+/**
+ * Asks the browser to run a call, and waits for the first answer. The answer is validated in a
+ * step, so that a replay does not depend on the current schema.
+ */
 async function runInBrowser(turn: Turn, toolName: string, toolCallId: string): Promise<unknown> {
   const subject = `The tool ${toolName} runs in the browser`;
   requireAnswerable(turn, subject, "Give the tool to the agent of the chat instead.");
-  // Unlike the provider's id, this one differs after a manual retry has repeated the model call.
+  // The answer refers to the call by its approval id. Unlike the provider's id, that one changes
+  // when a manual retry repeats the model call.
   const id = turn.toolCalls.get(toolCallId)?.approvalId;
   if (id === undefined) throw new StepMisusedError(`${subject}, so only the model may call it.`);
   const tool = toolNamed(turn.call.tools, toolName);
   const { timeout } = browserOptionsOf(tool) ?? {};
   await turn.browserCalls.ask({ id, toolCallId });
-  const heard = await turn.ctx.waitFor(
+  const received = await turn.ctx.waitFor(
     { name: outputSignal(id) },
     { as: turn.name("output", toolCallId), ...(timeout !== undefined && { timeout }) },
   );
-  const answer: BrowserOutput = Object(heard ?? { errorText: "No page answered in time." });
+  const answer: BrowserOutput = Object(received ?? { errorText: "No page answered in time." });
   return toolStep(turn, turn.name("tool", toolName, toolCallId), () => checkedOutput(tool, answer));
 }
 
+/** The task behind a `taskTool`, and that task's input. */
 function childOf({ tool, input }: { tool: ai.Tool; input: unknown }) {
   const child = TASK_TOOLS.get(Object(tool.execute));
   return { task: child?.task, input: child?.input(input) };
 }
 
 /**
- * A placeholder task whose input is always invalid. A child that has already started keeps its
- * result; a new one fails the turn. The error is not passed to the model, because nothing records
- * it: after a rollback, the replay would start the child.
+ * Stands in for the task of a call that the current code cannot run. It has the same name, and
+ * refuses every input with `error`. If the child has already started, `ctx.run` validates nothing
+ * and returns its result. Otherwise the turn fails.
+ *
+ * The error is not passed to the model, because nothing records it: after a rollback of the deploy,
+ * the replay would start the child instead.
  */
 function unstartable(name: string, error: unknown): AnyTask {
   const validate = () => Promise.reject(error);
@@ -242,7 +291,10 @@ function unstartable(name: string, error: unknown): AnyTask {
   return defineTask({ name, input, run() {} });
 }
 
-/** Streams a tool's preliminary outputs, ever fewer as they add up. Resolves to the last one. */
+/**
+ * For a tool that yields values: streams them to the chat as preliminary outputs, and resolves to
+ * the last one. The more has been written, the more values are skipped.
+ */
 async function streamPreviews(turn: Turn, toolCallId: string, values: AsyncIterable<unknown>) {
   let [written, skipped] = [0, 0];
   let output: unknown;
@@ -258,6 +310,7 @@ async function streamPreviews(turn: Turn, toolCallId: string, values: AsyncItera
   return output;
 }
 
+/** The abort signal for a tool: the step's signal, the caller's, and the tool's timeout. */
 function signalOf({ abortSignal, timeout }: SdkCall, tool: string, step: StepContext): AbortSignal {
   const limits = typeof timeout === "object" ? timeout : { totalMs: timeout };
   const ms = ai.getToolTimeoutMs(timeout, tool) ?? ai.getStepTimeoutMs(timeout) ?? limits.totalMs;

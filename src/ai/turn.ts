@@ -1,4 +1,10 @@
-/** What the steps of one call of `runAgent` share. */
+/**
+ * A turn is one call of `runAgent`: the model and its tools take a conversation to the assistant's
+ * next message. `Turn` holds the state that the turn's model calls, tool calls and approvals share.
+ *
+ * It also provides a way to fail the turn from code that the AI SDK calls. Throwing there would not
+ * work, because the SDK catches a tool's error and reports it to the model.
+ */
 
 import { createDeferred } from "../base/async/deferred.ts";
 import type { TaskContext } from "../index.ts";
@@ -10,16 +16,20 @@ import type { SdkCall } from "./sdk.ts";
 import type { ToolCall } from "./tool-call.ts";
 import { Transcript } from "./transcript.ts";
 
-/** What the record of a response says about each of its tool calls. */
+/** What is known of one tool call, from the recorded response that contains it. */
 export interface ToolCallFacts {
+  /** The id by which browsers answer the call. It is the same in each replay. */
   readonly approvalId: string;
-  /** The tools that had an approval policy then, which a deploy must not change in a replay. */
+  /**
+   * The tools that had an approval policy when the model responded. A replay uses this list, even
+   * if a deploy has changed the policies.
+   */
   readonly guarded: readonly string[] | "all";
-  /** The call that runs, once the SDK has taken it as valid. */
+  /** The parsed call, once it has been handed to the SDK as valid. */
   readonly call?: ToolCall;
 }
 
-/** The name of a step of the turn that has these options. */
+/** Builds the name of a turn's step from the option `as` and `parts`, as in `agent:model:1`. */
 export function stepName({ as = "agent" }: RunAgentOptions, ...parts: (string | number)[]): string {
   return [as, ...parts].join(":");
 }
@@ -27,9 +37,12 @@ export function stepName({ as = "agent" }: RunAgentOptions, ...parts: (string | 
 /** One call of `runAgent`. */
 export class Turn {
   readonly ctx: TaskContext;
+  /** The user's settings for the SDK's `streamText`. */
   readonly call: SdkCall;
   readonly options: RunAgentOptions;
+  /** The name of the task's stream for live output, or `false` for none. */
   readonly stream: string | false;
+  /** Writes the assistant's message to the stream, and reads it back. */
   readonly transcript: Transcript;
   readonly downloads: Downloads;
   readonly callbacks: TurnCallbacks;
@@ -53,24 +66,27 @@ export class Turn {
     this.#failure.promise.catch(() => {});
   }
 
-  /** The name of one of its steps. */
+  /** Builds the name of one of this turn's steps. */
   name(...parts: (string | number)[]): string {
     return stepName(this.options, ...parts);
   }
 
-  /** Writes a chunk to the stream, if there is one. */
+  /** Writes a UI event to the turn's stream. Does nothing without an event or a stream. */
   async write(chunk: { readonly type: string } | undefined): Promise<void> {
     if (chunk) await this.transcript.write(chunk);
   }
 
-  /** Fails the turn without throwing into the SDK, which would tell the model. Never settles. */
+  /**
+   * Fails the turn: `watch` rejects with the error. The returned promise never settles, so the SDK,
+   * which awaits it, goes no further and tells the model nothing.
+   */
   fail(error: unknown): Promise<never> {
     this.#hasFailed = true;
     this.#failure.reject(error);
     return new Promise(() => {});
   }
 
-  /** Calls `work`, unless the turn has failed. */
+  /** Calls `work`. If the turn has failed, returns a promise that never settles instead. */
   unlessFailed<Out>(work: () => Promise<Out>): Promise<Out> {
     return this.#hasFailed ? new Promise(() => {}) : work();
   }

@@ -1,4 +1,12 @@
-/** Converts the parts of the SDK's stream to UI chunks, by the options of `runAgent`. */
+/**
+ * Converts the events of the AI SDK's `streamText` ("parts") into the events that browsers get
+ * ("chunks"), for `runAgent`. It applies the options that decide what users see: `sendSources`,
+ * `onError`, `redactToolErrors` and `messageMetadata`.
+ *
+ * The values of `messageMetadata` are not written as chunks of their own, but attached to the next
+ * chunk that is written. A replay skips as many writes as are stored, so the number of writes must
+ * not depend on what that function returns.
+ */
 
 import { withMetadata } from "../client/chat-parts.ts";
 import { totalUsageOf } from "./callbacks.ts";
@@ -8,7 +16,7 @@ import type { Turn } from "./turn.ts";
 
 const REDACTED = "An error occurred.";
 
-/** The chunks of one turn. */
+/** Creates the chunks of one turn, which is one call of `runAgent`. */
 export class UiChunks {
   readonly #turn: Turn;
   /** The metadata that the next written chunk will carry. */
@@ -18,12 +26,13 @@ export class UiChunks {
     this.#turn = turn;
   }
 
+  /** The first chunk of the message. */
   start(): ai.UIMessageChunk {
     this.#collectMetadata({ type: "start" });
     return this.#withPendingMetadata({ type: "start", messageId: this.#turn.transcript.id });
   }
 
-  /** The end of the turn, or of its part before a wait. */
+  /** The chunk that ends the turn, or interrupts it before a wait for approvals. */
   finish(steps: readonly ai.StepResult<ai.ToolSet>[]): ai.UIMessageChunk {
     const { finishReason, rawFinishReason } = steps.at(-1) as (typeof steps)[number];
     const totalUsage = totalUsageOf(steps);
@@ -31,21 +40,28 @@ export class UiChunks {
     return this.#withPendingMetadata({ type: "finish", finishReason });
   }
 
+  /** The chunk for a part; `undefined` if the part has none. */
   of(part: SdkPart, tools: ai.ToolSet): ai.UIMessageChunk | undefined {
     const { sendSources = true, onError, redactToolErrors } = this.#turn.options;
     this.#collectMetadata(part);
     const chunk = ai.toUIMessageChunk(part, {
       tools,
       sendSources,
-      // A page needs a text, and an `onError` that only logs returns none.
+      // A browser needs a text, and an `onError` that only logs returns none.
       ...(onError && { onError: (error) => textOr(onError(error), REDACTED) }),
       ...(redactToolErrors !== undefined && { redactToolErrors }),
-      // Before 7.0.171, ai lacks that option and always asks `onError`.
+      // Before version 7.0.171, the SDK lacks `redactToolErrors` and always calls `onError`.
       ...(redactToolErrors === false && isToolError(part) && { onError: textForModel }),
     });
+    // A `LIVE` chunk, such as text, was already written while the model answered, so it cannot
+    // carry the metadata.
     return !chunk || LIVE.test(chunk.type) ? chunk : this.#withPendingMetadata(chunk);
   }
 
+  /**
+   * Calls the user's `messageMetadata`, and keeps the result for the next chunk. With
+   * `stream: false` no chunks are written, so the result is added to the message directly.
+   */
   #collectMetadata(part: SdkPart): void {
     const { options, transcript } = this.#turn;
     const messageMetadata = jsonCopy(options.messageMetadata?.({ part }));

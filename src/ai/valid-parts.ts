@@ -1,9 +1,18 @@
 /**
- * Makes the parts of a message valid input for the next turn, wherever its turn has ended.
+ * Repairs an assistant's message that was cut off, as by a cancel, so that a model's provider
+ * accepts it as history in the next call of `runAgent`.
  *
- * Providers refuse a tool call without a result, a reference to an item of a response that they did
- * not finish, reasoning without the item that followed it, and such an item without its reasoning.
- * So each step is kept as it is up to its first flaw. The rest keeps only what needs no provider.
+ * An AI SDK message is a list of parts: text, reasoning, tool calls and so on. A "step" here is the
+ * SDK's: the parts of one model response. Some providers store each output as an "item", and the
+ * SDK then sends only the item's id in place of the content. Providers refuse:
+ *
+ * - a tool call without a result,
+ * - a reference to an item of a response that they did not finish,
+ * - reasoning without the item that followed it, and such an item without its reasoning.
+ *
+ * So each step is kept as it is up to its first flaw (see `firstFlaw`). The parts from there on
+ * lose their references to the provider's items, or are dropped. A tool call without a result gets
+ * an error as its result.
  */
 
 import { ai } from "./sdk.ts";
@@ -13,21 +22,28 @@ type ToolPart = ai.ToolUIPart | ai.DynamicToolUIPart;
 
 const NO_RESULT = "The turn ended before this tool call had a result.";
 
-/** The parts to save, given the chunks from which they were built. */
+/**
+ * Repairs the parts of a message that is about to be saved. `chunks` are the stream events from
+ * which they were built, and tell whether the last response was aborted.
+ */
 export function validParts(parts: readonly Part[], chunks: readonly { type: string }[]): Part[] {
   const count = (type: string) => chunks.filter((chunk) => chunk.type === type).length;
   const steps = stepsOf(parts);
-  const open = count("finish-step") < count("start-step") ? steps.at(-1) : undefined;
-  // A tool call is shown with its whole input only once its response is recorded.
-  const isRecorded = open?.some((part) => ai.isToolUIPart(part) && !isStreaming(part));
-  return steps.flatMap((step) => validStep(step, step === open && !isRecorded));
+  const unfinishedStep = count("finish-step") < count("start-step") ? steps.at(-1) : undefined;
+  // The last step may be unfinished only because its tools were still running. A tool call gets its
+  // whole input only once the response is recorded, so such a call proves a complete response.
+  const isRecorded = unfinishedStep?.some((part) => ai.isToolUIPart(part) && !isStreaming(part));
+  return steps.flatMap((step) => validStep(step, step === unfinishedStep && !isRecorded));
 }
 
-/** The history as a model gets it. Its earlier answers may have been saved by any program. */
+/**
+ * Repairs the assistant's messages before the last user message, for sending them to a model. Any
+ * program may have saved them, so they cannot be assumed to be valid.
+ */
 export function validHistory(messages: readonly ai.UIMessage[]): ai.UIMessage[] {
-  const question = messages.findLastIndex((message) => message?.role === "user");
+  const lastUserIndex = messages.findLastIndex((message) => message?.role === "user");
   return messages.map((message, index) => {
-    const isAnswer = index < question && message?.role === "assistant";
+    const isAnswer = index < lastUserIndex && message?.role === "assistant";
     if (!isAnswer || !Array.isArray(message.parts)) return message;
     const steps = stepsOf(message.parts).map((step) => validStep(step, looksAborted(step)));
     return { ...message, parts: steps.flatMap(withoutPlainReasoning) };
@@ -43,19 +59,24 @@ function stepsOf(parts: readonly Part[]): Part[][] {
   return steps;
 }
 
+/** Repairs one step. If its response was aborted, all of its parts count as flawed. */
 function validStep(step: readonly Part[], isAborted: boolean): Part[] {
   const flaw = isAborted ? 0 : firstFlaw(step);
-  // Without item ids, reasoning is kept up to the last tool call: a provider refuses the call
-  // without the reasoning's signature, which refers to nothing that it has stored.
-  const signed = step.some(hasItemId) ? -1 : step.findLastIndex(isOwnCall);
+  // A provider without item ids signs its reasoning instead, and refuses a tool call that lacks the
+  // signed reasoning. A signature refers to nothing stored, so it stays valid after a flaw. The
+  // finished parts before the last tool call are therefore kept.
+  const signedCallIndex = step.some(hasItemId) ? -1 : step.findLastIndex(isAppToolCall);
   return step.flatMap((part, index) => {
-    const isKept = index < flaw || (index < signed && !isUnfinished(part));
-    if (!isKept) return plain(part);
-    return isOwnCall(part) ? withResult(part as ToolPart) : part;
+    const isKept = index < flaw || (index < signedCallIndex && !isUnfinished(part));
+    if (!isKept) return withoutProviderRefs(part);
+    return isAppToolCall(part) ? withResult(part as ToolPart) : part;
   });
 }
 
-/** The index of the reasoning that leads to an unfinished part or to nothing, or of that part. */
+/**
+ * The index of the first part that cannot be kept as it is; the step's length if all can. That is
+ * the first unfinished part, or earlier reasoning that no finished output follows.
+ */
 function firstFlaw(step: readonly Part[]): number {
   const unfinished = step.findIndex(isUnfinished);
   const before = unfinished < 0 ? step : step.slice(0, unfinished);
@@ -64,20 +85,24 @@ function firstFlaw(step: readonly Part[]): number {
   return reasoning < 0 ? before.length : reasoning;
 }
 
-/** The part without anything that ties it to the provider's response. */
-function plain(part: Part): Part[] {
+/**
+ * Removes everything that ties a part to the provider's response. Returns no part if nothing useful
+ * is left.
+ */
+function withoutProviderRefs(part: Part): Part[] {
   if (part.type === "text" || part.type === "reasoning") {
     return part.text.trim() ? [{ type: part.type, text: part.text, state: "done" }] : [];
   }
   if (part.type === "custom" || part.type === "reasoning-file") return [];
   if (!ai.isToolUIPart(part)) return [part];
-  if (!isOwnCall(part)) return [];
+  if (!isAppToolCall(part)) return [];
   const call = withResult(part);
   const callProviderMetadata = withoutItemId(call.callProviderMetadata);
   const resultProviderMetadata = withoutItemId(Object(call).resultProviderMetadata);
   return [{ ...call, callProviderMetadata, resultProviderMetadata } as Part];
 }
 
+/** Gives a tool call that has no result an error as its result. */
 function withResult(call: ToolPart): ToolPart {
   if (hasResult(call)) return call;
   const dropped = { approval: undefined, output: undefined, preliminary: undefined };
@@ -85,16 +110,22 @@ function withResult(call: ToolPart): ToolPart {
   return failed as unknown as ToolPart;
 }
 
-/** compat(data): 0.5.0 kept the item ids of an aborted response, except in its last text. */
+/**
+ * Guesses whether a saved step comes from an aborted response. compat(data): 0.5.0 saved such a
+ * step with its item ids, except in its last text.
+ */
 function looksAborted(step: readonly Part[]): boolean {
   if (!step.some(hasItemId) || step.some(ai.isToolUIPart)) return false;
   const last = step.findLast(({ type }) => type === "text" || type === "reasoning");
   return last?.type === "reasoning" || (last !== undefined && !hasItemId(last));
 }
 
-/** What {@link plain} leaves of reasoning is for people. Providers would warn of it each time. */
+/**
+ * Drops the reasoning that {@link withoutProviderRefs} has reduced to bare text, unless the step
+ * has a tool call. That text is saved for people, and providers would warn of it in each request.
+ */
 function withoutPlainReasoning(step: Part[]): Part[] {
-  if (step.some(isOwnCall)) return step;
+  if (step.some(isAppToolCall)) return step;
   return step.filter((part) => part.type !== "reasoning" || part.id || part.providerMetadata);
 }
 
@@ -112,12 +143,12 @@ function hasResult(call: ToolPart): boolean {
   return call.state.startsWith("output-");
 }
 
-/** Whether the model has finished a call of a tool that the provider does not run. */
-function isOwnCall(part: Part): boolean {
+/** Whether a part is a complete call of one of the app's tools, not of the provider's. */
+function isAppToolCall(part: Part): boolean {
   return ai.isToolUIPart(part) && !part.providerExecuted && !isStreaming(part);
 }
 
-/** Whether reasoning may lead to this part. */
+/** Whether a part is an output that reasoning can lead to: text, a file or a tool call. */
 function isOutput(part: Part): boolean {
   if (part.type === "text") return part.text.trim() !== "";
   return part.type === "file" || ai.isToolUIPart(part);

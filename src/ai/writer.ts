@@ -1,4 +1,12 @@
-/** Lets a handler and its tools add data parts and metadata to the assistant's message. */
+/**
+ * `messageWriter`, with which a handler and its tools add data, metadata, sources and files to the
+ * assistant's message that `runAgent` produces. A chunk is one of the AI SDK's UI events, and a
+ * turn is one call of `runAgent`.
+ *
+ * Each turn registers its message here (`beginMessage`). A tool writes to the message of the turn
+ * that called it. A handler may have several turns, so `currentMessage` chooses one. If it finds
+ * none, as before the first turn, the chunk goes straight to the chat's stream.
+ */
 
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
@@ -27,7 +35,7 @@ export interface MessageWriter<Message extends ai.UIMessage = ai.UIMessage> {
   write(chunk: MessageChunk<Message>): Promise<void>;
 }
 
-/** The field that has the turn, in the second argument of a tool's `execute`. */
+/** The key under which a tool's `execute` gets its turn, in the second argument. */
 export const TURN: unique symbol = Symbol("turn");
 
 /** The string fields that each type of chunk needs, or the next turn's history would be invalid. */
@@ -38,10 +46,10 @@ const TEXT_FIELDS = new Map([
   ["file", ["url", "mediaType"]],
 ]);
 
-/** The messages that a call of a handler has begun, oldest first. */
+/** The messages of each run of a handler, oldest first. */
 const MESSAGES = new WeakMap<TaskContext, SavedMessage[]>();
 
-/** Lets writers find a message. */
+/** Registers the message of a new turn, so that `messageWriter` can find it. */
 export function beginMessage(message: SavedMessage): void {
   const { ctx } = message.turn;
   MESSAGES.set(ctx, [...(MESSAGES.get(ctx) ?? []), message]);
@@ -57,10 +65,10 @@ export function messageWriter<Message extends ai.UIMessage = ai.UIMessage>(
   from: TaskContext | { readonly toolCallId: string },
 ): MessageWriter<Message> {
   const turn: Turn | undefined = Object(from)[TURN];
-  const ofTool = turn && MESSAGES.get(turn.ctx)?.find((each) => each.turn === turn);
-  if (ofTool) {
-    const add = ofTool.adder();
-    return { write: (chunk) => add(checked(chunk)) };
+  const toolMessage = turn && MESSAGES.get(turn.ctx)?.find((each) => each.turn === turn);
+  if (toolMessage) {
+    const add = toolMessage.adder();
+    return { write: (chunk) => add(checkedChunk(chunk)) };
   }
   if (typeof Object(from).stream !== "function") {
     throw new InvalidOptionsError(
@@ -72,12 +80,18 @@ export function messageWriter<Message extends ai.UIMessage = ai.UIMessage>(
   return {
     write(chunk) {
       const add = currentMessage(ctx)?.adder();
-      return add ? add(checked(chunk)) : writeChunk(ctx.stream(CHAT_STREAM), checked(chunk));
+      return add
+        ? add(checkedChunk(chunk))
+        : writeChunk(ctx.stream(CHAT_STREAM), checkedChunk(chunk));
     },
   };
 }
 
-/** The message that a handler's write goes to. Prefers a running call, and one that pages see. */
+/**
+ * Chooses the message to which a handler writes. The candidates are the running turns, or all turns
+ * if none runs. The latest one in the chat's stream wins, then the latest that is streamed or saved
+ * at all, and then the latest running one.
+ */
 function currentMessage(ctx: TaskContext): SavedMessage | undefined {
   const all = MESSAGES.get(ctx) ?? [];
   const running = all.filter(({ isRunning }) => isRunning);
@@ -89,25 +103,26 @@ function currentMessage(ctx: TaskContext): SavedMessage | undefined {
   );
 }
 
-function checked(given: unknown): ai.UIMessageChunk {
+/** Validates a user's chunk, and returns a JSON copy of it. */
+function checkedChunk(given: unknown): ai.UIMessageChunk {
   const chunk = jsonCopy(Object(given));
   const { type, id } = chunk;
   const isDataPart = typeof type === "string" && isData(chunk);
-  const texts = isDataPart ? (id === undefined ? [] : ["id"]) : TEXT_FIELDS.get(type);
-  if (!texts) {
+  const textFields = isDataPart ? (id === undefined ? [] : ["id"]) : TEXT_FIELDS.get(type);
+  if (!textFields) {
     throw new InvalidOptionsError(
       'The type of a written chunk must be "data-NAME", "message-metadata", "source-url", ' +
         `"source-document" or "file"; got ${shown(type)}. To show a model's text, use a taskTool.`,
     );
   }
-  for (const field of texts.filter((each) => typeof chunk[each] !== "string")) {
+  for (const field of textFields.filter((each) => typeof chunk[each] !== "string")) {
     throw new InvalidOptionsError(
       `${field} of ${type} must be a text; got ${shown(chunk[field])}.`,
     );
   }
-  const value = isDataPart ? "data" : type === "message-metadata" && "messageMetadata";
-  if (value && chunk[value] === undefined) {
-    throw new InvalidOptionsError(`A chunk of the type ${type} needs the field ${value}.`);
+  const valueField = isDataPart ? "data" : type === "message-metadata" && "messageMetadata";
+  if (valueField && chunk[valueField] === undefined) {
+    throw new InvalidOptionsError(`A chunk of the type ${type} needs the field ${valueField}.`);
   }
   return chunk;
 }

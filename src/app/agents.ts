@@ -1,3 +1,9 @@
+/**
+ * `app.agents`: lists and administers agents and their nodes. A node is a machine, and its agent is
+ * the program on it that runs the methods that `rpcTask` calls. The methods here delegate to
+ * `broker/nodes/` and `kinds/rpc/`.
+ */
+
 import { throwReplaced } from "../base/package-folder.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireNoOptions } from "../base/values/options.ts";
@@ -47,6 +53,7 @@ export class Agents {
   async get(name: string, ...extra: []): Promise<NodeDetails> {
     requireNoOptions("get", extra);
     const node = await readNodeDetails(this.#store, name);
+    // Set if the node has the finding `failures-on-node`.
     const failing = (await readFailingNodes(this.#store)).get(name);
     return { ...node, ...(failing && { failing }) };
   }

@@ -1,3 +1,11 @@
+/**
+ * The options of `createApp`. `appPlanOf` validates them and fills in the defaults, without opening
+ * anything. Its result is an `AppPlan`, from which the app is opened later.
+ *
+ * Besides the public options there are a few under symbols, which etask's own commands and
+ * `testApp` set when they load a user's app module.
+ */
+
 import { InvalidOptionsError } from "../base/errors.ts";
 import { consoleLogger, type Logger } from "../base/events/event-log.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
@@ -122,15 +130,20 @@ const STREAM_BYTES_MAX = 268_435_456;
 
 /** The checked options of an app. */
 export interface AppPlan {
-  /** The store or its URL. */
+  /** The store as the user gave it: a URL, a configuration, or an open store. */
   readonly given: string | StoreConfig | Store;
-  /** Identifies the app, also after `testApp` has moved it to the test's store. */
+  /**
+   * The user's original options. This object identifies the app, also after `testApp` has opened it
+   * on the test's store.
+   */
   readonly definition: AppOptions;
-  /** Whether the store of its definition outlives the process. */
+  /** Whether the store in `definition` outlives the process, unlike an in-memory store. */
   readonly isReal: boolean;
   readonly name: string;
   readonly schedules: readonly DeclaredSchedule[];
+  /** The app's tasks, by name. */
   readonly registry: Registry;
+  /** `undefined` if the app's workers start no Beat. */
   readonly beat: BeatOptions | undefined;
   readonly payloadBytesMax: BytesMax;
   readonly streamBytesMax: number;
@@ -140,21 +153,26 @@ export interface AppPlan {
   readonly replay: ReplayMode | undefined;
   readonly clock: Clock;
   readonly random: Random;
+  /** Applies the `codec` option to the data of tasks. */
   readonly coder: Coder;
   readonly alertTarget: AlertTarget | undefined;
   readonly alertsHaveMessages: boolean;
+  /** See {@link WATCHED}. */
   readonly watched: boolean;
   /** See {@link FOR_COMMAND}. */
   readonly isForCommand?: boolean;
-  /** In development: where it was created. */
+  /** Only in development: where `createApp` was called, which is used to detect a hot reload. */
   readonly site?: Site | undefined;
-  /** Its writes are discarded. */
+  /** Whether the app's writes are discarded, because it serves `app.tasks.replay`. */
   readonly isDry?: boolean;
-  /** It serves replayed handlers in place of another app, so no task is bound to it. */
+  /**
+   * Whether the app only replaces another one for the handlers that `app.tasks.replay` runs. Tasks
+   * are not bound to such an app.
+   */
   readonly isStandIn?: boolean;
   /**
-   * The store layouts that the app's features need, because older releases would damage their
-   * records. `appPlanOf` collects them; compat(data).
+   * The versions of the store's data layout that the app's features need, such as a codec or a
+   * budget. compat(data): older releases would damage the records of these features.
    */
   readonly layoutNeeds: readonly LayoutNeed[];
 }
@@ -202,12 +220,13 @@ export function appPlanOf(options: AppOptions): AppPlan {
     watched,
     layoutNeeds,
   };
+  // A replay or a command must not store the app's schedules, or post its alerts.
   if (options[DRY]) return dryPlanOf(plan);
   if (!options[FOR_COMMAND]) return plan;
   return { ...plan, isForCommand: true, schedules: [], alertTarget: undefined };
 }
 
-/** The plan for a replay, which stores, reports and measures nothing. */
+/** Changes a plan for `app.tasks.replay`: no writes, schedules, logs, alerts or telemetry. */
 export function dryPlanOf(plan: AppPlan): AppPlan {
   return {
     ...plan,
@@ -221,6 +240,7 @@ export function dryPlanOf(plan: AppPlan): AppPlan {
   };
 }
 
+/** The methods that the `telemetry` option may have. */
 const TELEMETRY = ["enqueue", "run", "observe"];
 
 /** Telemetry comes first, so that its spans include all other middleware. */
@@ -244,7 +264,7 @@ function loggerOf(given: AppOptions["logger"] = consoleLogger): Logger | false {
   );
 }
 
-/** `undefined` if the app's workers start no Beat. */
+/** Validates the `beat` option. Returns `undefined` if the app's workers start no Beat. */
 function beatOf(given: AppOptions["beat"] = true): BeatOptions | undefined {
   if (given === false) return undefined;
   const options = given === true ? {} : given;

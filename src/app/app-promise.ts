@@ -1,4 +1,8 @@
-/** The promise that `createApp` returns. */
+/**
+ * The lazy promise that `createApp` returns. The app's store is opened only when the promise is
+ * first awaited, or one of the app's tasks is used. So a module can export an app without needing a
+ * store when it is loaded.
+ */
 
 /** The promise of an app, which can be closed without awaiting it first. */
 export interface AppPromise<App> extends Promise<App> {
@@ -7,8 +11,9 @@ export interface AppPromise<App> extends Promise<App> {
 }
 
 /**
- * The promise of an app that is opened by whoever needs it first: by `await`, or by a task of the
- * app. A failure is told to all who waited, and is then forgotten, so the next one tries again.
+ * Creates a promise that calls `open` each time it is awaited. The caller wraps the opening in
+ * {@link onceOpen}, so all who wait share one try, and after a failure the next `await` tries
+ * again.
  */
 export function promiseOnFirstUse<App>(
   open: () => Promise<App>,
@@ -20,7 +25,10 @@ export function promiseOnFirstUse<App>(
   return Object.create(Promise.prototype, members);
 }
 
-/** Not a closure, because Terser 5 under webpack mixes up the variables of inlined closures. */
+/**
+ * The `then` of the lazy promise. It is not a closure, because Terser 5 under webpack mixes up the
+ * variables of inlined closures.
+ */
 function openThen<App>(
   this: { open(): Promise<App> },
   ...given: Parameters<Promise<App>["then"]>

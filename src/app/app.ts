@@ -1,3 +1,22 @@
+/**
+ * `createApp` and the `App` class, which wires all services of etask to one store.
+ *
+ * 1. `createApp` validates the options into a "plan", and returns a lazy promise (`promiseOf`).
+ * 2. On first use, `openApp` opens the store, checks the version of its data layout, and stores the
+ *    schedules and limits that the code declares.
+ * 3. The constructor of `App` creates the services, such as `app.tasks`, and binds the app's tasks
+ *    to it, so that `task.delay()` enqueues there.
+ * 4. `close` stops the workers, lets enqueues finish, and releases the store.
+ *
+ * Two situations redirect an app to another one, its "stand-in". While `testApp` is open, the
+ * test's app takes the calls. And the handlers that `app.tasks.replay` runs get a "dry" app, whose
+ * writes are discarded. That is why the members that use the store are getters.
+ *
+ * A "request" is a call, such as a cancel, that a user made in their own PostgreSQL transaction,
+ * and that a process must carry out after the commit. The expression `X.loaded ?? (await X.load())`
+ * gets a module that is loaded on first use.
+ */
+
 import { loadAll } from "../base/async/on-demand.ts";
 import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -99,10 +118,11 @@ declare module "./app-options.ts" {
   }
 }
 
-const OBSERVED_MS_MAX = 5_000;
+/** How long `close` waits for the telemetry to send its remaining data. */
+const TELEMETRY_FLUSH_MS_MAX = 5_000;
 /** How long `close` waits for enqueues in progress. */
 const DRAIN_MS_MAX = 10_000;
-/** How long a call waits for a codec that fails, as it would for a store that is away. */
+/** How long a call retries a failing codec, as it would an unavailable store. */
 const CODEC_TIMEOUT_MS = 9_000;
 
 const NO_WORKER_IN_REPLAY =
@@ -114,7 +134,7 @@ const NO_WORKER_IN_COMMAND =
 const CLOSED_UNUSED = "The app is closed. Use it before app.close(), or call createApp() again.";
 
 /** The members that use the store. During a test or a replay, a stand-in app provides them. */
-const ON_STORE = [
+const STORE_MEMBERS = [
   "store",
   "checkedStore",
   "host",
@@ -131,12 +151,17 @@ const ON_STORE = [
   "findings",
 ] as const;
 
-/** Releases what was opened for an app. With `inUse`, the store is closed later, after that. */
+/**
+ * Releases what was opened for an app: its telemetry, its store and its logging. If `inUse` is
+ * given, the store is closed in the background once that promise has resolved.
+ */
 type Release = (inUse?: Promise<unknown>) => Promise<void>;
 
 /** What opening an app has prepared. */
 interface Opened {
+  /** Tracks the version of the store's data layout. */
   readonly layout: LayoutMonitor;
+  /** Functions that compare the schedules and limits in the app's code with the stored ones. */
   readonly declared: readonly Compare[];
 }
 
@@ -173,13 +198,15 @@ export class App implements AsyncDisposable {
   readonly #runtime: { clock: Clock; random: Random };
   readonly #release: Release;
   readonly #layout: LayoutMonitor;
-  /** The schedules and limits in its code. */
+  /** Functions that compare the schedules and limits in the app's code with the stored ones. */
   readonly #declared: readonly Compare[];
+  /** Functions that disconnect the app's tasks from it. */
   readonly #unbinds: (() => void)[];
+  /** The app's workers and Beats in this process. */
   readonly #workforce: Workforce;
   readonly #alerter: Alerter | undefined;
-  /** Its own members, which a test does not replace. */
-  readonly #own: Pick<App, (typeof ON_STORE)[number]>;
+  /** The app's real members, which the getters return unless there is a stand-in. */
+  readonly #own: Pick<App, (typeof STORE_MEMBERS)[number]>;
   #closed: Promise<void> | undefined;
 
   /** @internal Use {@link createApp}. */
@@ -240,8 +267,9 @@ export class App implements AsyncDisposable {
     });
     this.host = host;
     this.#unbinds = plan.isStandIn ? [] : bindAll(registry, host);
+    // Replace the members that use the store by getters that prefer a stand-in.
     this.#own = { ...this };
-    for (const member of ON_STORE) {
+    for (const member of STORE_MEMBERS) {
       const get = () => (this.#standIn ?? this.#own)[member];
       Object.defineProperty(this, member, { get });
     }
@@ -251,7 +279,7 @@ export class App implements AsyncDisposable {
     }
   }
 
-  /** The app that takes the place of this one in a test, or for a handler that is replayed. */
+  /** The app that replaces this one during a test, or for a replayed handler; normally none. */
   get #standIn(): App | undefined {
     const plan = this.#plan;
     if (plan.isStandIn) return undefined;
@@ -336,6 +364,7 @@ export class App implements AsyncDisposable {
       streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.enqueuedAt,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
+      // Runs before the worker registers. Loads modules now, because a deploy may remove them.
       starting: async () => {
         if (this.#plan.isDry) throw new InvalidOptionsError(NO_WORKER_IN_REPLAY);
         if (site) await this.#replaceReloaded(worker, site, options);
@@ -366,6 +395,7 @@ export class App implements AsyncDisposable {
     return worker;
   }
 
+  /** In development: stops the workers that this one replaces after a hot reload. */
   #replaceReloaded(worker: Worker, site: Site, options?: WorkerOptions): Promise<void> {
     const { site: appSite, name: appName, definition, clock } = this.#plan;
     const { tasks = [] } = definition;
@@ -374,10 +404,12 @@ export class App implements AsyncDisposable {
     return replaceReloaded({ worker, place, site, appSite, appName, tasks, options, stop }, clock);
   }
 
+  /** What is needed to carry out requests from users' transactions. */
   #requestDeps(stored: Store = this.checkedStore): RequestDeps {
     const { coder, payloadBytesMax } = this.#plan;
     const { nextSequence, byName } = this.services;
-    // It does not wait for a failing codec, so that one tenant's key holds up no other tenant.
+    // Unlike `withCodec`, this does not retry a failing codec, so that one tenant's missing key
+    // does not hold up the requests of others.
     const store = decodingStore(encodingStore(stored, coder), coder);
     const options = { layout: this.#layout };
     const producer = new Producer(store, this.#runtime, payloadBytesMax, nextSequence, options);
@@ -405,12 +437,15 @@ export class App implements AsyncDisposable {
     return this.addBeat(this.#declared);
   }
 
-  /** @internal Creates a Beat that, by default, declares nothing. */
+  /**
+   * @internal Creates a Beat. It checks the given declarations against the store; by default none.
+   */
   addBeat(declared: readonly Compare[] = []): Beat {
     const { beat: options, middleware, coder } = this.#plan;
-    // A schedule from before the codec has a plain input. Its next run encodes it.
+    // The ticker enqueues the runs of schedules. It gets a store that encodes, because a schedule
+    // that was stored before the app had a codec has a plain input.
     const ticker: typeof runTicker = (beat, signal) => {
-      // Only the leader calls this, so its module is loaded.
+      // Only the leading Beat calls this, and it has loaded the module.
       const { runTicker } = LEADER.loaded as NonNullable<typeof LEADER.loaded>;
       return runTicker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
     };
@@ -459,6 +494,8 @@ export class App implements AsyncDisposable {
     if (enqueued) await within(enqueued, { ms: DRAIN_MS_MAX, clock: this.#runtime.clock });
     const checked = services.byName.drain();
     if (checked) await checked;
+    // Stopped workers may still hold permits, and enqueues may outlive the app if another app
+    // shares its store. Both still need the store.
     const uses = [this.#workforce.departures, host.outliving];
     await this.#release(uses.some((use) => use) ? Promise.all(uses) : undefined);
   }
@@ -488,7 +525,8 @@ export function createApp(options: AppOptions = {}): AppPromise<App> {
     const app = promiseOf({ ...plan, site: developmentSite(createApp) });
     return Object.defineProperty(app, DEFINITION, { value: plan.definition });
   } catch (error) {
-    // Nobody awaits the app of a module that is still loading, so its loader has to get the error.
+    // `change` is set while etask itself imports the user's app module, as for a command. Nobody
+    // awaits the app then, so the import has to fail.
     if (APP_OVERRIDE.change) throw error;
     const refused = Promise.reject(error);
     const app = Object.assign(refused, { close: () => refused });
@@ -496,6 +534,10 @@ export function createApp(options: AppOptions = {}): AppPromise<App> {
   }
 }
 
+/**
+ * Creates the lazy promise of an app, and binds the app's tasks so that their first use opens it.
+ * During a test or a replay, the promise resolves to the stand-in instead.
+ */
 function promiseOf(plan: AppPlan): AppPromise<App> {
   let hasOpened = false;
   const closed = new AbortController();
@@ -511,6 +553,7 @@ function promiseOf(plan: AppPlan): AppPromise<App> {
     if (test) return openInTest(test, plan);
     const standIns = hasOpened ? undefined : STAND_INS.getStore();
     if (standIns) return standIns.forUnopened(plan, () => openApp(standInPlanOf(plan)));
+    // Opening fails if a test has begun meanwhile. The test's app is used then.
     return openOwn().catch((error) => (testFor(plan) ? open() : Promise.reject(error)));
   };
   const close = async (...extra: []): Promise<void> => {
@@ -522,6 +565,7 @@ function promiseOf(plan: AppPlan): AppPromise<App> {
     const app = await open().catch(() => undefined);
     await app?.close();
   };
+  // Until the app is open, `task.delay()` goes through this enqueuer, which opens it.
   const enqueuer = enqueuerOnFirstUse(open, plan);
   const unbinds = plan.registry.served.map((task) => bindComing(task, enqueuer));
   // `next build` imports every route, and its schedules are not deployed yet.
@@ -539,6 +583,10 @@ function standInPlanOf(plan: AppPlan): AppPlan {
   return { ...dryPlanOf(plan), isStandIn: true };
 }
 
+/**
+ * Opens an app during a test. The app under test resolves to the test's app. Any other becomes a
+ * "guest": it is opened once, on the test's store and clock.
+ */
 async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan): Promise<App> {
   const { definition } = plan;
   if (appDefinitionOf(app) === definition) return app;
@@ -555,6 +603,7 @@ async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan
   return guest;
 }
 
+/** Opens the store, stores the app's declarations, and creates the app. Cleans up on failure. */
 async function openApp(plan: AppPlan): Promise<App> {
   const { given, registry, schedules } = plan;
   const { clock, random, logger, telemetry } = plan;
@@ -576,7 +625,7 @@ async function openApp(plan: AppPlan): Promise<App> {
     try {
       if (observed)
         await within(Promise.resolve(observed[Symbol.asyncDispose]()), {
-          ms: OBSERVED_MS_MAX,
+          ms: TELEMETRY_FLUSH_MS_MAX,
           clock,
         });
     } finally {
@@ -595,6 +644,7 @@ async function openApp(plan: AppPlan): Promise<App> {
     await layout.open(plan.layoutNeeds);
     const declared = await declareApp(fresh, withCodec(fresh, plan), plan, definitions);
     app = new App(store, plan, release, { layout, declared });
+    // Warn if a schedule names a task that this app does not define, and omits its options.
     for (const { options } of schedules) {
       const { task } = options;
       if (typeof task !== "string" || registry.find(task)) continue;
@@ -608,6 +658,7 @@ async function openApp(plan: AppPlan): Promise<App> {
   }
 }
 
+/** Creates the timer that posts alerts, if the app has that option. */
 function alerterFor(store: Store, plan: AppPlan, isWorking: () => boolean): Alerter | undefined {
   const { alertTarget: target, alertsHaveMessages: hasMessages, name, clock, random } = plan;
   if (target === undefined) return undefined;
@@ -617,11 +668,16 @@ function alerterFor(store: Store, plan: AppPlan, isWorking: () => boolean): Aler
   return new Alerter({ store, decoded, target, hasMessages, title, expectsWork, clock, random });
 }
 
+/** Wraps a store so that the app's codec encodes what is written and decodes what is read. */
 function withCodec(store: Store, { coder, clock, random }: AppPlan): PlainStore {
   const retry = { ms: CODEC_TIMEOUT_MS, runtime: { clock, random } };
   return decodingStore(encodingStore(store, coder, { retry }), coder);
 }
 
+/**
+ * Opens a store. Apps share one connection per URL, unless they have their own clock or source of
+ * random numbers.
+ */
 function openStoreAt(
   url: string | StoreConfig,
   runtime: { clock: Clock; random: Random },

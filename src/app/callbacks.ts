@@ -1,4 +1,12 @@
-/** `app.callbacks`: sends a value to a callback, and waits until it is accepted or refused. */
+/**
+ * `app.callbacks.complete`, with which a program gives a value to a workflow that waits in
+ * `ctx.callback`.
+ *
+ * The token names the workflow and its waiting step. The value is stored like a signal, together
+ * with a record for the answer (at `sentKey`). A worker validates the value, and writes into that
+ * record whether it accepts it. `complete` watches the record until then. If the callback closes
+ * first, the value is withdrawn.
+ */
 
 import type { Runtime } from "../base/async/loop.ts";
 import { limitWait, waitMs } from "../base/async/wait-limit.ts";
@@ -58,6 +66,7 @@ export class Callbacks {
     if (!address) throw new CallbackClosedError("unknown");
     options.signal?.throwIfAborted();
     const given = { ...address, token, value: copy, sequence: nextSequence() };
+    // An epoch is a period in which the store has lost no writes. See `requireNoLoss`.
     const epoch = store.epochs?.current;
     const sent = await sendToCallback(writer, clock, given);
 
@@ -66,20 +75,23 @@ export class Callbacks {
       `if the workflow accepts it. To see why it has not: etask tasks why ${sent.id}`;
     using limit = limitWait({ clock, ms, signal: options.signal, late });
     const wait = () => answerTo(store, sent, epoch, limit.signal);
+    // `untilAnswered` repeats the wait while the store is unavailable.
     const answered = await within(untilAnswered(wait, this.#runtime, limit.signal), {
       signals: [limit.signal],
     });
     if (!answered) throw limit.signal.reason;
     const error = readOr(answered, decodeSent)?.answer?.error;
     if (!error) return;
-    // Refusals must not pile up. If this fails, the record goes with its task.
+    // Delete the answer, so that refused values do not pile up. If this fails, the record is
+    // removed with its task.
     await store.commit([{ guards: [], writes: [del(sent.sentKey)] }]).catch(() => {});
     throw new SignalRefusedError(sent.id, sent.own, shownFailure(error), "value for the callback");
   }
 }
 
 /**
- * The record with the worker's answer; `undefined` once `signal` has aborted.
+ * Waits until a worker has answered the value, and returns the record with the answer. Returns
+ * `undefined` once `signal` has aborted.
  *
  * @throws CallbackClosedError (`CALLBACK_CLOSED`) if there will be no answer.
  */
@@ -90,7 +102,12 @@ async function answerTo(
   signal: AbortSignal,
 ): Promise<Entry | undefined> {
   const { id, wait, sentKey, revision } = sent;
-  const others = [keyRange(stepKey(id, wait)), keyRange(taskKey(id, "state")), racesRange(id)];
+  // The callback can close when its step ends, the task ends, or a race is decided.
+  const closingRanges = [
+    keyRange(stepKey(id, wait)),
+    keyRange(taskKey(id, "state")),
+    racesRange(id),
+  ];
   const nextChange = (after: Revision, also: readonly KeyRange[] = []) =>
     untilKeys(store, [keyRange(sentKey), ...also], { after, signal }, firstChange);
   while (!signal.aborted) {
@@ -99,15 +116,17 @@ async function answerTo(
     const entry = await store.get(sentKey);
     requireNoLoss(epoch);
     if (!entry) {
-      // The task was removed, perhaps after it had accepted the value.
+      // The task was removed, perhaps after it had accepted the value. The store's history tells:
+      // the first change of the record after the send is either the answer or the deletion.
       const next = await nextChange(revision);
       if (next?.type === "delete") throw new CallbackClosedError("unknown");
       return next?.entry;
     }
+    // A change since the send is the worker's answer.
     if (entry.modRevision > revision) return entry;
     const reason = await withdrawIfClosed(store, read, sent);
     if (reason) throw new CallbackClosedError(reason);
-    await nextChange(read.readRevision, others).catch(ignoreLostHistory);
+    await nextChange(read.readRevision, closingRanges).catch(ignoreLostHistory);
   }
   return undefined;
 }

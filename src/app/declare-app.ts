@@ -1,7 +1,9 @@
 /**
- * Stores the limits and schedules in the code of an app. All of them are checked before the first
- * is written, so an app that is refused leaves the running code's definitions in place.
+ * When an app opens, this stores the limits and schedules that its code declares, so that all
+ * processes see them. All of them are checked before the first is written. So if the new code is
+ * refused, the definitions of the code that is still running stay in place.
  */
+
 import {
   type Compare,
   reportDeclarationFailure,
@@ -25,7 +27,12 @@ export interface AppDefinitions {
   readonly schedules: readonly ScheduleInCode[];
 }
 
-/** Makes the checks that need no store. @throws what `createApp` says of limits and schedules. */
+/**
+ * Collects the limits and schedules from the app's options, with all checks that need no store. An
+ * app that only serves a replay or a command declares nothing.
+ *
+ * @throws the errors about limits and schedules that are listed for `createApp`.
+ */
 export async function definitionsOf(plan: AppPlan): Promise<AppDefinitions> {
   const { name, registry, schedules, isDry, isForCommand } = plan;
   if (isDry || isForCommand) return { limits: [], schedules: [] };
@@ -35,7 +42,11 @@ export async function definitionsOf(plan: AppPlan): Promise<AppDefinitions> {
   };
 }
 
-/** Stores the definitions, and returns their comparisons with the store. `plain` has the codec. */
+/**
+ * Stores the definitions. Returns functions with which workers and Beats later compare them with
+ * what is stored. `plain` is `store` seen through the app's codec. `plan.watched` is set under
+ * `etask worker --watch`, whose definitions always apply.
+ */
 export async function declareApp(
   store: Store,
   plain: PlainStore,
@@ -43,10 +54,12 @@ export async function declareApp(
   { limits, schedules }: AppDefinitions,
 ): Promise<Compare[]> {
   const { registry, watched, clock, random } = plan;
+  // The schedules are checked against the limits as they will be after the next line.
   await requireStorable(plain, schedules, asIfDeclared(store, limits, watched));
   const declared = limits.length > 0 ? [await declareLimits(store, limits, watched)] : [];
   if (schedules.length === 0) return declared;
   const compare = await declareSchedules(plain, { clock, random }, schedules, watched, store);
+  // Marks and reports the stored schedules that this app no longer declares.
   await noteDropped(store, clock.now(), codeOf(plan, registry.names));
   return [...declared, compare];
 }
@@ -57,6 +70,7 @@ export function reviewForWorker(store: Store, plan: AppPlan): Promise<void> {
   return reviewSchedules(store, plan.clock.now(), code).catch(reportDeclarationFailure);
 }
 
+/** The names of the app, its schedules and its tasks. */
 function codeOf({ name: app, schedules }: AppPlan, tasks: readonly string[]): AppCode {
   return { app, schedules: schedules.map(({ name }) => name), tasks };
 }

@@ -1,4 +1,10 @@
-/** How tasks reach the producer of their app, also of one that their first use opens. */
+/**
+ * Connects `task.delay()` to an app. A task is defined without an app, so `createApp` binds an
+ * `Enqueuer` to each of its tasks. There are two kinds:
+ *
+ * - `enqueuerOnFirstUse` is bound while the app is not open yet. Its first use opens the app.
+ * - `AppHost` is bound once the app is open, and passes calls to the app's producer.
+ */
 
 import { readerOfEvents } from "../backend/stream-reader.ts";
 import { PendingCalls } from "../base/async/pending-calls.ts";
@@ -15,18 +21,25 @@ import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { onceOpen } from "./app-promise.ts";
 
 /**
- * Connects `task.delay` and its handles to an open app. A task does not name its app, so the app
- * that closes may not be the caller's. If the store has another open app, enqueues under way
- * therefore finish, and later calls and handles use that other app.
+ * The enqueuer of an open app.
+ *
+ * Several apps in a process may share a store and a task, and the caller of `task.delay()` does not
+ * choose among them. So closing one app must not break that caller. If the store has another open
+ * app, enqueues that are under way finish, and later calls and handles use the other app.
+ * `hostFor(this)` returns this host while its app is open, and the other app's host afterwards.
  */
 export class AppHost implements Host {
   readonly app: HandlerApp;
+  /** Identifies the app's store: its URL, or else the store itself. */
   readonly place: unknown;
   readonly payloadBytesMax: BytesMax;
+  /** Replaces the app's task of the same name by a new definition, as after a hot reload. */
   readonly takeOver: Host["takeOver"];
+  /** The number of the app's running handlers that have no async context. `runFor` counts them. */
   unmarked = 0;
   readonly #enqueues = new PendingCalls();
-  readonly #parts = () => hostFor(this).app.services.parts;
+  /** The services that a handle needs. They are looked up for each use, as the app may close. */
+  readonly #handleDeps = () => hostFor(this).app.services.parts;
 
   constructor(app: HandlerApp, payloadBytesMax: BytesMax, takeOver: Host["takeOver"]) {
     this.app = app;
@@ -35,7 +48,10 @@ export class AppHost implements Host {
     this.takeOver = takeOver;
   }
 
-  /** After the app has closed: resolves when the enqueues that outlive it have ended, if any do. */
+  /**
+   * For a closed app whose store has another open app: resolves when the enqueues that are still
+   * under way have ended. `undefined` if there is nothing to wait for.
+   */
   get outliving(): Promise<unknown> | undefined {
     return hostFor(this) === this ? undefined : this.#enqueues.drained();
   }
@@ -45,7 +61,7 @@ export class AppHost implements Host {
     const { services } = this.app;
     this.#enqueues.begin();
     try {
-      return services.handle(await services.producer.enqueue(request, wait), this.#parts);
+      return services.handle(await services.producer.enqueue(request, wait), this.#handleDeps);
     } finally {
       this.#enqueues.end();
     }
@@ -54,7 +70,7 @@ export class AppHost implements Host {
   enqueueMany(...[requests, wait]: Parameters<Host["enqueueMany"]>): Promise<TaskHandle[]> {
     if (this.#current !== this) return this.#current.enqueueMany(requests, wait);
     const { services } = this.app;
-    const handleOf: HandleMaker = (receipt) => services.handle(receipt, this.#parts);
+    const handleOf: HandleMaker = (receipt) => services.handle(receipt, this.#handleDeps);
     return this.#enqueues.track(services.producer.enqueueMany(requests, handleOf, wait));
   }
 
@@ -63,8 +79,9 @@ export class AppHost implements Host {
     return this.#enqueues.track(this.app.services.producer.enqueueEach(...given));
   }
 
+  /** A handle for an existing task. The revision 0 means that its creation is unknown. */
   handle(id: string): TaskHandle {
-    return this.app.services.handle({ id, revision: 0, created: false }, this.#parts);
+    return this.app.services.handle({ id, revision: 0, created: false }, this.#handleDeps);
   }
 
   /** The host to use now: another app's during a test, or after this app has closed. */
@@ -73,13 +90,13 @@ export class AppHost implements Host {
   }
 }
 
-/** The access to an app that `open` opens, or returns once it is open. */
+/** An enqueuer that calls `open` for each use, and forwards to the app once that is open. */
 export function enqueuerOnFirstUse(
   open: () => Promise<HandlerApp>,
   { clock, payloadBytesMax }: { readonly clock: Clock; readonly payloadBytesMax: BytesMax },
 ): Enqueuer {
-  /** Calls `act` with the open app, and with what is left of the wait. */
-  const opened = async <T>(
+  /** Opens the app, and calls `act` with its enqueuer. One timeout covers both. */
+  const withOpenApp = async <T>(
     wait: WaitOptions | undefined,
     act: (enqueuer: Enqueuer, wait?: WaitOptions) => Promise<T>,
   ): Promise<T> => {
@@ -93,15 +110,16 @@ export function enqueuerOnFirstUse(
   };
   return {
     payloadBytesMax,
-    enqueue: (request, wait) => opened(wait, (app, left) => app.enqueue(request, left)),
-    enqueueMany: (requests, wait) => opened(wait, (app, left) => app.enqueueMany(requests, left)),
+    enqueue: (request, wait) => withOpenApp(wait, (app, rest) => app.enqueue(request, rest)),
+    enqueueMany: (requests, wait) =>
+      withOpenApp(wait, (app, rest) => app.enqueueMany(requests, rest)),
     enqueueEach: (requests, kind, wait) =>
-      opened(wait, (app, left) => app.enqueueEach(requests, kind, left)),
+      withOpenApp(wait, (app, rest) => app.enqueueEach(requests, kind, rest)),
     handle: (id) => handleOnFirstUse(id, async () => (await open()).host.handle(id)),
   };
 }
 
-/** A handle that opens the app when it is asked something. */
+/** A handle that opens the app when one of its methods is called, and forwards the call. */
 function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHandle {
   const handle = onceOpen(find);
   return {

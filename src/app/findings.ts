@@ -1,3 +1,9 @@
+/**
+ * `app.findings`: lists and dismisses the findings that need a person, such as a failed undo. Most
+ * findings are computed from the store's current state, and end with their problem. These are
+ * stored as records instead, so they stay even after their task has been removed.
+ */
+
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys, requireNoOptions, shown } from "../base/values/options.ts";
 import { inRange } from "../store/range.ts";
@@ -52,6 +58,8 @@ export class Findings {
     const items = found.map(({ code, id, name, queue, tags = [], at, task }) => {
       return { code, id, name, queue, tags, failedAt: new Date(at), removed: !task };
     });
+    // The cursor is the key at which the next page starts. The dot makes it sort after the last
+    // key.
     return { items, cursor: more ? `${entries.at(-1)?.key}.` : undefined, revision };
   }
 

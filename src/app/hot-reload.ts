@@ -1,11 +1,14 @@
 /**
- * Stops the workers that a development server leaves behind when it evaluates a module again.
+ * Stops the workers that a development server leaves behind on a hot reload. Such a server, like
+ * Vite or Next.js, evaluates a changed module again in the same process. If that module starts a
+ * worker, the old worker would go on running the old code beside the new one.
  *
- * Several workers in one process are legitimate. So a worker is replaced only with
- * `NODE_ENV=development`, by one that the same file creates for the same store, and only if code
- * has been loaded again: that file, the file of the app, or the definition of a task. While the
- * text of both files is the same, an app with another name is a second app, not a reloaded one.
+ * So with `NODE_ENV=development`, each starting worker is compared with those that are running.
+ * Several workers in one process are legitimate, so it replaces only a worker that the same file
+ * created for the same store, and only if code has been loaded again: that file, the file that
+ * creates the app, or the definition of a task.
  */
+
 import { isDeepStrictEqual } from "node:util";
 import { within } from "../base/async/within.ts";
 import { processWide } from "../base/process/process-wide.ts";
@@ -13,12 +16,16 @@ import type { Clock } from "../base/time/clock.ts";
 import type { Named } from "../task/define/bindings.ts";
 import type { Worker } from "../worker/worker.ts";
 
-/** A worker with running tasks needs longer, and finishes them beside the new one. */
+/**
+ * How long the new worker waits for the old one to stop. An old worker with running tasks needs
+ * longer, and finishes them beside the new one.
+ */
 const STOP_WAIT_MS = 1_000;
 
 /** The location of a call in the user's code. */
 export interface Site {
   readonly file: string;
+  /** The character offset of the call in the file. */
   readonly position: number;
   /** Differs if the file was loaded again with another text, or with another query in its URL. */
   readonly version: string;
@@ -31,7 +38,9 @@ interface DevelopmentWorker {
   readonly worker: Worker;
   /** Identifies its store. */
   readonly place: unknown;
+  /** Where `createWorker` was called. */
   readonly site: Site;
+  /** Where `createApp` was called. */
   readonly appSite: Site | undefined;
   readonly appName: string;
   readonly tasks: readonly Named[];
@@ -39,6 +48,7 @@ interface DevelopmentWorker {
   stop(): Promise<void>;
 }
 
+/** The started workers. The set is shared by all copies of etask in the process. */
 const STARTED = processWide("development-workers", () => new Set<DevelopmentWorker>());
 
 /** From where the running function `callee` was called; `undefined` outside of development. */
@@ -54,6 +64,7 @@ export function developmentSite(callee: (...given: never[]) => unknown): Site | 
   return { file: url.replace(/\?.*/, ""), position: frame.getPosition(), version, isEvaluated };
 }
 
+/** The stack frame that called `callee`, from V8's structured stack trace. */
 function callerOf(callee: (...given: never[]) => unknown): NodeJS.CallSite | undefined {
   const { prepareStackTrace } = Error;
   const trace: { stack?: NodeJS.CallSite[] } = {};
@@ -77,10 +88,13 @@ export async function replaceReloaded(next: DevelopmentWorker, clock: Clock): Pr
   if (stops.length > 0) await within(Promise.allSettled(stops), { ms: STOP_WAIT_MS, clock });
 }
 
+/** Whether `next` is the reloaded version of `old`. */
 function replaces(next: DevelopmentWorker, old: DevelopmentWorker): boolean {
   if (next.place !== old.place || next.site.file !== old.site.file) return false;
   if (isLoadedAgain(next.site, old.site) || isLoadedAgain(next.appSite, old.appSite)) return true;
+  // Both files have the same text as before, so an app with another name is a second app.
   if (next.appName !== old.appName) return false;
+  // Otherwise it takes the same `createWorker` call, with an app or a task that was made anew.
   const isSameCall =
     next.site.position === old.site.position && isDeepStrictEqual(next.options, old.options);
   const isDefinedAgain = (task: Named) =>
@@ -90,11 +104,15 @@ function replaces(next: DevelopmentWorker, old: DevelopmentWorker): boolean {
   );
 }
 
+/** Whether two calls come from different versions of the same file. */
 function isLoadedAgain(next: Site | undefined, old: Site | undefined): boolean {
   return next?.file === old?.file && next?.version !== old?.version;
 }
 
-/** A module's text stays the same if only one of its imports has changed. */
+/**
+ * Whether the same top-level call has run a second time. That happens when only an import of the
+ * module has changed, so that its own text is the same.
+ */
 function isEvaluatedAgain(next: Site | undefined, old: Site | undefined): boolean {
   return next !== old && next?.isEvaluated === true && isDeepStrictEqual(next, old);
 }

@@ -1,4 +1,11 @@
-/** The Broker and the Backend of Celery's model: thin views of the services behind `app.tasks`. */
+/**
+ * `app.broker` and `app.backend`: the Broker and the Backend of Celery's model. Both are thin
+ * facades without state of their own. They forward to `Tasks`, the class behind `app.tasks`, and to
+ * `TaskServices`, the producer, editor and other services that all of an app's APIs share.
+ *
+ * A parameter `...extra: []` catches options that a caller passes to a method that has none, so
+ * that `requireNoOptions` can refuse them.
+ */
 
 import type { OwnWorker } from "../backend/attendance.ts";
 import type { BackendHandle, HandleFacts } from "../backend/backend-handle.ts";
@@ -43,13 +50,19 @@ export interface TaskPage extends Omit<TaskItems, "items"> {
   readonly tasks: readonly TaskView[];
 }
 
-/** A `Tasks` with only what Broker and Backend need, because they also work without an app. */
+/**
+ * Creates a `Tasks` with only the dependencies that Broker and Backend use. They cannot take
+ * `app.tasks`, because they can also be constructed on a bare store.
+ */
 function tasksOn(services: TaskServices, registry = new Registry([])): Tasks {
   return new Tasks({ services, registry } as TasksDeps);
 }
 
-/** Refuses calls such as `new Broker()` and `new Broker(url)`, which other task queues have. */
-function requireParts(name: "Broker" | "Backend", from: unknown, runtime?: Runtime): void {
+/**
+ * Refuses calls such as `new Broker()` and `new Broker(url)`, which users of other task queues may
+ * try.
+ */
+function requireInternalCall(name: "Broker" | "Backend", from: unknown, runtime?: Runtime): void {
   if (from instanceof TaskServices || (Object(from) === from && runtime?.clock)) return;
   throw new InvalidOptionsError(
     `A ${name} belongs to an app, and is not created with new. ` +
@@ -71,7 +84,7 @@ export class Broker implements TaskControl {
     middleware?: readonly Middleware[],
     begin?: BeginNew,
   ) {
-    requireParts("Broker", from, runtime);
+    requireInternalCall("Broker", from, runtime);
     const options = { registry, middleware, begin };
     this.#services =
       from instanceof TaskServices
@@ -222,7 +235,7 @@ export class Backend {
     control: TaskControl,
     workers?: () => Iterable<OwnWorker>,
   ) {
-    requireParts("Backend", from, runtime);
+    requireInternalCall("Backend", from, runtime);
     // `control` writes all payloads, so these services need no size limit of their own.
     this.#services =
       from instanceof TaskServices

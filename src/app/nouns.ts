@@ -1,6 +1,16 @@
 /**
- * The typed methods of `app.tasks` and `app.workers`, which `operations/table.ts` offers as
- * commands and over HTTP.
+ * `app.tasks` and `app.workers`. They are the "nouns" of operations such as `tasks.cancel`, which
+ * `operations/table.ts` also offers as commands and over HTTP.
+ *
+ * The methods validate their arguments, and delegate to `broker/` for changes and to `backend/` and
+ * `task/` for reads. `TaskServices` holds the state that they share.
+ *
+ * On PostgreSQL, a call in a user's own transaction may be stored as a "request", which etask
+ * carries out after the commit. So reads go through `locateTask` and changes through `order`, which
+ * take the earlier requests for a task into account.
+ *
+ * A parameter `...extra: []` catches options that a caller passes to a method that has none, so
+ * that `requireNoOptions` can refuse them.
  */
 
 import { followLog } from "../backend/follow-log.ts";
@@ -127,7 +137,7 @@ type SignalValue<Value, Options> =
 /** The tasks that a bulk operation applies to. */
 type BulkScope = Omit<BulkChange, "act">;
 
-const OPEN: BulkScope = {
+const UNFINISHED: BulkScope = {
   state: ["scheduled", "pending", "running"],
   can: ({ state }) => !isFinal(state),
   deletesRequests: true,
@@ -183,6 +193,7 @@ export class Tasks {
     const made = requestOf(task, input, services.payloadBytesMax, options);
     const request = made instanceof Promise ? await made : made;
     const sent = services.producer.enqueue(request, wait);
+    // If the app does not define the task, `byName` warns of options that the call should have had.
     return services.handle(
       await (task === name ? services.byName.during(name, [options ?? {}], sent) : sent),
     );
@@ -436,7 +447,7 @@ export class Tasks {
     const { many, own } = splitManyOptions("cancelMany", options, names);
     resolveCancel(own);
     if (own.undo === false) return terminateMany(this.#services, filter, own, many);
-    return this.#many(filter, OPEN, many, async (id, seen) => {
+    return this.#many(filter, UNFINISHED, many, async (id, seen) => {
       return (await this.cancel(id, { ...own, ...seen })).outcome !== "ended";
     });
   }
@@ -486,6 +497,10 @@ export class Tasks {
     });
   }
 
+  /**
+   * Calls `act` for each task that matches the filter and the scope. `act` gets the id and, as
+   * `seen`, an `ifRevision` option with which the change applies only to the task as it was listed.
+   */
   #many(
     filter: TaskFilter,
     scope: BulkScope,
@@ -500,6 +515,8 @@ export class Tasks {
     const { writer, order } = this.#services;
     const remove = (store: Store, found: string) => removeTask(store, found, options);
     const removed = order.change(writer, id, remove, () => {});
+    // If no task existed, delete the requests that would create it, unless the caller named a
+    // revision.
     if (options?.ifRevision !== undefined) return removed;
     return removed.then((existed) => existed || removeRequests(writer, id));
   }

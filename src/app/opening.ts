@@ -1,10 +1,10 @@
 /**
- * Stores the schedules of an app that nobody awaits.
+ * Opens an app that declares schedules, even if nobody awaits it. An app normally opens on first
+ * use, but schedules are stored only when it opens, and that use may never come.
  *
- * `await createApp(…)` throws what went wrong, and the program decides what follows. Without
- * `await` there is nobody to tell, and no later use may ever open the app. So a failure is logged,
- * and while the store is to blame, the app is opened again after a pause. The pauses do not keep
- * the process alive.
+ * With `await createApp(…)`, a failure is thrown, and the program decides what follows. Without
+ * `await` there is nobody to throw to. So the failure is logged, and as long as it may be
+ * temporary, opening is retried with a backoff. The pauses do not keep the process alive.
  */
 
 import { Wakeup } from "../base/async/wakeup.ts";
@@ -18,8 +18,8 @@ const PAUSE_FIRST_MS = 250;
 const PAUSE_MAX_MS = 10_000;
 
 /**
- * Calls `open` in the next turn of the event loop, unless the app is awaited by then. Returns the
- * function by which the app's promise calls it.
+ * Calls `open` in the next turn of the event loop, unless the app is awaited by then. Returns a
+ * wrapper of `open` for the app's promise, through which it learns that the app is awaited.
  */
 export function openForSchedules<App>(
   open: () => Promise<App>,
@@ -36,6 +36,10 @@ export function openForSchedules<App>(
   };
 }
 
+/**
+ * Retries `open` after its `first` error, until it succeeds, fails permanently, or the app is
+ * closed. Repeats of the same error code are logged once.
+ */
 async function keepOpening(
   open: () => Promise<unknown>,
   plan: AppPlan,
@@ -70,7 +74,7 @@ function mayBeTemporary(code: string): boolean {
 }
 
 function report({ schedules, logger }: AppPlan, error: unknown, retrying: boolean): void {
-  // Only an open app listens to events.
+  // Only an open app logs events, so attach the logger just for this one.
   const stopLogging = logger ? logEvents(logger) : undefined;
   const names = schedules.map(({ name }) => name);
   publish("etask:schedule:not-stored", { schedules: names, retrying, error });

@@ -1,4 +1,9 @@
-/** How far `payloadBytesMax` can be raised on a store. */
+/**
+ * Checks the `payloadBytesMax` option of `createApp` against the store. A payload is a task's input
+ * or result. Each store limits the size of one value and of one commit, and a payload must fit into
+ * both with space to spare.
+ */
+
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shownBytes } from "../base/values/byte-size.ts";
 import { type BytesMax, PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
@@ -7,12 +12,20 @@ import { isOpenStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreConfig } from "../store/store-url.ts";
 
-/** Space for the rest of a payload's record, and of its commit, such as a log and a report. */
+/**
+ * The bytes to keep free for the rest of the payload's record (`value`), and for the other writes
+ * in its commit, such as log lines (`commit`).
+ */
 const RESERVED = { value: 150_000, commit: 262_144 };
-/** The share of that space that is left with a codec, because base64 adds a third. */
+/** With a codec, a payload may use only this share of the space, because base64 adds a third. */
 const ENCODED_SHARE = 700 / 1_024;
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if such a payload may not fit the store. */
+/**
+ * Returns the requested limit, `bytes`, with the highest one that the store allows, `ceiling`.
+ * `encodes` says whether the app has a codec that encodes payloads.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if `bytes` is above the ceiling.
+ */
 export function payloadLimitOf(
   bytes: number,
   store: string | StoreConfig | Store,
@@ -32,7 +45,10 @@ export function payloadLimitOf(
   );
 }
 
-/** Known without opening the store, because a task may be called before that. */
+/**
+ * The store's size limits. They are derived from the URL without opening the store, because a
+ * task's input may have to be checked before that.
+ */
 function limitsAt(store: string | StoreConfig | Store): AllLimits {
   if (isOpenStore(store)) return limitsOf(store);
   return isEtcd(store) ? ETCD_LIMITS : LARGE_LIMITS;

@@ -13,7 +13,10 @@ import { ERASURE } from "./erase/on-demand.ts";
 import { REPLAY } from "./replay/on-demand.ts";
 import * as replay from "./replay/replay.ts";
 
-/** Loads all on-demand modules up front, because virtual time does not wait for an import. */
+/**
+ * Fills in all modules that are normally loaded on first use. The test clock and the simulation
+ * call this, because a dynamic import takes real time, for which their virtual time would not wait.
+ */
 export function preloadModules(): void {
   REPLAY.loaded = replay;
   ERASURE.loaded = erasure;

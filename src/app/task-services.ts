@@ -1,3 +1,13 @@
+/**
+ * Creates the services behind an app's task APIs. `app.tasks`, `app.broker`, `app.backend`,
+ * `task.delay()` and all handles share one `TaskServices`, so that they see each other's writes and
+ * share their watches of the store.
+ *
+ * A `PlainStore` is the store as seen through the app's codec, and an `EncodedStore` has the values
+ * as they are stored. An epoch is a period in which the store has lost no writes; a restore ends
+ * it.
+ */
+
 import { Attendance, type OwnWorker } from "../backend/attendance.ts";
 import {
   BackendHandle,
@@ -31,18 +41,21 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 interface ServiceOptions {
   readonly registry?: Registry | undefined;
   readonly middleware?: readonly Middleware[] | undefined;
+  /** Commits a new task, and lets a free worker of this process take it in the same commit. */
   readonly begin?: BeginNew | undefined;
   readonly writer?: PlainStore;
+  /** Tracks the version of the store's data layout. */
   readonly layout?: LayoutMonitor;
   readonly order?: RequestOrder;
   /** With a codec: its coder, and the store below it. */
   readonly codec?: { readonly coder: Coder; readonly stored: EncodedStore };
+  /** Returns the app's workers in this process. */
   readonly workers?: (() => Iterable<OwnWorker>) | undefined;
-  /** Performs the actions of handles. Default: the editor. */
+  /** Performs the changes that handles offer, such as `cancel`. Default: `editor`. */
   readonly control?: TaskControl;
 }
 
-/** The state that `app.tasks`, `task.delay` and the handles of one app share. */
+/** The services that all task APIs of one app share. */
 export class TaskServices {
   /** With a codec, it encodes what is written and decodes what is read. */
   readonly store: PlainStore;
@@ -50,14 +63,24 @@ export class TaskServices {
   readonly writer: PlainStore;
   readonly clock: Clock;
   readonly payloadBytesMax: BytesMax;
+  /** Generates the time-ordered ids by which tasks and signals are sorted. */
   readonly nextSequence: IdSource;
+  /**
+   * Makes the app's calls take effect after the calls that users have already committed in their
+   * own PostgreSQL transactions.
+   */
   readonly order: RequestOrder;
+  /** Enqueues tasks. */
   readonly producer: Producer;
+  /** Changes existing tasks: cancels, edits, signals and retries them. */
   readonly editor: TaskEditor;
+  /** Takes tasks without a worker, for `app.tasks.take`. */
   readonly consumer: Consumer;
+  /** Warns if a task is enqueued by name without options that its definition has. */
   readonly byName: CallsByName;
+  /** Everything that a handle needs. */
   readonly parts: BackendHandleDeps;
-  /** What was written through `store` and `writer`. Reads of tasks are never older. */
+  /** Remembers the app's own writes, so that its reads of tasks never return an older state. */
   readonly writes: OwnWrites;
   readonly #epochs: Epochs | undefined;
   readonly #stopListening: (() => void) | undefined;
@@ -91,7 +114,7 @@ export class TaskServices {
     this.consumer = new Consumer(writer, runtime, bytesMax, layout);
     const { control = this.editor, workers = () => [] } = options;
     const { coder = new Coder(undefined, clock) } = options.codec ?? {};
-    // Without a codec, both views are the same store.
+    // The services below read values as they are stored. Without a codec, that is the same store.
     const stored = this.writes.through<Store>(options.codec?.stored ?? given);
     const waiters = new Waiters(stored, runtime, this.writes);
     this.byName = new CallsByName(stored, clock, coder.encodes);
@@ -110,11 +133,22 @@ export class TaskServices {
     yield* this.parts.waiters.ids;
   }
 
-  /** Creates a handle, which calls `parts` each time it is used. */
+  /**
+   * Creates a handle from the receipt of an enqueue. The handle calls `parts` each time it is used,
+   * so it can switch to another app's services after this app has closed.
+   */
   handle(receipt: HandleFacts, parts = (): BackendHandleDeps => this.parts): BackendHandle {
     const { created, deposited, revision } = receipt;
-    const isOpen = created && deposited === undefined && !this.writes.mayBeLost(revision);
-    return new BackendHandle(parts, receipt, isOpen ? revision : undefined, this.#epochs?.current);
+    // A task that was just created is known to be unfinished at that revision. That does not hold
+    // if it was enqueued in a user's transaction (`deposited`), or if the write may have been lost.
+    const isKnownUnfinished =
+      created && deposited === undefined && !this.writes.mayBeLost(revision);
+    return new BackendHandle(
+      parts,
+      receipt,
+      isKnownUnfinished ? revision : undefined,
+      this.#epochs?.current,
+    );
   }
 
   /** The records of a task now and after each change, as its handle would watch them. */

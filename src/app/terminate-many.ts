@@ -1,4 +1,12 @@
-/** `cancelMany` with `undo: false`, which ends tasks at once, without running undos or hooks. */
+/**
+ * `cancelMany` with `undo: false`, which ends tasks at once, without running their undos or hooks
+ * (the tasks that `onFailed` starts).
+ *
+ * Unlike a normal cancel, it also selects tasks that have already ended, if they have left work
+ * behind: unfinished descendants, the hooks of those, or a successor with `unique.replace` that
+ * still waits for the task's handler to stop. Workflows are ended before their children, so that
+ * they cannot react to a child's cancel.
+ */
 
 import { holdsSuccessor } from "../broker/moves/release-successor.ts";
 import type { Store } from "../store/store.ts";
@@ -14,7 +22,7 @@ import { isFinal, TASK_STATES } from "../task/records/state.ts";
 import { type BulkChange, changeMany } from "./change-many.ts";
 import type { TaskServices } from "./task-services.ts";
 
-/** Ends the matching tasks, and the open tasks below matching workflows that have ended. */
+/** Ends the matching tasks, and the unfinished work below matching workflows that have ended. */
 export async function terminateMany(
   services: TaskServices,
   filter: TaskFilter,
@@ -23,14 +31,17 @@ export async function terminateMany(
 ): Promise<ManyReport> {
   const { clock, editor } = services;
   const selection = selectionOf(requireFilter(filter), clock.now());
-  // The filter is tested on the records that guard the commit. With `ifRevision`, a workflow that
-  // keeps writing would be skipped, and the cancel of its child would then start its undos.
-  const act: BulkChange["act"] = async (id, { ifRevision: listed = 0 }) => {
+  // Bulk changes normally pass `ifRevision`, and skip a task that has changed since it was listed.
+  // Here that would skip a workflow that keeps writing, and the cancel of its child would then
+  // start its undos. So `isMeant` tests the filter again, on the records that the cancel's commit
+  // is conditional on.
+  const act: BulkChange["act"] = async (id, { ifRevision: listedRevision = 0 }) => {
     const isMeant = (task: StoredTask) => {
       const view = viewOf(task);
       const hasEndedWithParent = view.cancel?.undo === false;
       const fits = hasEndedWithParent || (mayRunCode(task, view) && selection.fits(task, view));
-      return fits && task.createRevision <= listed;
+      // A task that was created after the listing is another task with the same id.
+      return fits && task.createRevision <= listedRevision;
     };
     await editor.cancel(id, cancel, isMeant);
     return true;
@@ -47,23 +58,25 @@ export async function terminateMany(
   return changeMany(services, filter, change, options);
 }
 
+/** A test without further reads: whether a task is unfinished, or may have left work behind. */
 function mayRunCode(task: StoredTask, { state }: TaskView): boolean {
   return !isFinal(state) || hasSteps(task.state) || task.spec.replace !== undefined;
 }
 
+/** The exact test, which reads the store: whether a cancel would have anything to end. */
 async function hasOpenWork({ id, state }: TaskView, store: Store): Promise<boolean> {
   if (!isFinal(state)) return true;
   const ended = await readOutline(store, id);
   if (!ended) return false;
   if (await holdsSuccessor(store, ended.spec)) return true;
   for await (const { task } of tasksBelow(store, id)) {
-    if (isOpen(task)) return true;
+    if (isUnfinished(task)) return true;
     for (const hook of task.state?.hooks ?? [])
-      if (isOpen(await readOutline(store, hook))) return true;
+      if (isUnfinished(await readOutline(store, hook))) return true;
   }
   return false;
 }
 
-function isOpen(task: StoredTask | undefined): boolean {
+function isUnfinished(task: StoredTask | undefined): boolean {
   return task !== undefined && !(task.state && isFinal(task.state.state));
 }

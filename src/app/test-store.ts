@@ -1,4 +1,9 @@
-/** Warns a test that enqueues into the store of the project's development worker. */
+/**
+ * Warns when a test enqueues a task into the project's development store. That happens if the test
+ * uses the real app without calling `testApp`. The developer's worker would then run the task,
+ * without the test's mocks.
+ */
+
 import type { Logger } from "../base/events/event-log.ts";
 import { processWide } from "../base/process/process-wide.ts";
 import { DEFAULT_STORE, directoryOf, isSameStore } from "../env/default-store.ts";
@@ -10,8 +15,9 @@ import type { Middleware } from "../task/define/middleware.ts";
 const TEST_STORE = processWide("test-store", () => ({ hasWarned: false }));
 
 /**
- * The middleware that warns, once in a process; none for any other app. Opening the store is no
- * mistake yet: a module may await its app before `testApp` takes its place.
+ * Returns a middleware that logs the warning at the first enqueue in this process. Returns none
+ * unless this is a test process and the app uses the project's store. Merely opening that store is
+ * no mistake, because a module may await its app before `testApp` replaces it.
  */
 export function testStoreWarner({ url }: Store, logger: Logger | false): Middleware[] {
   if (!logger || !isTestProcess() || url === undefined || url === "memory:") return [];
@@ -31,7 +37,10 @@ export function testStoreWarner({ url }: Store, logger: Logger | false): Middlew
   return [{ enqueue }];
 }
 
-/** Names the store at `url`, if it is the default or a recorded env file has it. */
+/**
+ * Describes the store at `url` for the warning, if it is the project's: the default folder, or a
+ * store that one of the project's env files names. Otherwise returns `undefined`.
+ */
 function projectStoreName(url: string): string | undefined {
   if (isSameStore(url, DEFAULT_STORE)) return `the project's store ${directoryOf(DEFAULT_STORE)}`;
   const recorded = findProgramEnvFiles(process.argv[1]);

@@ -1,8 +1,9 @@
 /**
- * The workers that an app runs in this process, and the Beat that starts with the first of them.
+ * Keeps track of the workers and Beats that one app runs in this process, and stops them when the
+ * app closes or the process gets a stop signal such as SIGTERM.
  *
- * When a worker's `run()` ends and no worker is left, that Beat stops too, or it would keep the
- * process alive by itself. A stop signal stops them all; see `base/process/leave-at-signals.ts`.
+ * The first worker starts a Beat, the "companion". When a worker's `run()` ends and no worker is
+ * left, the companion stops too, or it would keep the process alive by itself.
  */
 
 import { within } from "../base/async/within.ts";
@@ -17,12 +18,12 @@ import { ObservedStore } from "../store/observed-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import type { Worker } from "../worker/worker.ts";
 
-/** How long a stop waits for the loop beside the workers, which is safe to interrupt. */
+/** How long `stop` waits for the loop of `runBeside`, which is safe to interrupt. */
 const STOP_MS = 1_000;
 
 /** The workers and Beats of one app in this process. */
 export class Workforce {
-  /** The store for the app's broker. It tells these workers when a task was put into a queue. */
+  /** The store through which the app enqueues. Its commits update `enqueuedAt`. */
   readonly store: Store;
   /**
    * The revision of the app's last commit that put a task into a queue, or 0. A worker learns of
@@ -30,18 +31,23 @@ export class Workforce {
    */
   enqueuedAt: Revision = 0;
   readonly #clock: Clock;
+  /** The timer that posts the app's alerts. It stops with the workers. */
   readonly #alerter: AsyncDisposable | undefined;
   readonly #workers = new Set<Worker>();
   readonly #beats = new Set<Beat>();
+  /** One promise for each stopped worker that still needs the store; see {@link departures}. */
   readonly #departures = new Set<Promise<void>>();
   /** The Beat that started with the workers. */
   #companion: Beat | undefined;
   /** The background loop of {@link runBeside}. */
-  #beside: { readonly ending: AbortController; readonly ended: Promise<void> } | undefined;
-  #forgetSignals: (() => void) | undefined;
+  #backgroundLoop: { readonly ending: AbortController; readonly ended: Promise<void> } | undefined;
+  /** Removes the listeners for stop signals. */
+  #removeSignalListeners: (() => void) | undefined;
 
   constructor(store: Store, clock: Clock, alerter?: AsyncDisposable) {
     this.#alerter = alerter;
+    // The outer function is called with the transactions of each commit, and the inner one with
+    // their results.
     this.store = new ObservedStore(store, (parts) => {
       if (this.#workers.size === 0) return undefined;
       return (results) => {
@@ -72,8 +78,8 @@ export class Workforce {
   }
 
   /**
-   * Commits a new task. If one of these workers has a free slot, it takes the task in the same
-   * commit.
+   * Commits the transaction (`part`) that creates a task. If one of these workers has a free slot,
+   * it takes the task in the same commit.
    */
   readonly enqueue: BeginNew = (part, commit) => {
     for (const worker of this.#workers) {
@@ -83,11 +89,14 @@ export class Workforce {
     return commit(part);
   };
 
-  /** Runs `loop` until the last worker has stopped, unless it runs already. */
+  /**
+   * Starts a background loop that runs until the last worker has stopped, unless it is running
+   * already. The app uses it to carry out the calls from users' PostgreSQL transactions.
+   */
   runBeside(loop: (signal: AbortSignal) => Promise<void>): void {
-    if (this.#beside?.ending.signal.aborted === false) return;
+    if (this.#backgroundLoop?.ending.signal.aborted === false) return;
     const ending = new AbortController();
-    this.#beside = { ending, ended: loop(ending.signal) };
+    this.#backgroundLoop = { ending, ended: loop(ending.signal) };
   }
 
   addBeat(beat: Beat): void {
@@ -98,7 +107,7 @@ export class Workforce {
   /** Forgets a stopped worker. That worker still needs the store until `departure` resolves. */
   remove(worker: Worker, departure: Promise<void> | undefined): void {
     this.#workers.delete(worker);
-    if (this.#workers.size === 0) this.#beside?.ending.abort();
+    if (this.#workers.size === 0) this.#backgroundLoop?.ending.abort();
     if (!departure) return;
     this.#departures.add(departure);
     void departure.then(() => this.#departures.delete(departure));
@@ -127,19 +136,20 @@ export class Workforce {
     const posted = this.#alerter?.[Symbol.asyncDispose]();
     await Promise.all([...this.#workers].map((worker) => worker.stop()));
     await Promise.all([...this.#beats].map((beat) => beat.stop()));
-    this.#beside?.ending.abort();
-    if (this.#beside) await within(this.#beside.ended, { ms: STOP_MS, clock: this.#clock });
+    this.#backgroundLoop?.ending.abort();
+    if (this.#backgroundLoop)
+      await within(this.#backgroundLoop.ended, { ms: STOP_MS, clock: this.#clock });
     if (posted) await posted;
     this.#ignoreSignals();
   }
 
   #ignoreSignals(): void {
-    this.#forgetSignals?.();
-    this.#forgetSignals = undefined;
+    this.#removeSignalListeners?.();
+    this.#removeSignalListeners = undefined;
   }
 
   #handleSignals(): void {
-    this.#forgetSignals ??= leaveAtSignals(this.#clock, async (signal) => {
+    this.#removeSignalListeners ??= leaveAtSignals(this.#clock, async (signal) => {
       for (const worker of this.#workers) publishStopping(worker, signal);
       await this.stop();
     });

@@ -1,4 +1,10 @@
-/** Waits for the answer to a signal, which the workflow writes into the signal's own record. */
+/**
+ * Gets the answer for `handle.ask`, which sends a signal to a workflow and waits for its reply.
+ *
+ * Sending the signal creates a record for it, and the workflow's `ctx.answer` writes the answer
+ * into that record. So this file reads the record, and watches it if the answer is not there yet.
+ * If the task has been removed with its records, the answer is looked up in the store's history.
+ */
 
 import type { Clock } from "../base/time/clock.ts";
 import { untilKeys } from "../coordination/until-keys.ts";
@@ -10,22 +16,27 @@ import { HistoryLostError } from "../store/store-errors.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeSent, type SentRecord } from "../task/records/mail.ts";
 
+/** The read of the history gives up when the store has sent nothing for this long. */
 const SILENCE_MS = 1_000;
 const LOST =
   "The store may have lost the signal in a failover or restore. Ask again with the same id.";
 
-/** The key of a signal's record, and the revision and epoch in which the signal was sent. */
+/** A signal that was sent. */
 export interface Asked {
+  /** The key of the signal's record. */
   readonly key: string;
+  /** The revision at which the signal was sent. */
   readonly at: Revision;
+  /** The store's epoch at that time: a period without lost writes, which a restore ends. */
   readonly epoch?: Epoch | undefined;
 }
 
 /**
- * Reads the answer to a signal, or with `until` waits for it; `undefined` if there is none. If the
- * task was removed meanwhile, the answer is read from the store's history.
+ * Returns the answer to a signal, or `undefined` if there is none. With `until`, waits for the
+ * answer until that aborts.
  *
- * @throws HistoryLostError (`HISTORY_LOST`) if the signal is gone after its epoch has ended.
+ * @throws HistoryLostError (`HISTORY_LOST`) if the record is gone and the store has lost writes
+ * since the signal was sent.
  */
 export async function answerUnder(
   deps: { readonly store: Store; readonly clock: Clock },
@@ -40,6 +51,7 @@ export async function answerUnder(
   const { entries, revision: after } = await store.range(keyRange(key), { limit: 1 });
   if (!entries[0] && epoch?.ended.aborted) throw new HistoryLostError(LOST, 0);
   if (!entries[0]) {
+    // The record is gone. Search its past changes, from the send until now.
     const past = { after: sentAt, until: after, silenceMs: SILENCE_MS };
     return answerAmong((await replay(store, clock, keyRange(key), past)).events);
   }
@@ -49,6 +61,7 @@ export async function answerUnder(
     return await untilKeys(store, [keyRange(key)], wait, ({ events }) => answerAmong(events));
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
+    // The watch has missed changes, so read the record again.
     return answerUnder(deps, asked, until);
   }
 }

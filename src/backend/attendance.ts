@@ -1,16 +1,20 @@
 /**
- * Reports when somebody waits for a task that no worker will take: the most likely first mistake,
- * and otherwise a silent one. Workers of the app also report tasks that they see but do not take;
- * these are checked likewise, because nobody may be waiting for them, as for a step.
+ * Warns when a program waits for a task that no worker will take, as in `await handle.result()`
+ * without a running worker. That is the most likely first mistake, and would otherwise just hang.
  *
- * While somebody waits, the tasks that were already awaited at the last check are examined from
- * time to time: their states, and whether a living worker takes from their queues and knows their
- * names. A worker of this app has no free slot as long as the same tasks occupy all of them. If no
- * other worker takes the task, and one of the occupants waits for it, there is a deadlock.
+ * While somebody waits, a check runs every 2 s. It reads the tasks that were already awaited at the
+ * previous check, so short waits cost nothing. A task that is ready to run is reported if:
  *
- * The problem is published as `etask:task:unattended`, once per queue and name until a worker takes
- * such tasks again. Nothing is read for short waits, or while nobody listens. Failed checks are
- * skipped: whoever waits learns of an outage in other ways.
+ * - no live worker serves its queue and knows its name, or
+ * - only this app's workers could run it, and the same tasks have occupied all their slots since
+ *   the previous check. If one of those tasks waits for this one, that is a deadlock.
+ *
+ * The app's workers also pass in the tasks that they see but do not take (`notice`), because nobody
+ * may be waiting for those through a handle, as with a workflow's child task.
+ *
+ * The warning is the event `etask:task:unattended`. It is published once per queue and task name,
+ * until a worker takes such tasks again. Nothing is read while the event has no listener. A failed
+ * check is skipped, because whoever waits learns of an outage in other ways.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -26,7 +30,9 @@ import { readOutlines } from "../task/read/outline.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 
 const EVENT = "etask:task:unattended";
-const MOMENT_MS = 2_000;
+/** The time between two checks. A scheduled task must also be overdue by this much to count. */
+const CHECK_INTERVAL_MS = 2_000;
+/** A check reads at most this many awaited tasks, and as many that workers have passed in. */
 const TASKS_MAX = 16;
 
 /** A worker that runs in this app. */
@@ -44,14 +50,15 @@ export class Attendance {
   readonly #workers: () => Iterable<OwnWorker>;
   /** The tasks that were awaited at the last check. */
   #awaitedBefore: ReadonlySet<string> = new Set();
-  /** The tasks that occupied all slots of a worker at the last check, by the worker's id. */
+  /** By worker id: the tasks that occupied all its slots at the last check, as one string. */
   #occupants: ReadonlyMap<string, string> = new Map();
+  /** The `queue/name` pairs that had a problem at the last check, and are not reported again. */
   #reported: ReadonlySet<string> = new Set();
   /** Tasks that a worker has seen but does not take. */
   readonly #noticed = new Set<string>();
   #cancelCheck: CancelTimer | undefined;
 
-  /** `awaited`: the tasks that somebody waits for now, longest wait first. */
+  /** `awaited` returns the ids of the tasks that somebody waits for now, longest wait first. */
   constructor(
     store: EncodedStore,
     runtime: Runtime,
@@ -64,17 +71,17 @@ export class Attendance {
     this.#workers = workers;
   }
 
-  /** A worker has seen this task but does not take it. */
+  /** Includes a task in the checks that a worker has seen but does not take. */
   notice(id: string): void {
     if (this.#noticed.size >= TASKS_MAX || !hasListeners(EVENT)) return;
     this.#noticed.add(id);
     this.begin();
   }
 
-  /** Somebody has started to wait. */
+  /** Called when somebody starts to wait. Schedules a check, unless one is scheduled already. */
   begin(): void {
     if (this.#cancelCheck || !hasListeners(EVENT)) return;
-    this.#cancelCheck = this.#runtime.clock.after(MOMENT_MS, async () => {
+    this.#cancelCheck = this.#runtime.clock.after(CHECK_INTERVAL_MS, async () => {
       const awaited = new Set([...first(TASKS_MAX, this.#awaited()), ...this.#noticed]);
       const stillAwaited = [...awaited].filter((id) => this.#awaitedBefore.has(id));
       for (const id of stillAwaited) this.#noticed.delete(id);
@@ -92,6 +99,10 @@ export class Attendance {
     this.#cancelCheck?.();
   }
 
+  /**
+   * Publishes the warnings for the tasks `ids`. `stuck` has the workers whose slots are all held by
+   * the same tasks as at the last check, with the ids of those tasks.
+   */
   async #check(ids: readonly string[], stuck: ReadonlyMap<string, string>): Promise<void> {
     const now = this.#runtime.clock.now();
     const tasks = await readOutlines(this.#store, ids);
@@ -131,24 +142,29 @@ function* first<T>(count: number, all: Iterable<T>): Generator<T, void> {
 
 /** Whether the task could run now. It may be due although no Beat has noticed yet. */
 function isReady({ state, dueAt }: TaskView, now: number): boolean {
-  if (state === "scheduled") return dueAt !== undefined && dueAt.getTime() + MOMENT_MS <= now;
+  if (state === "scheduled")
+    return dueAt !== undefined && dueAt.getTime() + CHECK_INTERVAL_MS <= now;
   return state === "pending";
 }
 
+/** The warning's text if all workers that are `able` to run the task are stuck. */
 function whatBlocks(
   able: readonly LiveWorker[],
   stuck: ReadonlyMap<string, string>,
 ): string | undefined {
-  const by = able.map(({ id }) => stuck.get(id));
-  if (by.includes(undefined)) return undefined;
+  const occupants = able.map(({ id }) => stuck.get(id));
+  if (occupants.includes(undefined)) return undefined;
   return (
-    `all slots of the workers that could run it are held by ${by.join(", ")}. If one of ` +
+    `all slots of the workers that could run it are held by ${occupants.join(", ")}. If one of ` +
     "those tasks waits for this one, they deadlock: raise concurrency, or start another " +
     "worker for this task type"
   );
 }
 
-/** The advice names the store, because a worker on another store is a common mistake. */
+/**
+ * The warning's text if no worker can run the task. The suggested command names the store, because
+ * a worker on another store is a common mistake.
+ */
 function missingText({ text, remedy }: MissingWorker, { url, config }: Store): string {
   // --store would replace the configuration in the app module by a URL without credentials.
   const store = url === undefined || config ? "" : ` --store ${shellWord(redactStoreUrl(url))}`;

@@ -1,9 +1,19 @@
 /**
- * The handle that `delay` and `enqueue` return. Most of its private methods serve a task that was
- * enqueued in a user's PostgreSQL transaction (`store/inbox.ts`). Such a task is *deposited*: it
- * exists only after the commit. With options such as `unique` the deposit is a *request*, which a
- * process still has to carry out, and which may join a task with another id.
+ * The handle that `delay` and `enqueue` return, with which a program awaits, watches, reads and
+ * changes one task. Waits go to `Waiters`, reads to the store, and changes to `TaskControl`.
+ *
+ * Most of the private methods deal with one complication: on PostgreSQL, a task can be enqueued in
+ * the user's own transaction. Only a store that has an `inbox` supports that.
+ *
+ * - Such a task is *deposited*: it exists only once that transaction commits, and never if it rolls
+ *   back. Until then the transaction is *undecided*.
+ * - With options such as `unique`, the deposit is a *request*, which a process still has to carry
+ *   out after the commit. It may then *join* an existing task, whose id the handle adopts.
+ *
+ * A handle can also outlive its app. If the app closes and another app has the same store open, the
+ * handle repeats its call there.
  */
+
 import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import { awaited, limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
@@ -64,27 +74,33 @@ const STILL_OPEN = "Its transaction is still open. Commit it first, or roll it b
 const ROLLED_BACK =
   "Its transaction was rolled back or lost in a failover, or its retention period has passed.";
 
-/** The parts of a backend that its handles use. */
+/** The services of an app that its handles use. */
 export interface BackendHandleDeps {
   readonly store: PlainStore;
   readonly clock: Clock;
+  /** Waits for the ends of tasks. */
   readonly waiters: Waiters;
   readonly streams: StreamWatch;
+  /** Decodes results and errors with the app's codec. */
   readonly coder: Coder;
+  /** Warns if somebody waits for a task that no worker will take. */
   readonly attendance: Attendance;
   /** Tasks that are currently watched individually. */
   readonly watched: string[];
+  /** Changes tasks: cancels, signals, edits and retries them. */
   readonly control: TaskControl;
 }
 
-/** The task of a handle, and when it was created. */
+/** What an enqueue reports about its task, from which the handle is made. */
 export interface HandleFacts {
   readonly id: string;
+  /** The revision of the enqueue; 0 for a handle that was made from an id alone. */
   readonly revision: Revision;
   readonly created: boolean;
   readonly replaced?: boolean;
-  /** The task, if it was enqueued in a transaction. */
+  /** Describes the enqueue, if it was made in a user's transaction. */
   readonly deposited?: DepositedCall;
+  /** Whether the enqueue is a request that has yet to be carried out. */
   readonly requested?: boolean;
 }
 
@@ -99,15 +115,25 @@ export class BackendHandle implements TaskHandle {
   readonly #backend: () => BackendHandleDeps;
   /** A revision at which the task is known to exist and not to have ended. */
   #openAt: Revision | undefined;
-  /** The epoch of `#openAt`. A restore ends it, and then that revision means nothing. */
+  /**
+   * The store's epoch at `#openAt`. An epoch is a period without lost writes. A restore ends it,
+   * and its revisions then mean nothing.
+   */
   #openIn: Epoch | undefined;
-  /** The enqueue call of a deposited task, until it is found. Another task may get its id first. */
+  /**
+   * The enqueue of a deposited task, until that task is found. It is compared with the stored task,
+   * because another task may have got the id first.
+   */
   #deposited: DepositedCall | undefined;
-  /** Whether the id comes from a request, until its task was found. */
+  /**
+   * Whether the id belongs to a request that may still be waiting. `"maybe"` for a handle that was
+   * made from an id alone. Becomes `"no"` once a lookup finds no waiting request.
+   */
   #fromRequest: "yes" | "maybe" | "no";
   /**
-   * The task was just started, after all earlier requests, and nobody has waited for it yet. So no
-   * request needs a lookup, which could miss the end of a task with `retention: 0`.
+   * True until the first wait, if this handle's call has just started the task. That call came
+   * after all earlier requests, so the wait need not look for any. Skipping the lookup matters: a
+   * task with `retention: 0` could end and be removed during it.
    */
   #isNew: boolean;
 
@@ -130,6 +156,7 @@ export class BackendHandle implements TaskHandle {
     this.#deposited = deposited;
   }
 
+  /** `#openAt`, unless the store has lost writes since. */
   get #knownOpenAt(): Revision | undefined {
     return this.#openIn?.ended.aborted ? undefined : this.#openAt;
   }
@@ -172,11 +199,12 @@ export class BackendHandle implements TaskHandle {
     return await this.#settled(limit.signal);
   }
 
+  /** Waits until the task has ended, and returns its outcome. */
   async #settled(signal: AbortSignal | undefined): Promise<Settlement> {
     const backend = this.#backend();
     backend.attendance.begin();
     try {
-      const seenAt = backend.store.inbox ? await this.#arrived(backend, signal) : 0;
+      const seenAt = backend.store.inbox ? await this.#awaitTransaction(backend, signal) : 0;
       const ended = await backend.waiters.wait(this.id, this.#knownOpenAt, signal, seenAt);
       if (ended === undefined) throw new TaskNotFoundError(this.id);
       return await settlementOf(ended, backend.coder);
@@ -198,7 +226,7 @@ export class BackendHandle implements TaskHandle {
     for await (const task of BackendHandle.records(this, options.signal)) yield viewOf(task);
   }
 
-  /** The records behind the views of `watch`. */
+  /** Yields the task's stored records now and after each change, until it has ended. */
   static async *records(
     handle: BackendHandle,
     signal: AbortSignal | undefined,
@@ -209,7 +237,7 @@ export class BackendHandle implements TaskHandle {
     watched.push(id);
     attendance.begin();
     try {
-      if (store.inbox) await handle.#arrived(backend, signal);
+      if (store.inbox) await handle.#awaitTransaction(backend, signal);
       const openAt = () => handle.#knownOpenAt;
       const changes = watchTask(backend.store, handle.id, { signal, openAt });
       for await (const task of awaited(changes, signal)) {
@@ -234,13 +262,14 @@ export class BackendHandle implements TaskHandle {
     return readerOfEvents(stream, options, (name) => this.#events(name, options));
   }
 
+  /** Yields a stream's events. If the app closes, continues after the last one in the next app. */
   async *#events(name: string, options: StreamOptions): StreamEvents {
     const backend = this.#backend();
     let { after } = options;
     backend.attendance.begin();
     let events: StreamEvents | undefined;
     try {
-      if (backend.store.inbox) await this.#arrived(backend, options.signal);
+      if (backend.store.inbox) await this.#awaitTransaction(backend, options.signal);
       events = streamEvents(backend, this.id, name, options);
       for (let next = await events.next(); ; next = await events.next()) {
         if (next.done) return next.value;
@@ -283,6 +312,8 @@ export class BackendHandle implements TaskHandle {
     using limit = limitWait({ clock, ms, signal: abort, late });
     const answered = new AbortController();
     const until = AbortSignal.any([limit.signal, answered.signal]);
+    // Wait for the answer and for the task's end at once. If the task ends or is removed, look for
+    // an answer one last time, because it may have been written just before.
     const lastAnswer = () => answerUnder({ store, clock }, asked);
     const ended = this.#settled(until).then(lastAnswer, async (error: unknown) => {
       return (error instanceof TaskNotFoundError && (await lastAnswer())) || Promise.reject(error);
@@ -319,6 +350,7 @@ export class BackendHandle implements TaskHandle {
   async retry(options?: RetryPlanOptions): Promise<BackendHandle | RetryPlan> {
     const epoch = this.#backend().store.epochs?.current;
     const answer = await this.#change(({ control }) => control.retry(this.id, options));
+    // A dry run returns the plan.
     if ("reruns" in answer) return answer;
     const { id, revision, warnings } = answer;
     this.#openAt = revision;
@@ -328,21 +360,28 @@ export class BackendHandle implements TaskHandle {
     return Object.assign(next, { warnings });
   }
 
-  /** Reads the task. `meanwhile` answers while its transaction is open. */
+  /**
+   * Reads the task with `read`. While its transaction is undecided, `meanwhile` answers instead,
+   * from the task as it will be after the commit.
+   */
   #read<T>(read: Read<T>, meanwhile: (undecided: StoredTask) => T | Promise<T>): Promise<T> {
-    return this.#onceDecided(meanwhile, async (backend) => {
+    return this.#unlessUndecided(meanwhile, async (backend) => {
       const found = await this.#find(backend, read, "briefly");
-      // Until its request is carried out, an ended task with this id is an earlier run.
-      const isAhead = found.isRequested && (!found.value || this.#fromRequest === "yes");
-      if (isAhead && !(await isOpen(backend.store, found.id))) throw notFound(found);
+      // While the request waits, its task does not exist yet. An ended task with this id is an
+      // earlier run, and must not be mistaken for it.
+      const isTaskToCome = found.isRequested && (!found.value || this.#fromRequest === "yes");
+      if (isTaskToCome && !(await isOpen(backend.store, found.id))) throw notFound(found);
       await this.#requireOwn(backend.store, found.isRequested, undefined);
       return found.value;
     });
   }
 
-  /** Changes the task. `use` carries out earlier requests itself, so this waits for none. */
+  /**
+   * Changes the task with `use`. This waits for no request, because `use` carries out the earlier
+   * ones itself.
+   */
   #change<T>(use: (backend: BackendHandleDeps) => Promise<T>): Promise<T> {
-    return this.#onceDecided(undefined, async (backend) => {
+    return this.#unlessUndecided(undefined, async (backend) => {
       if (!backend.store.inbox) return use(backend);
       const mayWait = this.#fromRequest === "yes";
       const found = mayWait ? await this.#find(backend, stateRevision, "never") : undefined;
@@ -351,8 +390,12 @@ export class BackendHandle implements TaskHandle {
     });
   }
 
-  /** Calls `use` unless the task's transaction is open. Waiting for it could deadlock. */
-  async #onceDecided<T>(
+  /**
+   * Calls `use`, unless the task's transaction is undecided. In that case it calls `meanwhile` if
+   * it can, and otherwise throws. It does not wait for the transaction, because the caller may be
+   * the one who has to commit it.
+   */
+  async #unlessUndecided<T>(
     meanwhile: ((undecided: StoredTask) => T | Promise<T>) | undefined,
     use: (backend: BackendHandleDeps) => Promise<T>,
   ): Promise<T> {
@@ -371,15 +414,19 @@ export class BackendHandle implements TaskHandle {
       return await use(backend);
     } catch (error) {
       if (!this.#canRetryInNextApp(backend, error)) throw error;
-      return this.#onceDecided(meanwhile, use);
+      return this.#unlessUndecided(meanwhile, use);
     }
   }
 
   /**
-   * Waits for the end of the task's transaction and for its requests, and checks what came of them.
-   * Returns the revision of its state, if that was read.
+   * Precedes each wait on a store with an inbox. Waits until the task's transaction has ended and
+   * its requests are carried out, and checks that the task is this handle's. Returns the revision
+   * of the task's state, or 0 if that was not read.
    */
-  async #arrived(backend: BackendHandleDeps, signal: AbortSignal | undefined): Promise<Revision> {
+  async #awaitTransaction(
+    backend: BackendHandleDeps,
+    signal: AbortSignal | undefined,
+  ): Promise<Revision> {
     const { store, clock } = backend;
     const epoch = store.epochs?.current;
     await untilDecided(store, this.id, signal, this.#fromRequest === "yes");
@@ -389,6 +436,7 @@ export class BackendHandle implements TaskHandle {
     let found: Located<Revision> | undefined;
     while (!found && requests && (requests.isUsed || this.#fromRequest !== "no")) {
       const finding = this.#find(backend, stateRevision, signal ?? new AbortController().signal);
+      // Keep the process alive during the lookup. If the store is unavailable, pause and try again.
       holdProcess();
       found = await within(finding, { signals })
         .catch((error: unknown) => {
@@ -402,7 +450,7 @@ export class BackendHandle implements TaskHandle {
     return epoch?.ended.aborted ? 0 : (found?.value ?? 0);
   }
 
-  /** Looks the task up, and adopts its id if a request has joined another task. */
+  /** Looks the task up. If its request has joined another task, adopts that task's id. */
   async #find<T>(
     backend: BackendHandleDeps,
     read: Read<T>,
@@ -415,11 +463,15 @@ export class BackendHandle implements TaskHandle {
     return found;
   }
 
-  /** Checks that a task from a transaction exists, or is still to come, and is not another one. */
+  /**
+   * For a deposited task: throws if the task does not exist although no request for it is waiting
+   * (`isRequested`), or if its id belongs to a task from another enqueue.
+   */
   async #requireOwn(store: Store, isRequested: boolean, signal: AbortSignal | undefined) {
     const call = this.#deposited;
     if (call === undefined) return;
-    // An outage is for the caller to report, or to wait out.
+    // `null` means that the read failed. The check is then skipped, and the caller reports the
+    // outage or waits it out.
     const read = store.get(taskKey(this.id, "spec")).catch(() => null);
     const spec = await within(read, { signals: signal ? [signal] : [] });
     signal?.throwIfAborted();
@@ -441,7 +493,10 @@ async function stateRevision(store: Store, id: string): Promise<Revision> {
   return (await store.get(taskKey(id, "state")))?.modRevision ?? 0;
 }
 
-/** Decodes only now, because the watch of the waiters may see the ends of all tasks. */
+/**
+ * Converts a task's final state into its outcome. The result or error is decoded only here, because
+ * the watch of `Waiters` may see the ends of all tasks, also those that nobody awaits.
+ */
 async function settlementOf(
   { state, result, error }: StateRecord,
   coder: Coder,

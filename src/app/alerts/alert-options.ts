@@ -1,8 +1,13 @@
-/** The option `alerts`. A webhook's URL is a secret, so no message here contains it. */
+/**
+ * The types and the validation of the `alerts` option of `createApp`. With that option, the app
+ * reports each finding when it begins and when it ends, to a webhook or to a function of the
+ * user's. A webhook's URL is a secret, so no error message here contains it.
+ */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 
-/** The pause between two rounds of checking and posting. */
+/** The pause between two rounds. In each round, the app checks for findings and posts changes. */
 export const ROUND_MS = 10_000;
 
 /** The findings that have begun or ended since the last alert. */
@@ -33,9 +38,14 @@ export interface AlertOptions {
 /** Where alerts go: a checked URL, or a function. */
 export type AlertTarget = string | AlertSender;
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+/**
+ * Validates the option, and returns where alerts go; `undefined` if they are off.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`)
+ */
 export function alertTargetOf(alerts: AlertOptions | undefined): AlertTarget | undefined {
   if (alerts === undefined) return undefined;
+  // Also refuses an array or a `URL`, which are objects too.
   if (
     typeof alerts !== "object" ||
     alerts === null ||

@@ -1,4 +1,11 @@
-/** Starts the rounds of the alerts (`rounds.ts`), and decides whether this process takes part. */
+/**
+ * The timer behind an app's `alerts` option. Every 10 s it runs a round (`rounds.ts`), in which the
+ * processes of the app agree on one that checks the store for findings and posts them.
+ *
+ * This file also decides whether this process takes part in a round. It does if it runs a worker or
+ * a Beat, or declares schedules. A process that only enqueues takes part for a minute after each
+ * write, so that a queue without any worker is still reported.
+ */
 
 import { publish } from "../../base/events/events.ts";
 import { outside } from "../../base/events/outside.ts";
@@ -11,7 +18,10 @@ import type { AlertRounds, AlertRoundsDeps } from "./rounds.ts";
 
 /** The first round is early, so that even a process that keeps crashing completes one. */
 const FIRST_ROUND_MS = 2_000;
-/** A producer takes part for this many rounds after a write: enough to take over and to post. */
+/**
+ * A producer takes part in this many rounds after a write. That is long enough to take over from a
+ * process that has died, and to post.
+ */
 const PRODUCER_ROUNDS = 6;
 
 /** What an {@link Alerter} needs. */
@@ -25,17 +35,19 @@ export class Alerter implements AsyncDisposable {
   readonly #deps: AlerterDeps;
   readonly #ending = new AbortController();
   #rounds: AlertRounds | undefined;
+  /** The number of rounds in which this process still takes part because of its last write. */
   #roundsLeft = 0;
-  #cancel: CancelTimer | undefined;
+  #cancelTimer: CancelTimer | undefined;
 
   constructor(deps: AlerterDeps) {
     this.#deps = deps;
-    outside(() => this.#roundAfter(FIRST_ROUND_MS));
+    // `outside` keeps the timer from inheriting the async context of the app's creator.
+    outside(() => this.#scheduleRound(FIRST_ROUND_MS));
   }
 
   /**
-   * Loads all that a post needs, before a deploy can remove it. Never rejects: a round loads again,
-   * and reports a failure.
+   * Loads the modules that posting needs now, because a later deploy may remove their files. Never
+   * rejects: the next round loads them again, and reports a failure.
    */
   async prepare(): Promise<void> {
     const load = async () => {
@@ -56,14 +68,15 @@ export class Alerter implements AsyncDisposable {
   /** Stops, after a post that is under way has been recorded. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort();
-    this.#cancel?.();
+    this.#cancelTimer?.();
     await this.#rounds?.posted();
   }
 
-  #roundAfter(ms: number): void {
-    this.#cancel = this.#deps.clock.after(ms, async () => {
+  /** Schedules the next round, which schedules the one after it. */
+  #scheduleRound(ms: number): void {
+    this.#cancelTimer = this.#deps.clock.after(ms, async () => {
       await this.#round().catch((error) => publish("etask:loop:failed", { loop: "alerts", error }));
-      if (!this.#ending.signal.aborted) this.#roundAfter(ROUND_MS);
+      if (!this.#ending.signal.aborted) this.#scheduleRound(ROUND_MS);
     });
   }
 

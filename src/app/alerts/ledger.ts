@@ -1,10 +1,21 @@
 /**
- * Pure functions that decide which alerts to post, and when. Their state is the ledger, which is
- * updated once in each round of 10 s. Times are counted in rounds, so no clock has to be right.
+ * Pure functions that decide which alerts to post, and when. An alert tracks one finding (a problem
+ * that etask has detected) over time, and the ledger is the list of all alerts with the state of
+ * the rate limit. Every 10 s, in a "round", one process does this:
  *
- * An alert is `new` in its first round, then `warning` or `error`, and `resolved` once its finding
- * has stayed away. It is unposted while its status differs from the last one posted (`told`).
+ * 1. `afterRound` updates the ledger with the current findings.
+ * 2. `unpostedIn` returns the alerts to post.
+ * 3. `afterPost` or `afterFailedPost` records how the post went.
+ *
+ * An alert is `new` in its first round, and is dropped without a post if its finding disappears
+ * then. If the finding stays, the alert becomes `warning` or `error`. It becomes `resolved` once
+ * the finding has been absent for a minute. An alert is "unposted" while its status differs from
+ * the last status that was posted.
+ *
+ * Durations are counted in rounds, so no clock has to be right. `finding[FACTS]` holds details of a
+ * finding that are not shown to users.
  */
+
 import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { adviceOf, FACTS, type Finding, type Incident } from "../../diagnosis/finding.ts";
@@ -13,31 +24,42 @@ import { withoutRoutine } from "../../task/failure-kind.ts";
 import { isId, isQueue } from "../../task/keys/names.ts";
 import { ROUND_MS } from "./alert-options.ts";
 
+/** One minute, in rounds. */
 const MINUTE = 60_000 / ROUND_MS;
-/** Rounds without its finding until an alert is resolved (`again`: after a return), or dropped. */
-const GONE = { once: MINUTE, again: 15 * MINUTE, forgotten: 60 * MINUTE };
-/** After a burst of posts, there is one in this many rounds. */
+/**
+ * After how many rounds without its finding an alert is resolved: `once` normally, and `again` if
+ * the finding has come back before, so that a flapping problem is not posted each time. After
+ * `forgotten` rounds, the alert is dropped from the ledger.
+ */
+const ABSENT_ROUNDS = { once: MINUTE, again: 15 * MINUTE, forgotten: 60 * MINUTE };
+/** The rate limit: `BURST` posts may go out at once, and then one per this many rounds. */
 const PACE = 5 * MINUTE;
 const BURST = 5;
 const ALERTS_MAX = 200;
 const LENGTH_MAX = { message: 500, advice: 600 };
 
-/** What is known of one finding. */
+/** One alert. */
 export interface LedgerEntry {
+  /** A digest of the finding's key, which stays the same while the problem lasts. */
   readonly id: string;
   readonly code: string;
   readonly status: "new" | "warning" | "error" | "resolved";
+  /** The last status that was posted. */
   readonly told?: LedgerEntry["status"];
   readonly message: string;
   readonly advice: string;
-  /** Rounds since it was last found. */
+  /** The number of rounds since its finding was last seen. */
   readonly gone: number;
+  /** Whether its finding has come back after the alert was resolved. */
   readonly hasReturned?: boolean;
-  /** It stays new until this time. */
+  /** For a finding that is normal for a while (`graceMs`): the alert stays `new` until then. */
   readonly dueAt?: number | undefined;
-  /** The id of the alert that it follows from. */
+  /** The id of the alert about the problem that causes this one. */
   readonly causedBy?: string | undefined;
-  /** One of these is kept, so that the last post can say what is left. */
+  /**
+   * Which tasks the alert is about, so that its last post can say what became of them. It has
+   * either an `incident` (tasks that failed or expired alike) or the more general `affected`.
+   */
   readonly incident?: Incident | undefined;
   readonly affected?: Affected | undefined;
 }
@@ -45,49 +67,59 @@ export interface LedgerEntry {
 /** The alerts of one webhook. */
 export interface AlertLedger {
   readonly alerts: readonly LedgerEntry[];
-  /** Rises by {@link PACE} with each post, and falls by one in each round. */
+  /**
+   * The used part of the rate limit. Rises by {@link PACE} with each post, and falls by one in each
+   * round.
+   */
   readonly spent: number;
-  /** Posts that failed in a row, and the rounds until the next try. */
+  /** The number of posts that have failed in a row. */
   readonly failures: number;
+  /** After a failed post: the number of rounds until the next try. */
   readonly wait: number;
 }
 
 /** The ledger before the first round. */
 export const NO_ALERTS: AlertLedger = { alerts: [], spent: 0, failures: 0, wait: 0 };
 
-/** The ledger after a round with these findings. Those without a start begin `now`. */
+/**
+ * Updates the ledger with the findings of one round. A finding that has no start time counts as
+ * beginning `now`.
+ */
 export function afterRound(
   ledger: AlertLedger,
   findings: readonly Finding[],
   now = 0,
 ): AlertLedger {
   const { known, found, idOf } = matched(ledger, findings);
+  // A summary finding may stand for others that it only counts. Their alerts stay open.
   const counted = new Set(findings.flatMap((each) => each[FACTS]?.counts ?? []).map(idOf));
-  const unlisted = (alert: LedgerEntry) =>
+  const whenUnlisted = (alert: LedgerEntry) =>
     counted.has(alert.id) && alert.status !== "resolved"
       ? { ...alert, gone: 0 }
       : whenMissing(alert);
   const alerts = [
     ...[...found].map(([id, finding]) => whenFound(id, finding, known.get(id), idOf, now)),
-    ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(unlisted),
+    ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(whenUnlisted),
   ];
-  // A cause does not wait for its second round if its consequences are posted now.
-  const awaited = new Set(alerts.filter(isUnposted).map(({ causedBy }) => causedBy));
+  // A new alert normally waits for its second round. It skips that wait if it is the cause of
+  // alerts that are posted now, so that they appear together.
+  const causesOfUnposted = new Set(alerts.filter(isUnposted).map(({ causedBy }) => causedBy));
   const open = new Set(alerts.flatMap(({ id, status }) => (status === "resolved" ? [] : id)));
   const withCauses = alerts.map((alert) => {
     const { id, status, causedBy } = alert;
     const finding = found.get(id);
     if (!finding) return alert;
-    if (status === "new") return awaited.has(id) ? whenFound(id, finding, alert, idOf, now) : alert;
-    // A consequence that outlasts its cause is posted again, now with its own advice.
+    if (status === "new")
+      return causesOfUnposted.has(id) ? whenFound(id, finding, alert, idOf, now) : alert;
+    // If an alert outlasts its cause, it is posted again, now with its own advice.
     if (!open.has(id) || !causedBy || finding.causedBy || open.has(causedBy)) return alert;
-    const { told: _told, causedBy: _cause, ...untold } = alert;
-    return whenFound(id, finding, untold, idOf, now);
+    const { told: _told, causedBy: _cause, ...reset } = alert;
+    return whenFound(id, finding, reset, idOf, now);
   });
   return aged(ledger, withCauses.slice(0, ALERTS_MAX));
 }
 
-/** The tasks that the open alerts have named last. */
+/** The ids of the example tasks that the unresolved alerts have named most recently. */
 export function openTasksIn({ alerts }: AlertLedger): string[] {
   return alerts.flatMap(({ status, affected }) =>
     status === "resolved" ? [] : (affected?.task ?? []),
@@ -99,6 +131,10 @@ export function byAlertId(ledger: AlertLedger, findings: readonly Finding[]): Ma
   return matched(ledger, findings).found;
 }
 
+/**
+ * Matches findings with alerts. Returns the ledger's alerts (`known`) and the findings (`found`),
+ * both by alert id, and the function from a finding's key to its alert id.
+ */
 function matched(ledger: AlertLedger, findings: readonly Finding[]) {
   const known = new Map(ledger.alerts.map((alert) => [alert.id, alert]));
   const formerIds = new Map(findings.map((each) => [keyOf(each), formerId(each, known)]));
@@ -111,13 +147,17 @@ function keyOf({ key, message }: Finding): string {
   return key ?? message;
 }
 
-/** The ledger after a round without a new check. Time passes, but only a check changes a status. */
+/**
+ * Updates the ledger in a round for which the store was not checked anew. The counters advance, but
+ * no status changes.
+ */
 export function afterRepeatedRound(ledger: AlertLedger): AlertLedger {
   const older = (alert: LedgerEntry) =>
     alert.gone > 0 ? { ...alert, gone: alert.gone + 1 } : alert;
   return aged(ledger, ledger.alerts.map(older));
 }
 
+/** The ledger with these alerts, and with its rate limit and backoff one round further. */
 function aged(ledger: AlertLedger, alerts: readonly LedgerEntry[]): AlertLedger {
   return {
     alerts,
@@ -142,7 +182,9 @@ function formerId(finding: Finding, known: Map<string, LedgerEntry>) {
     .find((id) => known.has(id) && known.get(id)?.status !== "resolved");
 }
 
-/** The entry of an alert whose finding is there in this round. */
+/**
+ * The next state of an alert whose finding is present in this round. `before` is its last state.
+ */
 function whenFound(
   id: string,
   finding: Finding,
@@ -152,19 +194,23 @@ function whenFound(
 ): LedgerEntry {
   const { check, code = check, level, message } = finding;
   const advice = adviceOf(finding);
-  const toldCause = before?.told && before.status !== "resolved" ? before.causedBy : undefined;
-  const causedBy = finding.causedBy ? idOf(finding.causedBy) : toldCause;
+  // An open alert that was posted with a cause keeps it, even if the finding no longer names one.
+  const postedCause = before?.told && before.status !== "resolved" ? before.causedBy : undefined;
+  const causedBy = finding.causedBy ? idOf(finding.causedBy) : postedCause;
   const texts = boundedTexts({ message, advice });
   const incident = mergeIncident(before?.incident, finding[FACTS]?.incident);
   const affected = incident ? undefined : mergeAffected(before, affectedBy(finding, now));
   const { graceMs } = finding[FACTS] ?? {};
+  // A first sighting. A finding with a grace period also starts over once its end was posted.
   if (!before || (graceMs && before.status === "resolved" && !isUnposted(before))) {
     const dueAt = graceMs && now + graceMs;
     return { id, code, ...texts, causedBy, incident, affected, dueAt, status: "new", gone: 0 };
   }
   if (before.status === "new" && graceMs && now < (before.dueAt ?? 0)) return before;
   const isBack = before.status === "resolved";
+  // Like a new alert, a resolved one must be seen in two rounds in a row before it opens.
   if (isBack && before.gone > 0) return { ...before, gone: 0 };
+  // An open alert never falls from error to warning.
   const status = level === "error" || before.status === "error" ? "error" : "warning";
   const alert = {
     ...before,
@@ -189,7 +235,10 @@ export function boundedTexts({ message, advice }: Texts): Texts {
   };
 }
 
-/** Half a sentence of advice can say the opposite of the whole one. */
+/**
+ * Shortens a text at the end of a sentence if possible, because half a sentence of advice can say
+ * the opposite of the whole one.
+ */
 function wholeSentences(text: string, lengthMax: number): string {
   if (text.length <= lengthMax) return text;
   const end = text.lastIndexOf(". ", lengthMax);
@@ -202,34 +251,38 @@ function wholeSentences(text: string, lengthMax: number): string {
  */
 function mergeIncident(
   before: Incident | undefined,
-  now: Incident | undefined,
+  current: Incident | undefined,
 ): Incident | undefined {
-  if (!before || !now) return now ?? before;
-  const { since } = before.filter.since < now.filter.since ? before.filter : now.filter;
+  if (!before || !current) return current ?? before;
+  const { since } = before.filter.since < current.filter.since ? before.filter : current.filter;
   const { error } = before.filter;
-  const isNarrower = now.filter.error !== undefined && error === withoutRoutine(now.filter.error);
-  const filter = { ...now.filter, since, ...(isNarrower && { error }) };
-  return { ...now, filter, mayRetry: before.mayRetry && now.mayRetry };
+  const isNarrower =
+    current.filter.error !== undefined && error === withoutRoutine(current.filter.error);
+  const filter = { ...current.filter, since, ...(isNarrower && { error }) };
+  return { ...current, filter, mayRetry: before.mayRetry && current.mayRetry };
 }
 
-/** While an alert is open, it keeps its beginning and the types that it has had. */
+/**
+ * Merges two rounds' views of the affected tasks. An open alert keeps its earliest start, and
+ * collects the task types. With too many types the list is dropped, which means "any type".
+ */
 function mergeAffected(
   alert: LedgerEntry | undefined,
-  now: Affected | undefined,
+  current: Affected | undefined,
 ): Affected | undefined {
   const before = alert?.status === "resolved" ? undefined : alert?.affected;
-  if (!before || !now) return now ?? before;
-  const { types, ...rest } = now;
+  if (!before || !current) return current ?? before;
+  const { types, ...rest } = current;
   const all = before.types && types && [...new Set([...before.types, ...types])];
-  const { since } = before.since < now.since ? before : now;
+  const { since } = before.since < current.since ? before : current;
   return { ...rest, ...(all && all.length <= TYPES_MAX && { types: all }), since };
 }
 
-/** The entry of an alert whose finding is missing in this round; none if it can be dropped. */
+/** The next state of an alert whose finding is absent in this round; empty to drop the alert. */
 function whenMissing(alert: LedgerEntry): LedgerEntry[] {
   const gone = alert.gone + 1;
-  if (alert.status === "new" || (gone > GONE.forgotten && !isUnposted(alert))) return [];
-  const isResolved = gone >= (alert.hasReturned ? GONE.again : GONE.once);
+  if (alert.status === "new" || (gone > ABSENT_ROUNDS.forgotten && !isUnposted(alert))) return [];
+  const isResolved = gone >= (alert.hasReturned ? ABSENT_ROUNDS.again : ABSENT_ROUNDS.once);
   return [{ ...alert, gone, ...(isResolved && { status: "resolved", advice: "" }) }];
 }
 
@@ -237,7 +290,11 @@ function isUnposted({ status, told }: LedgerEntry): boolean {
   return status !== "new" && status !== told;
 }
 
-/** The alerts to post now. Posts are rate-limited, except for a new kind of problem. */
+/**
+ * The alerts to post now: all unposted ones, or none during the backoff after a failed post or
+ * while the rate limit is used up. A code and status that no alert has been posted with bypass the
+ * rate limit.
+ */
 export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] {
   const unposted = alerts.filter(isUnposted);
   const isNewKind = ({ code, status }: LedgerEntry) =>
@@ -245,7 +302,10 @@ export function unpostedIn({ alerts, spent, wait }: AlertLedger): LedgerEntry[] 
   return wait === 0 && (spent <= (BURST - 1) * PACE || unposted.some(isNewKind)) ? unposted : [];
 }
 
-/** The ledger after a confirmed post. Open alerts keep their first sentence for the last post. */
+/**
+ * Updates the ledger after a successful post. The posted texts are dropped, except that an open
+ * alert keeps its first sentence for the post that will resolve it.
+ */
 export function afterPost(ledger: AlertLedger): AlertLedger {
   const alerts = ledger.alerts.map((alert) => {
     if (!isUnposted(alert)) return alert;
@@ -262,7 +322,10 @@ export function afterFailedPost(ledger: AlertLedger, askedMs = 0): AlertLedger {
   return { ...ledger, failures: ledger.failures + 1, wait };
 }
 
-/** The ledger in a stored record; an empty one if it is damaged. */
+/**
+ * Validates a stored ledger. Drops damaged alerts, and returns an empty ledger if the rest is
+ * damaged.
+ */
 export function ledgerIn(stored: unknown): AlertLedger {
   const { alerts, spent, failures, wait } = Object(stored);
   const isAlert = (alert: unknown) => {

@@ -1,20 +1,31 @@
-/** An error's message, for the alerts of an app that has allowed it. */
+/**
+ * Prepares the error message of a failed task for an alert, if the app has `alerts.messages`. The
+ * message may contain users' text, and the alert goes to a chat service. So passwords in URLs are
+ * removed, the text is shortened, and mentions and links are disarmed.
+ */
+
 import { withoutUrlPasswords } from "../../base/security/url-passwords.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { insideSteps, type TaskFailure } from "../../task/failure.ts";
 
 const QUOTE_LENGTH_MAX = 200;
-/** Where chat services see a mention, a channel, a tag, a URL, a domain or a Markdown link. */
-const ACTIVE = /[@#<](?=\S)|:(?=\/\/)|\.(?=\p{L}{2})|\](?=\()/gu;
+/**
+ * The characters at which chat services see a mention, a channel, a tag, a URL, a domain or a
+ * Markdown link. A zero-width space after the character prevents that.
+ */
+const CHAT_MARKUP = /[@#<](?=\S)|:(?=\/\/)|\.(?=\p{L}{2})|\](?=\()/gu;
 
 /** The messages of an error and its causes, as text that mentions nobody and links nowhere. */
 export function quoteOf(failure: TaskFailure): string {
   // compat(data): 0.7.0 stored messages with the passwords of their URLs.
   const text = withoutUrlPasswords(messageOf(insideSteps(failure)));
-  return shortened(text.trim(), QUOTE_LENGTH_MAX).replace(ACTIVE, "$&\u200b");
+  return shortened(text.trim(), QUOTE_LENGTH_MAX).replace(CHAT_MARKUP, "$&\u200b");
 }
 
-/** The server is named only by the cause of "fetch failed", or the parts of an AggregateError. */
+/**
+ * Joins an error's message with those of its causes, unless it already contains them. The causes
+ * matter: for "fetch failed" or an AggregateError, only the inner error names the server.
+ */
 function messageOf({ message, errors = [], cause = errors[0] }: TaskFailure): string {
   const inner = cause ? messageOf(cause) : "";
   if (message.includes(inner)) return message;

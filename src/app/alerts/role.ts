@@ -1,3 +1,16 @@
+/**
+ * Elects one process for a role in posting alerts. There are two roles: the poster sends the
+ * alerts, and its deputy takes over if the poster dies (see `rounds.ts`).
+ *
+ * A role is one record in the store, with the holder's id, the time, and the ledger (the state of
+ * all alerts). In each round of 10 s, a candidate calls `isAvailable` and, if that is true, `hold`,
+ * which rewrites the record with a compare-and-swap. A record that has not been rewritten for two
+ * rounds is vacant.
+ *
+ * This is not a lease, because a lease would be lost while the store is down. The holder must keep
+ * its role then, in order to report that outage.
+ */
+
 import type { Runtime } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { fieldsIn } from "../../base/values/json.ts";
@@ -9,25 +22,28 @@ import { encodeRecord } from "../../task/records/records.ts";
 import { ROUND_MS } from "./alert-options.ts";
 import { type AlertLedger, ledgerIn, NO_ALERTS } from "./ledger.ts";
 
+/** A record that is this old may be taken over. */
 const VACANT_MS = 2 * ROUND_MS;
-const ANSWER_MS = 5_000;
+const STORE_TIMEOUT_MS = 5_000;
 
-/**
- * The role of poster or deputy (see `rounds.ts`). A process holds it by rewriting a record in each
- * round. Unlike a lease, it stays held while the store is down, which its holder has to report.
- */
+/** One process's view of one role. */
 export class AlertRole {
-  /** As of the store's last answer. */
+  /** Whether this process holds the role, as of the store's last answer. */
   isHeld = false;
-  /** The holder trusts this copy over the stored one, because its last write may have failed. */
+  /**
+   * The state of the alerts. The holder trusts this copy over the stored one, because its last
+   * write may have failed.
+   */
   ledger: AlertLedger = NO_ALERTS;
   readonly #store: Store;
   readonly #key: string;
   readonly #runtime: Runtime;
   readonly #id: string;
+  /** The record's revision when this process last read or wrote it; 0 if there was none. */
   #revision = 0;
+  /** When this process last saw the record change, by the monotonic clock. */
   #changedAt = 0;
-  /** When another process was last seen to hold it. */
+  /** When another process was last seen to hold the role, by the monotonic clock. */
   #takenAt = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, key: string, runtime: Runtime) {
@@ -37,12 +53,17 @@ export class AlertRole {
     this.#id = runtime.random.hex(8);
   }
 
-  /** Whether this process may write the record. Reads the ledger only if the holder may change. */
+  /**
+   * Whether this process may write the record: it holds the role, or the role is vacant. Usually
+   * only the revision is read. The whole record, with its ledger, is read only if the holder may
+   * have to change.
+   */
   async isAvailable(): Promise<boolean> {
     const { clock } = this.#runtime;
     const wasTaken = clock.monotonic() - this.#takenAt < VACANT_MS;
     const revision = this.isHeld || wasTaken ? await this.#readRevision() : 0;
     if (this.isHeld && revision === this.#revision) return true;
+    // The record was rewritten since the last round, so another process still holds the role.
     if (wasTaken && revision > this.#revision) {
       this.#revision = revision;
       this.#changedAt = clock.monotonic();
@@ -59,7 +80,10 @@ export class AlertRole {
     return (await this.#withTimeout(reading)).entries[0]?.modRevision ?? 0;
   }
 
-  /** Returns whether the record is this process's, or vacant. */
+  /**
+   * Reads the record, and adopts its ledger if another process wrote it. Returns whether the role
+   * is this process's, or vacant.
+   */
   async #readRecord(): Promise<boolean> {
     const { clock } = this.#runtime;
     const entry = await this.#withTimeout(this.#store.get(this.#key));
@@ -69,17 +93,23 @@ export class AlertRole {
     this.isHeld = by === this.#id;
     if (this.isHeld) return true;
     this.ledger = ledgerIn(ledger);
-    // The second age is for a holder whose clock was ahead.
+    // The record's own time may be wrong if the holder's clock was ahead. So the role is also
+    // vacant if we have seen no change for long enough.
     const ages = [clock.now() - Number(at ?? 0), clock.monotonic() - this.#changedAt];
     return ages.some((ms) => ms >= VACANT_MS);
   }
 
-  /** Writes the record; false if another process has written it since it was read. */
+  /**
+   * Takes or renews the role by writing the record. Returns false if another process has written it
+   * since it was read.
+   */
   async hold(ledger: AlertLedger = NO_ALERTS): Promise<boolean> {
     const key = this.#key;
     this.ledger = ledger;
     const value = encodeRecord({ by: this.#id, at: this.#runtime.clock.now(), ledger });
     const guards = [this.#revision ? keyUnchanged(key, this.#revision) : keyAbsent(key)];
+    // A conditional transaction. If its response is lost, the store reads the `witness` key to find
+    // out whether it was applied.
     const part = { guards, writes: [put(key, value)], witness: key };
     const [result] = await this.#withTimeout(this.#store.commit([part]));
     this.isHeld = result?.applied === true;
@@ -88,8 +118,15 @@ export class AlertRole {
   }
 
   async #withTimeout<T>(call: Promise<T>): Promise<T> {
-    const answer = await within(Promise.all([call]), { ms: ANSWER_MS, clock: this.#runtime.clock });
+    // `within` gives `undefined` on a timeout. The array tells that from an `undefined` result.
+    const answer = await within(Promise.all([call]), {
+      ms: STORE_TIMEOUT_MS,
+      clock: this.#runtime.clock,
+    });
     if (answer) return answer[0];
-    throw new StoreUnavailableError(`The store did not answer within ${ANSWER_MS} ms.`, "unknown");
+    throw new StoreUnavailableError(
+      `The store did not answer within ${STORE_TIMEOUT_MS} ms.`,
+      "unknown",
+    );
   }
 }

@@ -1,13 +1,18 @@
 /**
- * Posts findings to a webhook or a function. Of the processes that have the same webhook, or a
- * function and the same app name, one is the **poster** and one its **deputy**. Neither needs to be
- * the Beat, whose absence they report.
+ * What a process with the `alerts` option does every 10 s, in one "round".
  *
- * - The poster writes the ledger before a post, which fences off a former poster, and after it. So
- *   only a crash between the two, or a lost answer, repeats a post.
- * - Only the deputy succeeds the poster. All others read one key in each round.
- * - Without the store nobody can agree on anything. The last poster reports that from its memory,
- *   and the deputy later, because the poster may be gone too.
+ * Only one process may post. So the processes that have the same webhook, or a `send` function and
+ * the same app name, elect a **poster** and a **deputy**. Neither needs to be the Beat, whose
+ * absence they report. In a round, the poster diagnoses the store, updates the ledger (the stored
+ * state of all alerts) with the findings, and posts what has changed.
+ *
+ * - The poster writes the ledger before a post and after it. The first write is conditional, and
+ *   stops a process that is no longer the poster. So a post is repeated only after a crash between
+ *   the two writes, or a lost answer.
+ * - Only the deputy can become the next poster. All other processes read one key in each round, to
+ *   see whether the deputy is still alive.
+ * - While the store is down, no election is possible. The last poster reports the outage from a
+ *   ledger in its memory. The deputy does so later, because the poster may be gone too.
  */
 
 import { hostname } from "node:os";
@@ -50,7 +55,7 @@ const DEPUTY_ROUNDS = 12;
 /** What {@link AlertRounds} need. */
 export interface AlertRoundsDeps extends Runtime {
   readonly store: Store;
-  /** The store through the codec, if there is one. Only the messages to quote are read from it. */
+  /** If the app has a codec: a view of the store that decodes. Used only to read error messages. */
   readonly decoded: Store | undefined;
   readonly target: AlertTarget;
   /** Whether posts quote the messages of errors. */
@@ -66,15 +71,20 @@ export async function preparePosts(target: AlertTarget): Promise<void> {
   if (typeof target === "string") await loadAll([HTTP_CLIENT]);
 }
 
-/** What one process does in each round of the alerts. */
+/** Runs the rounds of one process. */
 export class AlertRounds {
   readonly #deps: AlertRoundsDeps;
   readonly #poster: AlertRole;
   readonly #deputy: AlertRole;
-  #outage = NO_ALERTS;
+  /** A second ledger, only in memory, for the alert that the store is down. */
+  #outageLedger = NO_ALERTS;
+  /** The number of rounds in a row in which the store has failed. */
   #failedRounds = 0;
-  /** The number of the last check whose findings are in the ledger. */
-  #check: number | undefined;
+  /**
+   * The number of the last diagnosis whose findings went into the ledger. A round may get the same
+   * diagnosis again.
+   */
+  #lastCheck: number | undefined;
   #posting: Promise<unknown> | undefined;
 
   constructor(deps: AlertRoundsDeps) {
@@ -89,20 +99,26 @@ export class AlertRounds {
     await this.#posting?.catch(() => {});
   }
 
-  /** One round. Without `isWanted`, the process only finishes reporting an outage. */
+  /**
+   * Runs one round. `isWanted` says whether this process should compete for the roles. If not, it
+   * gives them up, unless it still has to report the end of an outage.
+   */
   async run(isWanted: boolean): Promise<void> {
     const { title } = this.#deps;
-    const isOpen = this.#outage.alerts.some(({ status }) => status !== "resolved");
+    const isOpen = this.#outageLedger.alerts.some(({ status }) => status !== "resolved");
     const takesPart = isWanted || isOpen;
     this.#poster.isHeld &&= takesPart;
     this.#deputy.isHeld &&= takesPart;
-    this.#outage = afterRound(this.#outage, takesPart ? await this.#takePart() : []);
-    await this.#post(`${title}, as seen from ${hostname()}`, this.#outage, (ledger) => {
-      this.#outage = ledger;
+    this.#outageLedger = afterRound(this.#outageLedger, takesPart ? await this.#takePart() : []);
+    await this.#post(`${title}, as seen from ${hostname()}`, this.#outageLedger, (ledger) => {
+      this.#outageLedger = ledger;
     });
   }
 
-  /** Returns the outage of the store, if this process has to report one. */
+  /**
+   * Competes for the roles, and posts if this process is the poster. Normally returns no findings.
+   * If the store fails and this process must report that, returns the outage.
+   */
   async #takePart(): Promise<Finding[]> {
     try {
       if (await this.#mayPost()) await this.#postFindings();
@@ -120,6 +136,7 @@ export class AlertRounds {
     }
   }
 
+  /** Whether this process is the poster, or may become it. Any other must first be the deputy. */
   async #mayPost(): Promise<boolean> {
     const deputy = this.#deputy;
     if (this.#poster.isHeld) deputy.isHeld = false;
@@ -127,30 +144,35 @@ export class AlertRounds {
     return this.#poster.isAvailable();
   }
 
+  /** The poster's work: diagnoses the store, stores the new ledger, and posts the changes. */
   async #postFindings(): Promise<void> {
     const { store, clock, title, hasMessages, decoded } = this.#deps;
     const poster = this.#poster;
     const diagnosis = periodicDiagnosis(store, clock);
+    // The diagnosis samples tasks. Make it include those that open alerts are about.
     diagnosis.follow(openTasksIn(poster.ledger));
+    // `forAlerts` removes users' data from the tasks that findings describe.
     const round = await within(diagnosis.round(forAlerts), { signals: [this.#deps.signal] });
     if (!round) return;
     const findings = round.findings.filter(({ code }) => code !== UNALERTED);
     const before = poster.ledger;
-    const isRepeated = round.check === this.#check;
+    const isRepeated = round.check === this.#lastCheck;
     const now = clock.now();
     const next = isRepeated ? afterRepeatedRound(before) : afterRound(before, findings, now);
     const after = await withLastPosts({ store, now, see: forAlerts }, next, before);
     const isHeld = await poster.hold(after).catch((error: unknown) => {
-      // The outage is reported by itself, and says nothing about the other findings.
+      // The store has failed. That gets its own alert, and says nothing about the other findings,
+      // so their alerts go back to the previous state.
       poster.ledger = before;
       throw error;
     });
-    this.#check = round.check;
+    this.#lastCheck = round.check;
     if (!isHeld || unpostedIn(after).length === 0) return;
     const quotes = hasMessages ? await quotesOf(after, findings, decoded) : undefined;
     await this.#post(title, after, (ledger) => poster.hold(ledger), quotes);
   }
 
+  /** Sends the ledger's unposted alerts, and passes the ledger with the outcome to `record`. */
   async #post(
     title: string,
     ledger: AlertLedger,
@@ -173,7 +195,10 @@ export class AlertRounds {
   }
 }
 
-/** The messages by the ids of alerts. They stay out of the ledger, which is not encrypted. */
+/**
+ * The error messages to quote in a post, by alert id. They are read for each post and kept out of
+ * the ledger, which is not encrypted.
+ */
 async function quotesOf(
   ledger: AlertLedger,
   findings: readonly Finding[],
@@ -185,7 +210,7 @@ async function quotesOf(
     const finding = found.get(id);
     const failure = finding?.[FACTS]?.failure;
     if (!failure) continue;
-    // The diagnosis does not decode what it reads.
+    // The diagnosis does not decode what it reads, so with a codec the task is read again.
     const task = decoded && finding.task ? await readOutline(decoded, finding.task) : undefined;
     quotes.set(id, quoteOf((task && viewOf(task).error) ?? failure));
   }

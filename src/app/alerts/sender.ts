@@ -1,4 +1,9 @@
-/** Hands alerts to the user's function. */
+/**
+ * Delivers an alert through the user's `alerts.send` function, the alternative to a webhook. The
+ * call has the same timeout as a webhook's request. It has failed if the function throws, or if it
+ * returns a `Response` with an error status.
+ */
+
 import { within } from "../../base/async/within.ts";
 import { messageOf } from "../../base/errors.ts";
 import { readBeyond } from "../../base/text/body-chunks.ts";
@@ -15,29 +20,34 @@ export function sendWith(
   alert: AlertPost,
   clock: Clock,
 ): Promise<FailedPost | undefined> {
-  // In Feishu's plain text, `<at>` mentions people; in Slack's, `<!here>` and `<@id>` do.
+  // A zero-width space disarms mentions in chat services: `<at>` in Feishu's plain text, and
+  // `<!here>` and `<@id>` in Slack's.
   const text = alert.text.replace(/<(?=at\b|[!@])/gi, "<\u200b");
   const post = async (signal: AbortSignal) => {
+    // The array tells a function that returns nothing from an abort, when `within` is `undefined`.
     const sending = Promise.all([send({ ...alert, text }, { signal })]);
     const sent = await within(sending, { signals: [signal] });
     if (!sent) throw signal.reason;
-    // `fetch` does not throw for a refusal, so a function that returns its answer would hide one.
+    // `fetch` does not throw for an error status. So if the function returns the response of its
+    // `fetch`, we check the status ourselves.
     const [answer] = sent;
     if (!(answer instanceof Response)) return undefined;
-    const body = await within(startOf(answer), { signals: [signal] }).catch(() => undefined);
+    const body = await within(readBodyStart(answer), { signals: [signal] }).catch(() => undefined);
     const header = (name: string) => answer.headers.get(name) ?? undefined;
     return { status: answer.status, header, body };
   };
   return tryPost(post, reasonOf, clock);
 }
 
+/** The error's message for the log, without URLs. */
 function reasonOf(error: unknown): string {
-  // The URL of a chat's bot is its password.
+  // The URL of a chat bot contains its secret token.
   const hide = (word: string) => (/:\/\/|\?\w+=/.test(word) ? "[URL]" : word);
   return shortened(messageOf(error).replace(/\S+/g, hide), REASON_LENGTH_MAX);
 }
 
-async function startOf({ body }: Response): Promise<Buffer | undefined> {
+/** Reads the beginning of a response's body, and cancels the rest. */
+async function readBodyStart({ body }: Response): Promise<Buffer | undefined> {
   if (!body) return undefined;
   const chunks = body[Symbol.asyncIterator]();
   try {

@@ -1,4 +1,17 @@
-/** The text of alerts, and the webhook's requests. Its URL is a secret, so no message has it. */
+/**
+ * Formats alerts as text, and posts them to a webhook such as Slack's.
+ *
+ * `alertOf` builds one post from the alerts whose status has changed since the last post (the
+ * "unposted" ones). An alert that is caused by another is listed beneath it:
+ *
+ *     etask: shop
+ *     ERROR {code}: {message}
+ *         {advice}
+ *         ↳ WARNING {code}: {message}
+ *
+ * `postTo` sends the post once, and says why that failed, if it did. The webhook's URL is a secret,
+ * so no such reason contains it.
+ */
 
 import { OnDemand } from "../../base/async/on-demand.ts";
 import { byCause } from "../../base/collections/by-cause.ts";
@@ -13,11 +26,14 @@ import { preloadParser } from "../../kinds/http/undici-parser.ts";
 import type { AlertPost } from "./alert-options.ts";
 import type { LedgerEntry } from "./ledger.ts";
 
-/** The bounds of an answer to an alert. */
+/** How long to wait for the answer to a post, and how much of it to read. */
 export const ALERT_ANSWER = { ms: 10_000, bytesMax: 65_536 } as const;
+/** The values of `errcode` or `code` in an answer's JSON that mean success. */
 const SUCCESS_CODES: readonly unknown[] = [0, 200, "0", "200"];
+/** A post lists this many top-level alerts, and only counts the others. */
 const LISTED_MAX = 10;
-const BENEATH_MAX = 5;
+/** The most consequences that are listed beneath one cause. */
+const NESTED_MAX = 5;
 const HEADERS = {
   "content-type": "application/json",
   "user-agent": `etask/${VERSION}`,
@@ -26,7 +42,7 @@ const HEADERS = {
 
 type HttpModule = typeof import("../../kinds/http/http-client.ts");
 
-/** undici is loaded only by a process that has a webhook. */
+/** The HTTP client and undici, which only a process that has a webhook loads. */
 export const HTTP_CLIENT: OnDemand<{
   readonly HttpClient: HttpModule["HttpClient"];
   readonly undici: Awaited<ReturnType<HttpModule["loadUndici"]>>;
@@ -49,8 +65,9 @@ interface PostAnswer extends Pick<HttpAnswer, "status" | "header"> {
 }
 
 /**
- * Builds one post. `all` has the causes of the `unposted` alerts, and `quotes` are by alert id. A
- * name such as `@channel` in the text notifies nobody.
+ * Builds one post about the `unposted` alerts. `all` is every known alert, among which their causes
+ * are found. `quotes` has error messages to include, by alert id. A name such as `@channel` gets a
+ * zero-width space, so that it notifies nobody.
  */
 export function alertOf(
   title: string,
@@ -64,10 +81,10 @@ export function alertOf(
     .filter(({ cause, consequences }) => [cause, ...consequences].some(isUnposted))
     .slice(0, LISTED_MAX)
     .map(({ cause, consequences }) => {
-      // What was posted before its cause was known is repeated beneath it.
+      // When a cause is posted, its consequences that were posted earlier are repeated beneath it.
       const repeats = isUnposted(cause) && cause.status !== "resolved";
       const earlier = repeats ? consequences.filter((each) => !isUnposted(each)) : [];
-      return [cause, ...[...consequences.filter(isUnposted), ...earlier].slice(0, BENEATH_MAX)];
+      return [cause, ...[...consequences.filter(isUnposted), ...earlier].slice(0, NESTED_MAX)];
     });
   const lines = groups.flatMap((group) =>
     group.flatMap((alert, index) =>
@@ -91,7 +108,10 @@ export function alertOf(
   return { text, findings };
 }
 
-/** The JSON of an alert for Slack, in which users' names format nothing. */
+/**
+ * The request's JSON body in Slack's format. The text is escaped and Markdown is off, so that names
+ * which users have chosen cannot act as formatting.
+ */
 export function postBody({ text, findings }: AlertPost): string {
   const escaped = text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
   return JSON.stringify({ text: escaped, mrkdwn: false, unfurl_links: false, findings });
@@ -117,22 +137,25 @@ export function postTo(url: string, body: string, clock: Clock): Promise<FailedP
   return tryPost((signal) => post(url, body, signal), reasonWithoutUrl, clock);
 }
 
-/** Limits the time of a post, and judges its answer if it has one. Never rejects. */
+/**
+ * Calls `send` with a timeout, and resolves to why the post failed, or to `undefined` if it
+ * succeeded. If `send` returns an HTTP answer, its status decides. Never rejects.
+ */
 export async function tryPost(
   send: (signal: AbortSignal) => Promise<PostAnswer | undefined>,
   reasonOf: (error: unknown) => string,
   clock: Clock,
 ): Promise<FailedPost | undefined> {
-  const late = new AbortController();
-  const cancel = clock.after(ALERT_ANSWER.ms, () => late.abort());
+  const timeout = new AbortController();
+  const cancel = clock.after(ALERT_ANSWER.ms, () => timeout.abort());
   try {
-    const answer = await send(late.signal);
+    const answer = await send(timeout.signal);
     if (!answer) return undefined;
     const { status, header, body } = answer;
     if (status >= 200 && status < 300) return warnIfRefused(body);
     return { reason: `status ${status}`, waitMs: retryAfterMs(header, clock.now()) };
   } catch (error) {
-    if (late.signal.aborted) return { reason: `no answer within ${ALERT_ANSWER.ms / 1_000} s` };
+    if (timeout.signal.aborted) return { reason: `no answer within ${ALERT_ANSWER.ms / 1_000} s` };
     return { reason: reasonOf(error) };
   } finally {
     cancel();
@@ -157,10 +180,12 @@ async function post(url: string, body: string, signal: AbortSignal): Promise<Pos
 
 function reasonWithoutUrl(error: unknown): string {
   if (error instanceof PackageReplacedError) return `${error.code}: ${error.message}`;
-  // An error with a cause names the URL. One without is about the proxy's variable.
+  // The message of an error with a cause names the URL, so only the proxy's refusal or the cause's
+  // code is reported. An error without a cause is about the proxy's environment variable, and its
+  // message is safe.
   const { cause, message } = Object(error);
-  const ofProxy = /^Proxy (response \(\d+\)|Authentication Required)/.exec(cause?.message)?.[0];
-  return cause ? String(ofProxy ?? cause.code ?? "no connection") : message;
+  const refusal = /^Proxy (response \(\d+\)|Authentication Required)/.exec(cause?.message)?.[0];
+  return cause ? String(refusal ?? cause.code ?? "no connection") : message;
 }
 
 /**
@@ -171,7 +196,7 @@ function warnIfRefused(body: Buffer | undefined): undefined {
   const answer = jsonIn(body);
   const field = ["errcode", "code"].find((name) => !SUCCESS_CODES.includes(answer[name] ?? 0));
   if (field === undefined) return;
-  // Any text of the answer may quote the URL.
+  // Only a number is reported, because any text of the answer may quote the URL.
   const code = Number.isInteger(answer[field]) ? answer[field] : "is neither 0 nor 200";
   publish("etask:alert:refused", { reason: `${field} ${code}` });
 }

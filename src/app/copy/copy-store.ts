@@ -1,20 +1,23 @@
 /**
- * # Moving a store from a folder to PostgreSQL
+ * `etask store copy`: moves an embedded store (a folder) to PostgreSQL.
  *
- * Revisions are data: they order a workflow's steps and signals, and are part of keys and values.
- * So entries are copied as they are stored, with their revisions, and no codec is involved.
+ * Entries are copied exactly as they are stored, with their revisions and without a codec.
+ * Revisions must survive, because they order a workflow's steps and signals, and appear in keys and
+ * values.
  *
- * 1. **Mark** the source, which closes it. Then claim the target, which closes that.
+ * 1. **Mark** the source: a marker in its `meta` record names the target and the copy's id, and
+ *    makes apps refuse the source. Then claim the target, which locks it for this run.
  * 2. **Wait** until running producers have noticed the marker.
- * 3. **Copy** page by page, in place of what an earlier run has left.
- * 4. **Verify** each page. Then write the marker again: if that is the first revision since the
- *    copy began, the source is unchanged, and nobody has lifted the marker.
- * 5. **Open** the target.
+ * 3. **Copy** page by page, replacing what an earlier run has left in the target.
+ * 4. **Verify** each page. Then write the marker again. If that write gets the very next revision
+ *    after the one at which copying began, the source is unchanged, and still marked.
+ * 5. **Open** the target for apps.
  *
  * A run may die anywhere. The next one finds the copy's id in the marker and in the target, and
- * begins again at 1. Every run writes the marker with a guard, so only the latest can open the
- * target or lift the marker.
+ * begins again at 1. Every run writes the marker with a compare-and-swap, so only the latest run
+ * can open the target or remove the marker.
  */
+
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CopyTarget, TargetState } from "../../store/postgres/copy-target.ts";
 import type { CopyRun } from "../../store/postgres/sql/copy-target.ts";
@@ -57,9 +60,10 @@ export interface Copy {
 }
 
 /**
- * Moves the source to the target. Returns `undefined` if an earlier run has done so already.
+ * Moves the source to the target, and returns the size of the copy. Returns `undefined` if an
+ * earlier run has done so already.
  *
- * @throws StoreError saying what to do. A source that was marked stays so.
+ * @throws StoreError saying what to do. If the source was marked by then, it stays marked.
  */
 export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
   const { source, target, runtime } = copy;
@@ -68,7 +72,7 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
   requireSameTarget(copy, meta);
   if (isFinished(await target.state(META_KEY), meta)) return undefined;
   const run = { copyId: meta.marker?.copyId ?? random.hex(16), runId: random.hex(16) };
-  // Producers fail for good at the marker, so whatever can be checked is checked before it.
+  // Producers fail permanently once they see the marker, so check all we can before writing it.
   await target.claim(run, META_KEY, { dryRun: true });
   await requireStopped(source, clock);
   if (copy.dryRun) return measureSource(source, meta);
@@ -77,10 +81,10 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
   const markedAt = await replaceMeta(source, meta.revision, marked);
   await target.claim(run, META_KEY);
   await waitForProducers(copy);
-  // One may have started just before the marker.
+  // Check again, because a worker, Beat or agent may have started just before the marker.
   await requireStopped(source, clock);
 
-  // A lease that expired during the copy would look like a write.
+  // Revoke all leases first. One that expired during the copy would look like a write.
   const size = await measureSource(source, meta, (lease) => source.revoke(lease));
   const revision = await currentRevision(source);
   await target.clear(run);
@@ -96,8 +100,8 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
 }
 
 /**
- * Empties an unfinished target, and lifts the marker. Returns false if the source has none. With
- * `force`, the target is neither asked nor changed.
+ * Undoes an unfinished copy: empties the target, and removes the marker from the source. Returns
+ * false if the source has no marker. With `force`, the target is neither read nor changed.
  *
  * @throws StoreRefusedError (`STORE_REFUSED`) when the copy has finished.
  */
@@ -132,7 +136,10 @@ function requireSameTarget({ source, target }: Copy, { marker }: SourceMeta): vo
   );
 }
 
-/** Whether the target is open, and is the store that the marked source once was. */
+/**
+ * Whether the copy is complete: the source is marked, and the target is open and has the source's
+ * `meta`, which is recognized by its creation time.
+ */
 function isFinished(state: TargetState, { marker, unmarked }: SourceMeta): boolean {
   if (!marker || state.is !== "used" || !state.value) return false;
   const copied = readOr({ key: META_KEY, value: state.value }, decodeMeta);

@@ -1,4 +1,11 @@
-/** The source of a copy: its marker, the processes that use it, and its entries page by page. */
+/**
+ * The source's side of `etask store copy`, which moves an embedded store to PostgreSQL: checks that
+ * no process uses the source, reads and writes its marker, and reads its entries page by page.
+ *
+ * `meta` is the one record that describes a store, such as the version of its data layout. The copy
+ * adds a marker to it that says where the store has moved, and apps refuse a marked store.
+ */
+
 import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, keyRange, pagesOf, prefixRange } from "../../store/range.ts";
@@ -12,10 +19,16 @@ import { readMeta, StoreMovedError } from "../../task/records/meta.ts";
 import { decodeMarker, type MovedMarker, withoutMarker } from "../../task/records/moved-marker.ts";
 import { decodeObject } from "../../task/records/record-members.ts";
 
-/** After this time every producer has noticed the marker, and its earlier commits have landed. */
+/**
+ * How long the copy waits after it has written the marker. By then every producer has read `meta`
+ * again, and its earlier commits have been applied.
+ */
 export const NOTICE_MS: number = LAYOUT_VALID_MS + 2_000;
 
-/** An embedded store ends expired leases only while it is open, twice a second. */
+/**
+ * How long to wait for the leases of dead processes to be removed. An embedded store removes
+ * expired leases only while it is open, twice a second.
+ */
 const EXPIRY_MS = 1_500;
 const PROCESSES_SHOWN_MAX = 5;
 const EVERYTHING = prefixRange("");
@@ -43,7 +56,11 @@ export interface SourcePage {
   readonly leases: readonly LeaseId[];
 }
 
-/** @throws StoreError unless an app has used the store, and this release reads its layout. */
+/**
+ * Reads the source's `meta`, with or without a marker.
+ *
+ * @throws StoreError unless an app has used the store, and this release reads its layout.
+ */
 export async function readSourceMeta(source: Store): Promise<SourceMeta> {
   const entry = await source.get(META_KEY);
   if (!entry) {
@@ -57,11 +74,16 @@ export async function readSourceMeta(source: Store): Promise<SourceMeta> {
     if (!(error instanceof StoreMovedError)) throw error;
   }
   const unmarked = withoutMarker(value);
+  // Called only to check the layout.
   readMeta({ value: unmarked });
   return { revision, unmarked, marker: decodeMarker(value) };
 }
 
-/** Replaces `meta`, and returns its new revision. @throws StoreError if it is not at `revision`. */
+/**
+ * Replaces `meta` with a compare-and-swap, and returns its new revision.
+ *
+ * @throws StoreError if it has changed since `revision`.
+ */
 export async function replaceMeta(
   source: Store,
   revision: Revision,
@@ -69,6 +91,7 @@ export async function replaceMeta(
 ): Promise<Revision> {
   const guards = [keyUnchanged(META_KEY, revision)];
   const writes = [put(META_KEY, value)];
+  // If the response is lost, the store reads the `witness` key to see whether the write applied.
   const [result] = await source.commit([{ guards, writes, witness: META_KEY }]);
   if (result?.applied) return result.revision;
   throw new StoreRefusedError(
@@ -77,7 +100,11 @@ export async function replaceMeta(
   );
 }
 
-/** @throws StoreRefusedError (`STORE_REFUSED`) naming the workers, Beats and agents that live. */
+/**
+ * Checks that no worker, Beat or agent uses the source.
+ *
+ * @throws StoreRefusedError (`STORE_REFUSED`) naming those that are alive.
+ */
 export async function requireStopped(source: Store, clock: Clock): Promise<void> {
   if ((await liveProcesses(source)).length === 0) return;
   await clock.sleep(EXPIRY_MS);
@@ -107,8 +134,9 @@ async function liveProcesses(source: Store): Promise<string[]> {
 }
 
 /**
- * The current entries, in pages that the store bounds in number and in bytes. Their ranges cover
- * all keys. `meta` has no marker, and entries on a lease are left out: they belong to a process.
+ * Yields the entries to copy, in pages that the store limits in number and in bytes. The pages' key
+ * ranges have no gaps, so a comparison also finds surplus keys in the target. `meta` is yielded
+ * without its marker. Entries on a lease are left out, because they belong to a process.
  */
 export async function* sourcePages(source: Store, meta: SourceMeta): AsyncGenerator<SourcePage> {
   let { start } = EVERYTHING;

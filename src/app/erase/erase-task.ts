@@ -1,4 +1,12 @@
-/** Whether an ended task may be erased, and its removal with all that belongs to it. */
+/**
+ * Erases one top-level task for `app.erase`. `whyKept` checks that the task and all its descendants
+ * (its "tree") have ended and need no attention. `eraseTask` then removes the tree, and the records
+ * outside of it that could hold users' data: unread signals, records of calls at agents, deadlines
+ * and deduplication keys.
+ *
+ * A `Part` is one conditional transaction: guards and writes. The deletions here are guarded by
+ * `taskAsRead(root)`, so they apply only while the task is unchanged, and not after a retry.
+ */
 
 import { holderOf } from "../../broker/moves/claim-holder.ts";
 import { staleMarkerDeletes } from "../../broker/moves/earlier-holders.ts";
@@ -31,38 +39,43 @@ import { ownTags } from "../../task/tags.ts";
 import type { LeftReason } from "./report.ts";
 import type { ErasedTree } from "./step-results.ts";
 
-/** The records of calls at agents, by the ids of their tasks. */
+/** The records of the RPC calls that agents have accepted, by the ids of their tasks. */
 export type Calls = ReadonlyMap<string, readonly Acceptance[]>;
 
-/** Why a task must stay; `undefined` if it and all tasks below it have ended beyond doubt. */
+/** Why a task must not be erased; `undefined` if its whole tree has ended with a known outcome. */
 export async function whyKept(
   store: Store,
   root: StoredTask,
   calls: Calls,
 ): Promise<LeftReason | undefined> {
-  // A workflow that has succeeded has dealt with what its steps left open.
-  const isSettled = root.state?.state === "succeeded";
+  // If the root has succeeded, its handler has dealt with any step whose outcome is unknown.
+  const hasRootSucceeded = root.state?.state === "succeeded";
   for await (const { id, state } of treeOf(store, root)) {
-    const own = calls.get(id) ?? [];
+    const agentCalls = calls.get(id) ?? [];
+    // The undos are paused, because the codec's key to decode the task is missing.
     if (isUndoing(state) && waitsForKey(state)) return "key-missing";
-    if (!state || !isFinal(state.state) || own.some(isUnderWay)) return "running";
+    if (!state || !isFinal(state.state) || agentCalls.some(isUnderWay)) return "running";
+    // The records of undos are stored with those of races.
     const races = state.undo ? await readRaces(store, id) : undefined;
     const undos = [...undosIn(races?.steps ?? []).values()].map(({ record }) => record);
     if (isUndoing(state) || undos.some(({ error }) => error)) return "undo-failed";
-    const isOpen =
+    const isUnknown =
       (state.state === "failed" && isOutcomeUnknown(state.error)) ||
-      own.some(({ record }) => record.end?.is === "lost") ||
+      agentCalls.some(({ record }) => record.end?.is === "lost") ||
       undos.some(({ result }) => result === "cut-off");
-    if (isOpen && !isSettled) return "outcome-unknown";
+    if (isUnknown && !hasRootSucceeded) return "outcome-unknown";
   }
   return undefined;
 }
 
 /**
- * Removes an ended task if it is still as it was read. The task's own records go last, so that a
- * repeated erasure finds whatever is left. Records that a retry would need go in the same commit.
+ * Removes an ended task with its tree, if it is still as it was read. The task's own records go
+ * last, so that an interrupted erasure can be repeated and still finds what is left. Records that a
+ * manual retry of the task would need are deleted in the same commit as the task.
  *
- * Returns the removed tasks that have tags, for `cleanUpTrees`. Adds a tree with steps to `trees`.
+ * Returns the removed tasks that have tags, each with the revision of the removal, so that the
+ * caller can clean up the tag index. Returns none if the task was not removed. Tasks that may have
+ * run transactional steps are added to `trees`, so that the caller can blank those steps' results.
  */
 export async function eraseTask(
   store: Store,
@@ -71,8 +84,9 @@ export async function eraseTask(
   trees: ErasedTree[],
 ): Promise<[id: string, at: Revision][]> {
   const guards = taskAsRead(root);
-  const outdated = await claimDeletes(store, root);
-  const needed = root.spec.signalsRead === undefined ? [] : [del(unreadKey(root.id))];
+  // `deleteFirst` is committed before the removal, and `deleteWithRoot` together with it.
+  const deleteFirst = await claimDeletes(store, root);
+  const deleteWithRoot = root.spec.signalsRead === undefined ? [] : [del(unreadKey(root.id))];
   const tagged: string[] = [];
   const ids: string[] = [];
   for await (const task of treeOf(store, root)) {
@@ -80,31 +94,41 @@ export async function eraseTask(
     if (ownTags(spec).length > 0) tagged.push(id);
     if (mayHaveCommitted(task)) ids.push(id);
     for (const { agent } of calls.get(id) ?? []) {
-      needed.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
+      deleteWithRoot.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
     }
-    const mail = await unreadSignalKeys(store, task);
+    const signalKeys = await unreadSignalKeys(store, task);
     const writes = task === root ? [] : deadlineDeletes(task);
-    if (mail.length > 0) (task === root ? needed : writes).push(del(bellKey(id)));
-    if (task === root && mail.length < PART_OPS_MAX) needed.push(...mail.map(del));
-    else if (mail.length > 0) await deleteRange(store, mailRange(id), guards);
-    if (writes.length > 0) outdated.push({ guards, writes });
+    // The "bell" is the key that tells a task that it has new signals.
+    if (signalKeys.length > 0) (task === root ? deleteWithRoot : writes).push(del(bellKey(id)));
+    // Too many signals for one commit, or those of a descendant, are deleted right away.
+    if (task === root && signalKeys.length < PART_OPS_MAX)
+      deleteWithRoot.push(...signalKeys.map(del));
+    else if (signalKeys.length > 0) await deleteRange(store, mailRange(id), guards);
+    if (writes.length > 0) deleteFirst.push({ guards, writes });
   }
-  const goneAt = await removeWith(store, root, outdated, needed);
+  const goneAt = await removeWith(store, root, deleteFirst, deleteWithRoot);
   if (goneAt !== undefined && ids.length > 0) trees.push({ ids, goneAt });
   return goneAt === undefined ? [] : tagged.map((id) => [id, goneAt]);
 }
 
-/** Commits `first`, and then removes the task together with as many of `writes` as fit. */
+/**
+ * Commits `first`, and then removes the task together with as many of `writes` as fit into that
+ * commit. The other writes are committed beforehand. Returns the revision of the removal, or
+ * `undefined` if the task stays.
+ */
 async function removeWith(store: Store, root: StoredTask, first: Part[], writes: Write[]) {
-  const own = hasSteps(root.state) ? undefined : removePart(root);
-  const rest = writes.splice(own ? Math.max(0, PART_OPS_MAX - own.writes.length) : DELETIONS_MAX);
+  // A task without steps is removed in one transaction. A workflow may need several.
+  const removal = hasSteps(root.state) ? undefined : removePart(root);
+  const rest = writes.splice(
+    removal ? Math.max(0, PART_OPS_MAX - removal.writes.length) : DELETIONS_MAX,
+  );
   const before = [
     ...first,
     ...rest.map((write) => ({ guards: taskAsRead(root), writes: [write] })),
   ];
   if (before.length > 0) await commitEach(store, before);
-  if (!own) return removeWorkflow(store, root, writes);
-  const [result] = await store.commit([{ ...own, writes: [...own.writes, ...writes] }]);
+  if (!removal) return removeWorkflow(store, root, writes);
+  const [result] = await store.commit([{ ...removal, writes: [...removal.writes, ...writes] }]);
   return result?.applied ? result.revision : undefined;
 }
 
@@ -114,19 +138,29 @@ async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTas
   for await (const { task } of tasksBelow(store, root.id)) yield task;
 }
 
-/** An attempt that was cut off may have committed its first step without recording it. */
+/**
+ * Whether a task may have run a transactional step, which leaves a row in the user's database. Even
+ * a task without recorded steps may have: an attempt that was cut off may have committed its first
+ * step without recording it.
+ */
 function mayHaveCommitted({ state }: StoredTask): boolean {
   return hasSteps(state) || (Boolean(state?.attempt) && state?.state !== "succeeded");
 }
 
-/** The keys of the signals sent to a task without steps, which only the Beat would remove. */
+/**
+ * The keys of the signals that were sent to a task without steps. The removal of such a task leaves
+ * them to the Beat, whereas that of a workflow includes them.
+ */
 async function unreadSignalKeys(store: Store, { id, state }: StoredTask) {
   if (hasSteps(state)) return [];
   const { entries } = await store.range(mailRange(id), { limit: PART_OPS_MAX });
   return entries.map(({ key }) => key);
 }
 
-/** The key of a throttle, debounce or replace outlives its task, and may name a person. */
+/**
+ * The transaction that deletes the task's claim: the deduplication key that it holds for
+ * `throttle`, `debounce` or `unique.replace`. Such a key outlives its task, and may name a person.
+ */
 async function claimDeletes(store: Store, task: StoredTask): Promise<Part[]> {
   const key = claimOf(task.spec);
   const entry = key === undefined ? undefined : await store.get(key);
@@ -135,7 +169,7 @@ async function claimDeletes(store: Store, task: StoredTask): Promise<Part[]> {
   if (!entry || claim?.id !== task.id || at === undefined) return [];
   const writes = [del(entry.key), del(claimDeadlineKey(at, entry.key))];
   if (task.spec.replace) {
-    // The next call must still find a replaced task that has not stopped.
+    // Keep the key while a replaced task has not stopped, because the next enqueue must find it.
     if (await holderOf(store, entry, at)) return [];
     writes.push(...(await staleMarkerDeletes(store, entry.key)));
   }

@@ -1,13 +1,17 @@
 /**
- * Erases a tag: first its schedules, then its waiting requests, then its tasks.
+ * `app.erase`: removes everything that has a tag, such as all tasks of one customer.
  *
- * A pass goes through the tag's index page by page. It cancels the tasks that have not ended, and
- * removes the others with their entries, so the next pass reads only what is left. Passes repeat
- * while there is something to wait for. The report comes from a last pass that changes no task, so
- * `complete` is what the store shows, not what the call believes it has done.
+ * 1. Remove the tag's schedules, so that they create no more tasks.
+ * 2. Remove its requests: calls that users have committed in their own PostgreSQL transactions, and
+ *    that etask has not carried out yet.
+ * 3. Make a pass through the tag's index, page by page. It cancels the tasks that have not ended,
+ *    and removes the others with their index entries, so the next pass reads only what is left.
+ *    Passes repeat until nothing is left to wait for, or the timeout is reached.
+ * 4. Survey what still has the tag, without changing any task. So `complete` in the report is what
+ *    the store shows, not what the call believes it has done.
  *
- * The call keeps no state, and every change is guarded by the task as it was judged. So it can be
- * interrupted, repeated, and run twice at once. It needs no payload, and so no codec.
+ * The call stores no progress, and each change applies only if the task is still as it was read. So
+ * it can be interrupted, repeated, and run twice at once. It needs no payload, and so no codec.
  */
 
 import { Breather } from "../../base/async/breather.ts";
@@ -58,10 +62,14 @@ import {
 } from "./report.ts";
 import { blankStepResults, type ErasedTree } from "./step-results.ts";
 
-/** Tasks that are changed at once. They share commits, which stay small enough for other work. */
-const PAGE = 48;
+/**
+ * The number of tasks that are changed at once. They share commits, which must stay small enough
+ * not to hold up other work.
+ */
+const PAGE_SIZE = 48;
+/** The report lists at most this many items that were not erased. */
 const LEFT_MAX = 1_000;
-/** Removed trees whose results are blanked together. */
+/** `#blankResults` runs once this many removed workflows have been collected. */
 const TREES_MAX = 900;
 const POLL_MS_FIRST = 25;
 const POLL_MS_MAX = 1_000;
@@ -78,8 +86,10 @@ export async function erase(
   const tag = requireTag(options.tag);
   const timeoutMs = durationMs("timeout", options.timeout ?? "1m", 0, 86_400_000);
   const dryRun = requireBoolean("dryRun", options.dryRun ?? false);
+  // Refuses to go on if a renamed PostgreSQL schema has taken the store's place.
   await store.upkeep?.requireOwnName?.();
   const erasure = new Erasure(store, clock, { ...options, tag, dryRun });
+  // `markErasure` keeps the task feed from replaying the erased tasks out of the store's history.
   const report = await erasure
     .run(callingTask(), timeoutMs)
     .finally(() => dryRun || markErasure(store, tag));
@@ -90,19 +100,21 @@ export async function erase(
   };
 }
 
+/** The state of one call of `erase`. */
 class Erasure {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #options: EraseOptions;
   readonly #report = { removed: 0, removedSchedules: 0, left: [] as LeftItem[], leftCount: 0 };
-  /** Removed trees whose results of transactional steps are not blanked yet. */
+  /** Removed workflows whose transactional steps may still have results in a user's database. */
   readonly #trees: ErasedTree[] = [];
+  /** The statements that blank those results, for the report. */
   readonly #sql: string[] = [];
-  /** By the ids of the workflows without the tag that have steps with it. */
+  /** Caches the advice for tagged steps of untagged workflows, by the id of the workflow. */
   readonly #advice = new Map<string, LeftAdvice>();
-  /** Tasks from after this revision are new arrivals. */
+  /** Tasks that were created after this revision are reported as new arrivals, and not erased. */
   #startRevision: Revision = 0;
-  /** The top-level task from which the call comes. */
+  /** If a handler has called `erase`: its top-level task, which must not cancel itself. */
   #caller: string | undefined;
 
   constructor(store: Store, clock: Clock, options: EraseOptions) {
@@ -122,6 +134,7 @@ class Erasure {
     if (!dryRun) await this.#removeSchedules();
     if (!dryRun) await this.#removeRequests();
     this.#startRevision = await currentRevision(this.#store);
+    // The timeout counts from the end of the first pass.
     let end: number | undefined;
     const pass = () => this.#pass().finally(() => this.#blankResults());
     for (let ms = POLL_MS_FIRST; !dryRun && (await pass()); ms *= 2) {
@@ -138,6 +151,10 @@ class Erasure {
     return { complete: remaining === 0, ...this.#report, ...(hasSql && { sql }) };
   }
 
+  /**
+   * Removes the tag's schedules, except those that an app's code declares. Starts over if a
+   * schedule has changed meanwhile.
+   */
   async #removeSchedules(): Promise<void> {
     for (let tries = 0, again = true; again && tries < SCHEDULE_TRIES; tries += 1) {
       again = false;
@@ -159,7 +176,10 @@ class Erasure {
     }
   }
 
-  /** A request that is carried out meanwhile makes its task before the erasure of tasks begins. */
+  /**
+   * Deletes the tag's waiting requests. If one is carried out meanwhile, its task exists before the
+   * passes begin, and they erase it.
+   */
   async #removeRequests(): Promise<void> {
     const { requests, revision } = await this.#requests();
     const isSpared = ({ task, byUndo }: TaggedRequest) =>
@@ -172,15 +192,19 @@ class Erasure {
       this.#options.signal?.throwIfAborted();
       if ((await deleteRequest(this.#store, entry)) && !task) ids.add(id);
     };
-    // Without its task, a signal would be refused, and kept as a failed task that lacks the tag.
+    // Signals and cancels go first. If the enqueue were deleted first, a signal to its task would
+    // be refused, and kept as a failed task that lacks the tag.
     const changes = wanted.filter(({ isChange }) => isChange);
     const enqueues = wanted.filter(({ isChange }) => !isChange);
-    await mapConcurrent(changes, remove, PAGE);
-    await mapConcurrent(enqueues, remove, PAGE);
+    await mapConcurrent(changes, remove, PAGE_SIZE);
+    await mapConcurrent(enqueues, remove, PAGE_SIZE);
     this.#report.removed += ids.size;
   }
 
-  /** The tag's waiting requests, and a revision at which those from before the call had keys. */
+  /**
+   * Lists the tag's waiting requests. All that were committed before this call have been created in
+   * the store by the returned `revision`.
+   */
   async #requests(): Promise<{ requests: TaggedRequest[]; revision: Revision }> {
     const { tag, signal } = this.#options;
     const store = this.#store;
@@ -191,37 +215,47 @@ class Erasure {
     return { requests: [...waiting, ...(await refusedWithTag(store, tag))], revision };
   }
 
-  /** Cancels and removes. Returns whether some task has yet to end. */
+  /**
+   * Makes one pass: cancels the unfinished tasks, and removes the ended ones. Returns whether
+   * another pass is needed.
+   */
   async #pass(): Promise<boolean> {
     const store = this.#store;
-    let waits = false;
+    let needsAnotherPass = false;
     for await (const page of this.#topLevelPages()) {
       const wanted = page.tasks.filter((task) => !this.#whySpared(task));
-      const tasks = await mapConcurrent(wanted, (task) => this.#cancelled(task), PAGE);
+      const tasks = await mapConcurrent(wanted, (task) => this.#cancelAndReread(task), PAGE_SIZE);
       const calls = await this.#calls();
       const remove = async (task: StoredTask | undefined, store: Store) => {
         if (!task) return [];
         const reason = await whyKept(store, task, calls);
         const gone = reason ? [] : await eraseTask(store, task, calls, this.#trees);
         if (gone.length > 0) this.#report.removed += 1;
-        else if (!reason || reason === "running") waits = true;
+        else if (!reason || reason === "running") needsAnotherPass = true;
         if (gone.length > 0 && task.spec.hookOf) await dismissFindings(store, task.id);
-        // Its hook may be newer than this page.
-        if (gone.length > 0 && task.state?.hooks) waits = true;
+        // The task's failure has started a hook, a task that may be newer than this page.
+        if (gone.length > 0 && task.state?.hooks) needsAnotherPass = true;
         return gone;
       };
-      await cleanUpTrees(store, new Map((await readBounded(store, tasks, remove, PAGE)).flat()));
+      await cleanUpTrees(
+        store,
+        new Map((await readBounded(store, tasks, remove, PAGE_SIZE)).flat()),
+      );
       if (this.#trees.length >= TREES_MAX) await this.#blankResults();
     }
-    return waits;
+    return needsAnotherPass;
   }
 
+  /** Blanks the results that the removed workflows' transactional steps have left in SQL rows. */
   async #blankResults(): Promise<void> {
     this.#sql.push(...(await blankStepResults(this.#store, this.#trees.splice(0))));
   }
 
-  /** Cancels a task, and reads it again; `undefined` if it is gone. */
-  async #cancelled(task: StoredTask): Promise<StoredTask | undefined> {
+  /**
+   * Cancels a task unless it has ended or is being cancelled, and returns its current records.
+   * Returns `undefined` if it is gone, or its id now belongs to another task.
+   */
+  async #cancelAndReread(task: StoredTask): Promise<StoredTask | undefined> {
     const { id, state, cancel, createRevision } = task;
     if (cancel || (state && isFinal(state.state))) return task;
     const isSame = (other: StoredTask) => other.createRevision === createRevision;
@@ -234,10 +268,13 @@ class Erasure {
     return now && isSame(now) ? now : undefined;
   }
 
-  /** Reports what has the tag now. */
+  /**
+   * Adds everything that still has the tag to the report. In a dry run, also counts what would be
+   * removed.
+   */
   async #survey(): Promise<void> {
     const { dryRun, tag } = this.#options;
-    // Requests are read first, so that none turns into a task unseen.
+    // Requests are read before tasks, so that one that becomes a task meanwhile is not missed.
     const requested = new Map((await this.#requests()).requests.map((each) => [each.id, each]));
     for await (const { entries } of pagesOf(new PageReader(this.#store), findingRange())) {
       const found = await findingsIn(this.#store, entries, ({ tags }) => tags?.includes(tag));
@@ -267,6 +304,10 @@ class Erasure {
     }
   }
 
+  /**
+   * Special advice for a running workflow, or for a step of an untagged workflow. `undefined`
+   * selects the standard advice for the reason.
+   */
   async #adviceOn(
     { id, spec, state }: StoredTask,
     why: LeftReason | undefined,
@@ -285,7 +326,10 @@ class Erasure {
     if (this.#report.left.length < LEFT_MAX) this.#report.left.push(leftItem(...item));
   }
 
-  /** Why a task must not even be cancelled. */
+  /**
+   * Why a task must be neither cancelled nor removed; `undefined` for most tasks. A task that was
+   * created after the revision `begin` is spared, unless it is the hook of a failed task.
+   */
   #whySpared(
     { id, spec, state, createRevision }: StoredTask,
     begin = this.#startRevision,
@@ -298,21 +342,29 @@ class Erasure {
     return isNew ? "new-arrival" : undefined;
   }
 
+  /** The RPC calls that agents have accepted, by task id. */
   async #calls(): Promise<Calls> {
     return groupBy(await listAcceptances(this.#store), ({ id }) => id);
   }
 
+  /**
+   * The top-level tasks with the tag. A hook whose commit had no space for the entries of its tags
+   * is indexed under `UNINDEXED` instead, so that index is read too.
+   */
   async *#topLevelPages() {
     yield* this.#pages(tagPrefix);
     yield* this.#pages(() => tagPrefix(UNINDEXED));
   }
 
-  /** The tasks in an index of the tag. Cleans up after those that are gone. */
+  /**
+   * Yields the tasks in one index of the tag, and the ids of those that cannot be decoded. Deletes
+   * the index entries of tasks that are gone, unless this is a dry run.
+   */
   async *#pages(prefixOf: (tag: string) => string) {
     const { tag, dryRun, signal } = this.#options;
     const reader = new PageReader(this.#store);
     const breather = new Breather(this.#clock);
-    for await (const page of pagesOf(reader, prefixRange(prefixOf(tag)), { limit: PAGE })) {
+    for await (const page of pagesOf(reader, prefixRange(prefixOf(tag)), { limit: PAGE_SIZE })) {
       signal?.throwIfAborted();
       const unreadable: string[] = [];
       const gone = new Map<string, Revision>();
@@ -321,21 +373,26 @@ class Erasure {
         const read = id === undefined ? undefined : await readRecords(store, id);
         if (!read || (read.unreadable && !read.task)) unreadable.push(id ?? entry.key);
         else if (!read.task) gone.set(read.id, read.readRevision);
+        // The task is newer than the entry, which is left from a removed task with the same id.
         else if (read.task.createRevision > entry.modRevision)
           gone.set(read.id, read.task.createRevision - 1);
         else if (read.task.spec.tags?.includes(tag)) return [read.task];
         return [];
       };
-      for await (const found of readInBatches(this.#store, page.entries, taskOf, PAGE)) {
+      for await (const found of readInBatches(this.#store, page.entries, taskOf, PAGE_SIZE)) {
         yield { tasks: found.flat(), unreadable: unreadable.splice(0) };
       }
       if (!dryRun) await cleanUpTrees(this.#store, gone);
+      // Yield to the event loop from time to time.
       if (breather.isDue) await breather.breathe();
     }
   }
 }
 
-/** Reads the declarers anew for each schedule, because a removal cannot be undone. */
+/**
+ * Whether an app's code still declares a schedule. The declarations of the live processes are read
+ * anew for each schedule, because a removal cannot be undone.
+ */
 async function isDeclared(store: Store, schedule: StoredSchedule): Promise<boolean> {
   return schedule.record.declared !== undefined && !(await isDropped(schedule, declaredIn(store)));
 }

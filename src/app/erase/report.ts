@@ -1,3 +1,9 @@
+/**
+ * The options and the report of `app.erase`, which removes everything that has a tag. Whatever
+ * could not be removed is "left". The report lists it with a reason, and with advice from this
+ * file.
+ */
+
 import type { Duration } from "../../base/time/duration.ts";
 
 /** What to erase. */
@@ -60,7 +66,7 @@ export interface EraseReport {
   readonly historyUntil: Date | undefined;
 }
 
-/** What to do, and the command that follows these words. */
+/** A text that says what to do, and optionally a command with which the text ends. */
 export type LeftAdvice = readonly [words: string, command?: string];
 
 const ADVICE: Readonly<Record<LeftReason, (id: string) => LeftAdvice>> = {
@@ -113,7 +119,7 @@ export function runningWorkflowAdvice(id: string): LeftAdvice {
   ];
 }
 
-/** Describes what is left. */
+/** Builds the report's entry for a task or schedule. The advice defaults to that of the reason. */
 export function leftItem(
   kind: LeftItem["kind"],
   id: string,

@@ -1,37 +1,54 @@
-/** Blanks the results that erased tasks have left in the rows of transactional steps. */
+/**
+ * Blanks the results that erased tasks have left in SQL, for `app.erase`.
+ *
+ * A transactional step (`ctx.transaction`) records its result in the user's own PostgreSQL
+ * database, in the table `etask_transactions.steps`. Removing the task does not touch that row. The
+ * row must stay, because it stops an outdated attempt from committing the step again. So only its
+ * result is overwritten.
+ */
+
 import { fieldsIn } from "../../base/values/json.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { ERASED_RESULT, IDENTITY_KEY } from "../../task/keys/keyspace.ts";
 
-/** Tasks in one statement. Each statement reads all rows of the store. */
+/**
+ * The most tasks in one statement. It is large, because each statement scans all rows that belong
+ * to this store.
+ */
 const TASKS_MAX = 1_000;
 
-/** The tasks of a tree that have steps, and the revision of its removal. */
+/** A removed top-level task with its descendants. */
 export interface ErasedTree {
+  /** The tasks among them that may have run a transactional step. */
   readonly ids: readonly string[];
+  /** The revision of the removal. */
   readonly goneAt: Revision;
 }
 
 const quoted = (text: string) => `'${text.replaceAll("'", "''")}'`;
 
 /**
- * Blanks what is in the store's own database, and returns the statements, because a workflow may
- * have used other databases too. Rows stay, because they fence attempts.
+ * Runs the statements in the store's own database, if it has one. Also returns them for the
+ * operator, because a workflow may have used other databases too.
  */
 export async function blankStepResults(store: Store, trees: ErasedTree[]): Promise<string[]> {
+  // The identity names this store in the rows. The first transactional step creates it.
   const entry = trees.length > 0 ? await store.get(IDENTITY_KEY) : undefined;
   if (!entry) return [];
   const identity = String(fieldsIn(entry.value).id);
   const all: string[] = [];
   for (const sql of statements(identity, trees)) {
-    // Whatever the store cannot do is reported.
+    // A failure is ignored: the statement is then reported without the "already done" note.
     const ids = await store.upkeep?.updateSteps?.(sql, IDENTITY_KEY).catch(() => []);
     all.push(`${ids?.length ? "/* Already done in the store's database. */ " : ""}${sql};`);
   }
   return all;
 }
 
-/** The condition on `fence` spares the rows of a later task with the same id. */
+/**
+ * Builds the `UPDATE` statements. A row's `fence` is the revision at which its attempt took the
+ * task, so the condition on it spares the rows of a later task with the same id.
+ */
 function statements(identity: string, trees: readonly ErasedTree[]): string[] {
   const tasks = trees.flatMap(({ ids, goneAt }) => ids.map((id) => `(${quoted(id)}, ${goneAt})`));
   const all: string[] = [];

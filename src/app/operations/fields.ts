@@ -1,4 +1,10 @@
-/** The fields of operations' inputs, with those that several operations share. */
+/**
+ * Describes the inputs of operations. An operation, such as `tasks.cancel`, is an entry in
+ * `table.ts` that is offered as a method, a command and an HTTP route. Each of its arguments and
+ * options is a `Field`, from which the command's flags, its help and the OpenAPI schema are
+ * generated. This file has the type, and the groups of fields that several operations share.
+ */
+
 import type { Right } from "../../base/security/rights.ts";
 import { type OptionFor, optionsFor, optionsWhere } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/entry-records.ts";
@@ -19,18 +25,22 @@ export interface Field {
   readonly label?: string;
   /** For a boolean that is true by default: the help of its flag, which is `--no-…`. */
   readonly negation?: string;
+  /** The allowed values. */
   readonly choices?: readonly string[];
-  /** It takes one value or several. */
+  /** Whether the field takes a list of values as well as a single one. */
   readonly list?: boolean;
-  /** Most values of the list in one HTTP request. */
+  /** The maximum length of that list in one HTTP request. */
   readonly itemsMax?: number;
-  /** `null` is a value. Otherwise it is the same as no value. */
+  /** Set if `null` is a value of the field. Otherwise `null` counts as not given. */
   readonly nullable?: true;
-  /** It says whose tasks are meant, so an empty or repeated value is refused, never dropped. */
+  /**
+   * Set if the field says whose tasks are meant, as a tag does. An empty or repeated value is then
+   * refused, because dropping it would select the tasks of others too.
+   */
   readonly scope?: true;
-  /** It is an object with these fields. */
+  /** If the value is an object: its fields. */
   readonly fields?: InputFields;
-  /** A right that giving it needs, besides that of the operation. */
+  /** A permission that a caller needs to give this field, besides that of the operation. */
   readonly right?: Right;
 }
 
@@ -47,7 +57,7 @@ export function textField(label: string, help: string, more: Partial<Field> = {}
   return field("text", help, { label, ...more });
 }
 
-/** The same fields, each with more said of it. */
+/** Copies the fields, and adds the properties of `more` to each. */
 export function eachWith(fields: InputFields, more: Partial<Field>): InputFields {
   return Object.fromEntries(
     Object.entries(fields).map(([name, one]) => [name, { ...one, ...more }]),
@@ -59,7 +69,7 @@ export function onlyFields(fields: InputFields, names: readonly string[]): Input
   return Object.fromEntries(Object.entries(fields).filter(([name]) => names.includes(name)));
 }
 
-/** A payload. */
+/** A field that takes a user's data, such as an input or a result: any JSON, including `null`. */
 export function payloadField(help: string): Field {
   return field("json", help, { nullable: true });
 }
@@ -76,7 +86,7 @@ export const PAGING: InputFields = {
   ...PAST,
 };
 
-/** For changes that depend on what the caller has seen. */
+/** For changes that must apply only if nothing has changed since the caller's last read. */
 export const SEEN: InputFields = {
   ifRevision: field("integer", "only if unchanged since this revision"),
 };
@@ -101,10 +111,14 @@ export const WATCH_FILTER: InputFields = {
   roots: field("boolean", "only top-level tasks, without the steps of workflows"),
 };
 
-/** The node of a task follows from its input. */
+/**
+ * For filters by node. They need the right to see payloads, because a task's node is computed from
+ * its input.
+ */
 const NODE_NAMES = { list: true, right: "payloads" } as const;
 
-const NAMED: InputFields = {
+/** The filters that all selections of tasks share. */
+const COMMON_FILTER: InputFields = {
   ...WATCH_FILTER,
   queue: textField("queue", "only tasks in this queue", { list: true }),
   name: textField("task", "only tasks with this name", { list: true }),
@@ -115,7 +129,7 @@ const NAMED: InputFields = {
 
 /** Selects tasks in any state. */
 export const TASK_FILTER: InputFields = {
-  ...NAMED,
+  ...COMMON_FILTER,
   state: textField("state", "only tasks in this state", { list: true, choices: TASK_STATES }),
   since: field(
     "age",
@@ -126,7 +140,7 @@ export const TASK_FILTER: InputFields = {
 
 /** Selects failed tasks. */
 export const FAILED_FILTER: InputFields = {
-  ...NAMED,
+  ...COMMON_FILTER,
   reason: textField("reason", "only tasks that failed for this reason", { choices: FAIL_REASONS }),
   since: field("age", "only tasks that failed since this time, such as 10m or 2030-01-31T09:00Z"),
   until: field("age", "only tasks that failed up to this time"),
@@ -196,7 +210,10 @@ export function taskFields(call: "remote" | "schedule"): InputFields {
   return onlyFields(DELAY_FIELDS, optionsFor(call));
 }
 
-/** The options that have a flag: in `etask enqueue` only, or in `etask schedules create`, too. */
+/**
+ * The names of the task options that have a flag on the command line. Those in `once` have it only
+ * in `etask enqueue`, and those in `both` also in `etask schedules create`.
+ */
 export const FLAGGED_OPTIONS: Readonly<Record<"once" | "both", readonly string[]>> = {
   once: optionsWhere(({ given }) => given.cli && !given.schedule),
   both: optionsWhere(({ given }) => given.cli && given.schedule),
@@ -232,7 +249,10 @@ export const RHYTHM: InputFields = {
   end: field("time", "no runs after this time"),
 };
 
-/** The fields for an edit, where a field that is left out stays as it is and gets no default. */
+/**
+ * Removes "(default: …)" from the help texts. This is for an edit, where an omitted field stays as
+ * it is.
+ */
 export function withoutDefaults<Fields extends InputFields>(fields: Fields): Fields {
   const entries = Object.entries(fields).map(([name, each]) => {
     const help = each.help.replace(/ \(default: .*\)$/, "");

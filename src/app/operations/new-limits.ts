@@ -1,6 +1,10 @@
 /**
- * Finds the limits whose settings an operation would store. A task carries its limits, and the
- * producer or a worker stores those that the store lacks.
+ * Lets the HTTP API check whether an enqueue or a new schedule would create a limit as a side
+ * effect, which needs the right `configure`.
+ *
+ * A task carries its limits, such as "10 running per customer", and the producer or a worker stores
+ * the settings of any limit that the store lacks. So a caller who may only enqueue could otherwise
+ * configure limits.
  */
 
 import { readLimit } from "../../broker/limits/limit-settings.ts";
@@ -10,7 +14,11 @@ import type { LimitRecord, LimitSettings } from "../../task/records/limit-record
 import type { App } from "../app.ts";
 import type { OperationInput } from "./operation.ts";
 
-/** The first limit that the tasks of an enqueue or a schedule would create or change. */
+/**
+ * The first limit in the operation's input that the stored settings do not cover; `undefined` if
+ * there is none. A limit is not covered if it is missing or of another kind, or if it has a key or
+ * a cost and the stored one does not.
+ */
 export async function newLimitOf(
   app: App,
   input: OperationInput,
@@ -29,10 +37,15 @@ export async function newLimitOf(
   return undefined;
 }
 
+/**
+ * The limits that the options of one enqueue imply. Besides those in `limit`, `unique` with `again`
+ * or `replace` adds the limit `{task}.again`, which makes a task wait for its predecessor.
+ */
 function limitsGiven(app: App, task: string, options: OperationInput): readonly LimitRecord[] {
   const limits = resolveLimits(task, undefined, options.limit as LimitsOption, undefined) ?? [];
   const { again, replace, key } = Object(options.unique);
-  // For a defined task, the user chooses neither the name nor the number of this limit.
+  // That limit is harmless if the app defines the task: the caller then chooses neither its name
+  // nor its count.
   if (!(again || replace) || app.registry.find(task)) return limits;
   return [...limits, { name: onceMoreName(task), key, kind: "unfinished", count: 1 }];
 }

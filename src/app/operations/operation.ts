@@ -1,4 +1,10 @@
-/** What an operation is, and how it is performed. */
+/**
+ * The type of an operation, and the helpers that its callers share.
+ *
+ * An operation is an entry in `table.ts` with a name such as `tasks.cancel`: a noun, which is a
+ * member of the app, and a verb. The command line and the HTTP API both collect its arguments and
+ * options into one input object, check that with `knownInput`, and call the entry's `run`.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Right } from "../../base/security/rights.ts";
@@ -41,11 +47,18 @@ export interface CallContext {
   readonly onProgress?: (progress: Pick<ManyProgress, "done"> & Partial<ManyProgress>) => void;
 }
 
-/** An entry of the table of operations. The function checks the values of the fields. */
+/**
+ * An entry of the table of operations. `knownInput` checks which fields an input has, and `run`
+ * checks their values.
+ */
 export interface Operation<Args extends string = string, Result = unknown> {
   readonly help: string;
+  /** The permission that a caller needs over HTTP. */
   readonly right: Right;
-  /** @internal It has an effect on an empty store, so its command creates one that is missing. */
+  /**
+   * @internal The operation has an effect even on an empty store, so its command creates the store
+   * if that is missing.
+   */
   readonly createsStore?: true;
   /** The required fields, which are the first arguments of the method and of the command. */
   readonly args?: Readonly<Record<Args, InputFields[string]>>;
@@ -58,8 +71,9 @@ export interface Operation<Args extends string = string, Result = unknown> {
     caller: CallContext,
   ): Promise<Result>;
   /**
-   * Removes from the result what `redact` hides of tasks. `false`: that is not possible, so only
-   * those who see everything may call it. Absent: the result has no payloads, or `run` does it.
+   * Hides data in the result from a caller who may not see everything, by passing each task in it
+   * through the caller's `redact`. `false` means that this is impossible, so only callers who see
+   * everything may use the operation. Absent if the result has no payloads, or `run` redacts.
    */
   readonly redact?: false | ((result: never, redact: (task: TaskView) => TaskView) => unknown);
 }
@@ -80,22 +94,25 @@ export function fieldsOf({ args, options }: Operation): InputFields {
 }
 
 /**
- * The input without the fields that have no value. No field is ever ignored: it may be the one that
- * was meant to prevent harm, such as `dryRun`.
+ * Checks an input against the operation's fields, and returns it without those that have no value.
+ * An unknown field is refused and never ignored, because it may be a misspelling of one that was
+ * meant to prevent harm, such as `dryRun`.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for a field that is unknown or missing.
  */
 export function knownInput(name: string, operation: Operation, given: unknown): OperationInput {
-  const input = knownIn(name, fieldsOf(operation), given);
+  const input = checkedFields(name, fieldsOf(operation), given);
   const missing = Object.entries(operation.args ?? {}).find(([arg]) => !(arg in input));
   if (missing) throw new InvalidOptionsError(`${name} needs ${missing[0]}: ${missing[1].help}.`);
   return input;
 }
 
-function knownIn(what: string, fields: InputFields, given: unknown): OperationInput {
+/** Checks one object against `fields`, and recurses into fields that are objects themselves. */
+function checkedFields(what: string, fields: InputFields, given: unknown): OperationInput {
   requireKnownKeys(what, given as object, Object.keys(fields));
   const entries = Object.entries(given as object).flatMap(([name, value]) => {
     const { type, nullable, list, scope, fields: inner } = fields[name] as InputFields[string];
+    // Dropping an empty `scope` field, such as a tag, would select everybody's tasks.
     if (scope && (value ?? "") === "") {
       throw new InvalidOptionsError(
         `${name} must not be empty; got ${shown(value)}. Pass a ${name}, or leave it out.`,
@@ -104,13 +121,16 @@ function knownIn(what: string, fields: InputFields, given: unknown): OperationIn
     if (value === undefined || (value === null && !nullable)) return [];
     if (type === "boolean") requireBoolean(name, value);
     if (!inner) return [[name, value]];
-    if (!list || !Array.isArray(value)) return [[name, knownIn(name, inner, value)]];
-    return [[name, value.map((each, index) => knownIn(`${name}[${index}]`, inner, each))]];
+    if (!list || !Array.isArray(value)) return [[name, checkedFields(name, inner, value)]];
+    return [[name, value.map((each, index) => checkedFields(`${name}[${index}]`, inner, each))]];
   });
   return Object.fromEntries(entries);
 }
 
-/** Gives the app a method for each operation that its noun does not have yet. */
+/**
+ * Adds the method `app.noun.verb(...args, options)` for each operation that has no hand-written
+ * method, such as `app.tasks.stats`.
+ */
 export function addMethods(
   app: OperatedApp,
   operations: Readonly<Record<string, Operation>>,
@@ -131,8 +151,9 @@ export function addMethods(
 }
 
 /**
- * The input of an operation on tasks, with the author that `choose` makes of the given one. For
- * many tasks, the author is a part of `change` if there is such a field.
+ * Sets `by`, the recorded author of a change, in the input of a `tasks.*` operation. `choose` gets
+ * the author that the caller gave, and returns the one to record. Bulk operations that have a
+ * `change` object take `by` inside it.
  */
 export function withAuthor(
   name: string,

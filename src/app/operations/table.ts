@@ -1,13 +1,19 @@
 /**
- * # The table of operations
+ * The table of all operations that etask offers to programs and operators.
  *
- * An entry named `noun.verb` is the method `app.noun.verb(...args, options)`, the command
- * `etask noun verb`, the route `POST api/noun.verb` and a part of the OpenAPI document. A new
- * operation needs nothing but its entry; {@link TaskOperations} can give its method a type, and
- * `cli/commands/` its command a text for people in place of JSON.
+ * An entry named `noun.verb` is the method `app.noun.verb(...args, options)`, the command `etask
+ * noun verb`, the route `POST api/noun.verb` and a part of the OpenAPI document. It has the help
+ * text, the permission that an HTTP caller needs (`right`), the fields of its input (`args` and
+ * `options`), and `run`, which does the work. `redact` hides task data in the result from callers
+ * who may not see it. Constants such as `PAGING` are groups of fields that entries share.
  *
- * The schema of an answer comes from the return type of `run`: `npx vitest run openapi.long -u`.
+ * A new operation needs nothing but its entry. Optionally, {@link TaskOperations} gives its method
+ * a type, and `cli/commands/` gives its command readable output in place of JSON.
+ *
+ * The OpenAPI schema of a result is generated from the return type of `run`. To update it, run
+ * `npx vitest run openapi.long -u`.
  */
+
 import type { TaskTree } from "../../backend/task-tree.ts";
 import { type ChangePage, pollChanges } from "../../backend/watch-tasks.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
@@ -83,7 +89,7 @@ export interface TaskOperations {
 }
 
 const TASK = { id: textField("id", "task id") };
-const KIND = { name: textField("name", "task name") };
+const TASK_NAME = { name: textField("name", "task name") };
 const QUEUE = { queue: textField("queue", "queue name") };
 const LIMIT = { name: textField("name", "limit name") };
 const SCHEDULE = { name: textField("name", "schedule name") };
@@ -111,7 +117,7 @@ const CANCEL = {
 };
 const POLL = { timeout: field("duration", "how long to wait, at most 5m (default: 30s)") };
 const SIGNAL = { ...TASK, signal: textField("signal", "signal name") };
-const SENT = {
+const SIGNAL_OPTIONS = {
   value: payloadField("signal value"),
   signalId: textField("text", "idempotency key: a signal with this id is accepted only once"),
   ...NOTED,
@@ -133,7 +139,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Enqueues a task. It is on disk when this returns.",
     right: "enqueue",
     createsStore: true,
-    args: KIND,
+    args: TASK_NAME,
     options: ENQUEUE,
     returns: "{ id, created, enqueued, revision }, and a warning if the call lacks options.",
     run: async (app, { name, input, ...options }: Given<"name" | "input">) => ({
@@ -145,7 +151,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Enqueues tasks of one type, in order. If one is invalid, none is enqueued.",
     right: "enqueue",
     args: {
-      ...KIND,
+      ...TASK_NAME,
       items: field("json", "the tasks", { list: true, itemsMax: 10_000, fields: ENQUEUE }),
     },
     options: taskFields("remote"),
@@ -173,7 +179,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     options: PAST,
     returns: "The task, with its state, result and error.",
-    run: async (app, { id, ...options }) => (await app.tasks.get(id, options)) ?? missing(app, id),
+    run: async (app, { id, ...options }) =>
+      (await app.tasks.get(id, options)) ?? throwNotFound(app, id),
     redact: (task: TaskView, redact) => redact(task),
   }),
   "tasks.wait": operation({
@@ -224,7 +231,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     options: PAST,
     returns: "{ task, steps, unread, revision }",
-    run: async (app, { id, ...options }) => (await app.tasks.tree(id, options)) ?? missing(app, id),
+    run: async (app, { id, ...options }) =>
+      (await app.tasks.tree(id, options)) ?? throwNotFound(app, id),
     redact: redactedTree,
   }),
   "tasks.actions": operation({
@@ -279,7 +287,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Sends a signal to a workflow.",
     right: "edit",
     args: SIGNAL,
-    options: SENT,
+    options: SIGNAL_OPTIONS,
     returns: "{ id, signal, revision }",
     run: async (
       { tasks },
@@ -293,13 +301,19 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "tasks.ask": operation({
     help: "Sends a signal to a workflow, and waits for its answer.",
     right: "edit",
-    // An answer is a payload.
+    // The answer is user data, so the caller also needs the right to see payloads.
     args: { ...SIGNAL, signal: { ...SIGNAL.signal, right: "payloads" } },
-    options: { ...SENT, ...POLL },
+    options: { ...SIGNAL_OPTIONS, ...POLL },
     returns: "{ id, signal, answer }",
     run: async (
       { tasks },
-      { id, signal, value, signalId, ...rest }: Given<keyof typeof SIGNAL | keyof typeof SENT>,
+      {
+        id,
+        signal,
+        value,
+        signalId,
+        ...rest
+      }: Given<keyof typeof SIGNAL | keyof typeof SIGNAL_OPTIONS>,
       caller,
     ) => {
       const timeout = pollMs(rest as PollOptions);
@@ -381,7 +395,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "tasks.resolve": operation({
     help: "Gives a result to a task or step that has failed, or waits in a paused queue.",
     right: "retry",
-    // It writes a result, even if that is empty.
+    // This writes a result, even if that is empty, so the caller also needs the right to edit.
     args: { id: { ...TASK.id, right: "edit" } },
     options: {
       step: textField("step", "resolve this step, and resume the workflow"),
@@ -635,7 +649,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: SCHEDULE,
     options: {
       ...withoutDefaults({
-        // As in schedules.create, whoever chooses the input starts work of their own.
+        // Choosing the input amounts to enqueuing a task, so it needs that right, as in `create`.
         input: { ...ENQUEUE.input, right: "enqueue" },
         ...RHYTHM,
         ...SCHEDULE_POLICIES,
@@ -729,7 +743,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     returns: PAGE,
     run: async ({ findings }, options, { redact }) => {
       const page = await findings.list(options);
-      // `redact` may hide tags, and needs the task, which may be gone.
+      // `redact` may hide tags, but it needs the task, which may be gone. So all tags are hidden.
       const items = page.items.map((each): typeof each => (redact ? { ...each, tags: [] } : each));
       return { ...page, items };
     },
@@ -798,10 +812,13 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   }),
 };
 
-/** Fields of an input, which may be passed on as anything: the methods check them. */
+/**
+ * Types input fields as `never`, so that `run` can pass them to any parameter. The methods that it
+ * calls check the values.
+ */
 type Given<Name extends string> = Readonly<Record<Name, never>>;
 
-/** Tells the compiler which fields `run` has. */
+/** Returns the entry unchanged. It lets the compiler infer the input of `run` from `args`. */
 function operation<Args extends string = never>(entry: Operation<Args>): Operation {
   return entry;
 }
@@ -820,11 +837,15 @@ function receiptFor({ id, created, enqueued, revision }: TaskHandle) {
   return { id, created, enqueued, revision };
 }
 
-/** The methods take `rerun` only as a list. `dryRun` decides the type of their answer. */
+/**
+ * Turns `rerun` into a list, which the methods require. `dryRun` is in the parameter's type because
+ * it selects their overload.
+ */
 function planOptions(options: { readonly rerun?: string | string[]; readonly dryRun?: boolean }) {
   return { ...options, rerun: [options.rerun ?? []].flat() };
 }
 
+/** The caller's `signal` and `onProgress`. */
 function bulkOptionsOf({ clock: _clock, redact: _redact, ...rest }: CallContext) {
   return rest;
 }
@@ -834,7 +855,7 @@ function pollMs({ timeout = "30s" }: PollOptions): number {
 }
 
 /** Throws for a missing task. The error says if a request to create it is still waiting. */
-async function missing({ services }: OperatedApp, id: string): Promise<never> {
+async function throwNotFound({ services }: OperatedApp, id: string): Promise<never> {
   throw notFound(await locateTask(services, id, async () => undefined, "never"));
 }
 
@@ -852,13 +873,18 @@ function noSchedule(name: string): never {
   throw new ScheduleNotFoundError(name);
 }
 
-/** For `redact`, the error of a step belongs to the task with the step. */
+/**
+ * Redacts every task in a tree. `redact` takes only tasks, so a step's error is passed to it as if
+ * it were the error of the step's workflow.
+ */
 function redactedTree(tree: TaskTree, redact: (task: TaskView) => TaskView): TaskTree {
-  const cut = (error: TaskView["error"]) => error && redact({ ...tree.task, error }).error;
+  const redactError = (error: TaskView["error"]) => error && redact({ ...tree.task, error }).error;
   const steps = tree.steps.map(({ error, tasks, ...step }) => ({
     ...step,
-    error: cut(error),
-    ...(step.tries && { tries: step.tries.map((each) => ({ ...each, error: cut(each.error) })) }),
+    error: redactError(error),
+    ...(step.tries && {
+      tries: step.tries.map((each) => ({ ...each, error: redactError(each.error) })),
+    }),
     tasks: tasks.map((each) => redactedTree(each, redact)),
   }));
   return { ...tree, task: redact(tree.task), steps };

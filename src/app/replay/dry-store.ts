@@ -1,3 +1,9 @@
+/**
+ * The store that handlers see during `app.tasks.replay`, which runs the handlers of unfinished
+ * workflows to check new code against their histories. That check must change nothing, so this
+ * wrapper passes reads on to the real store (`below`), and discards all writes.
+ */
+
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import type { StoreInbox } from "../../store/inbox.ts";
 import { isOpenStore, openStoreToRead } from "../../store/open-store.ts";
@@ -16,8 +22,9 @@ export async function openDryStore({ given, clock, random }: AppPlan): Promise<S
 }
 
 /**
- * Reads a store, and discards all writes. A commit gets the answer that the store would give, so
- * that a handler which enqueues outside of a step takes the same path as in a worker.
+ * Reads a store, and discards all writes. A commit still gets the answer that the real store would
+ * give, so a handler that enqueues outside of a step takes the same path as in a worker.
+ * `PassingStore` forwards every member that is not overridden here.
  */
 export class DryStore extends PassingStore {
   readonly #clock: Clock;
@@ -30,7 +37,7 @@ export class DryStore extends PassingStore {
     this.#release = release;
   }
 
-  /** Hidden, because code that opened the URL itself could write. */
+  /** Hidden, like `config`, because code that opened the store itself could write to it. */
   override get url(): undefined {
     return undefined;
   }
@@ -39,10 +46,12 @@ export class DryStore extends PassingStore {
     return undefined;
   }
 
+  /** Hidden, because the store's maintenance functions can write. */
   override get upkeep(): undefined {
     return undefined;
   }
 
+  /** Takes the writes in a user's own PostgreSQL transaction. Here `put` discards them. */
   override get inbox(): StoreInbox | undefined {
     const { inbox } = this.below;
     if (!inbox) return undefined;
@@ -53,8 +62,13 @@ export class DryStore extends PassingStore {
     };
   }
 
+  /**
+   * Evaluates each part, which is one conditional transaction, without applying its writes. A part
+   * counts as applied if its guards hold. If not, its `otherwise` keys are read for the caller.
+   */
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
-    // Yields, so that code which loops until its write shows cannot block the replay's timeout.
+    // Yield to the event loop. Code that loops until it sees its own write would otherwise keep the
+    // replay's timeout from firing.
     await nextTurn(this.#clock);
     if (this.#isClosed) throw new StoreClosedError("The replay that ran this code has ended.");
     const revision = await currentRevision(this.below);
@@ -67,7 +81,7 @@ export class DryStore extends PassingStore {
     return Promise.all(parts.map(judge));
   }
 
-  /** Without a lease, nothing can take a task. */
+  /** Refuses leases. Taking a task needs one, so replayed code cannot take any. */
   override async grant(): Promise<Lease> {
     throw new InvalidCommitError("A replay cannot hold a lease. Move this call into ctx.step.");
   }

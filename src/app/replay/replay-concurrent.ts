@@ -1,14 +1,23 @@
+/**
+ * Limits how many workflows `app.tasks.replay` checks at once.
+ *
+ * Each replay holds its workflow's whole history in memory, so only a few are active at a time. But
+ * a replay whose code diverges from the history sits idle for a second or more, until the engine is
+ * sure of that. Such a replay gives up its slot, as long as the histories of all idle replays stay
+ * within a memory limit.
+ */
+
 import { createDeferred } from "../../base/async/deferred.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 
-/** Each workflow under way has its whole history in memory. */
+/** The number of active replays. */
 const AT_ONCE = 8;
-/** The size of the histories that may wait beside those. */
+/** The total size of the histories of the idle replays that have given up their slots. */
 const IDLE_BYTES_MAX = 16_777_216;
 
 /**
- * Replays a few workflows at a time. The engine waits a second or more before it reports a
- * divergence, so a replay that is idle lets the next one start, as long as memory allows.
+ * Calls `replay` for each id, and resolves when all have ended. A replay calls `onIdle` with the
+ * size of its history when it has nothing left to do but wait.
  */
 export async function replayConcurrent(
   ids: readonly string[],
@@ -16,6 +25,7 @@ export async function replayConcurrent(
 ): Promise<void> {
   const replays: Promise<void>[] = [];
   let idleBytes = 0;
+  // Starts a replay. The returned promise frees the slot: when the replay ends, or becomes idle.
   const begin = (id: string) => {
     const idle = createDeferred<void>();
     let ownBytes = 0;

@@ -1,7 +1,12 @@
 /**
- * `app.tasks.replay`: lists the unfinished workflows page by page, and replays a few at a time.
- * Only their ids and a bounded report are kept.
+ * `app.tasks.replay`: checks before a deploy whether this app's code can continue the workflows
+ * that are unfinished in the store.
+ *
+ * It lists those workflows page by page, and replays a few at a time: each handler runs against its
+ * recorded history, without starting a step. The handlers get "stand-in" apps that discard all
+ * writes. Only the ids of the current page and a bounded report are kept in memory.
  */
+
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { onAbort } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -31,14 +36,18 @@ import { Tally } from "./tally.ts";
 
 export { openDryStore } from "./dry-store.ts";
 
-const PAGE = 500;
+const PAGE_SIZE = 500;
 const TIMEOUT_MS_MAX = 3_600_000;
 
 /** The app whose code is replayed. */
 export interface ReplayedApp {
   readonly app: HandlerApp;
+  /** The app's checked options. */
   readonly plan: AppPlan;
-  /** Tells all apps of the process that a replayed handler is calling. */
+  /**
+   * The async context in which replayed handlers run. Every app in the process checks it, and
+   * forwards their calls to its stand-in.
+   */
   readonly context: AsyncLocalStorage<StandIns>;
 }
 
@@ -49,7 +58,8 @@ export async function replayAll(
   options: ReplayCheckOptions,
 ): Promise<ReplayReport> {
   const { random } = plan;
-  // A replay waits only for the I/O of handlers, which takes real time in a test too.
+  // A replay waits only for the handlers' own I/O, which takes real time even in a test. So it uses
+  // real timers there, with the test's time of day.
   const clock = isTestApp(plan) ? { ...unfakedClock, now: () => plan.clock.now() } : plan.clock;
   const selection = unfinishedOf(filter, clock.now());
   const { timeout = "10s", onProgress, signal } = requireOptions(options);
@@ -60,12 +70,14 @@ export async function replayAll(
     store,
     runtime: { clock, random },
     coder: plan.coder,
+    // The app's tasks, and the built-in task that runs the plans of `canvas/`.
     tasks: withCanvas(plan.registry.runnable),
     middleware: plan.middleware,
     resultBytesMax: plan.payloadBytesMax,
     replay: plan.replay,
     timeoutMs: durationMs("timeout", timeout, 1, TIMEOUT_MS_MAX),
     signal: stop.signal,
+    // Runs a handler in a fresh async context, in which `app.host` is the stand-in's.
     around: (call) =>
       outside(() => context.run(standIns, () => runFor(host, () => call(app.host)))),
   };
@@ -77,8 +89,10 @@ export async function replayAll(
     tally.add(id, found.name, found);
     onProgress?.(tally.progress);
   };
-  const forgetSignal = signal && onAbort(signal, (reason) => stop.abort(reason));
-  const forgetStrays = witnessStrays(() => []);
+  const removeAbortListener = signal && onAbort(signal, (reason) => stop.abort(reason));
+  // As in a worker, listen for unhandled rejections, so that a step's error which a handler leaves
+  // unhandled does not end the process.
+  const stopWatchingErrors = witnessStrays(() => []);
   try {
     for await (const ids of pagesOf(app, selection)) {
       stop.signal.throwIfAborted();
@@ -87,15 +101,18 @@ export async function replayAll(
     return tally.report;
   } finally {
     stop.abort();
-    forgetSignal?.();
+    removeAbortListener?.();
     await standIns[Symbol.asyncDispose]();
     // Node reports the last unhandled rejections only after this turn of the event loop.
     await nextTurn(clock);
-    forgetStrays();
+    stopWatchingErrors();
   }
 }
 
-/** The ids of the selected workflows. Those created later are left out, so that there is an end. */
+/**
+ * Yields the ids of the selected workflows. Those that are created after the start are left out, so
+ * that the listing ends even in a busy store.
+ */
 async function* pagesOf(app: HandlerApp, selection: Selection): AsyncGenerator<readonly string[]> {
   const { store, clock } = app.services;
   const begin = await currentRevision(store);
@@ -103,7 +120,15 @@ async function* pagesOf(app: HandlerApp, selection: Selection): AsyncGenerator<r
     task.createRevision <= begin && isReplayable(task) && selection.fits(task, view);
   let cursor: string | undefined;
   do {
-    const query: Query = { ...selection, fits, store, clock, order: "id", limit: PAGE, cursor };
+    const query: Query = {
+      ...selection,
+      fits,
+      store,
+      clock,
+      order: "id",
+      limit: PAGE_SIZE,
+      cursor,
+    };
     const page = await queryIndex(query, async (listed, view) => {
       return (await matchOf({ store: view, fits }, listed))?.id;
     });
@@ -114,6 +139,7 @@ async function* pagesOf(app: HandlerApp, selection: Selection): AsyncGenerator<r
   } while (cursor !== undefined);
 }
 
+/** Validates the filter, which must not ask for ended tasks, and converts it for the query. */
 function unfinishedOf(filter: TaskFilter, now: number): Selection {
   // Only a task that has failed has a reason.
   const allowed = FILTERS.filter((name) => name !== "reason");

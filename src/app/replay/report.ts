@@ -1,4 +1,9 @@
-/** The options and the result of `app.tasks.replay`. */
+/**
+ * The options and the result of `app.tasks.replay`. That method runs the app's current code against
+ * the recorded histories of unfinished workflows, and reports those that a deploy would break. Code
+ * "diverges" if it requests other steps than the history has.
+ */
+
 import type { Duration } from "../../base/time/duration.ts";
 
 /** Options of `app.tasks.replay`. */

@@ -1,42 +1,53 @@
 /**
- * A replayed handler may use any app of its process, also by `task.delay()`. In its async context,
- * each app forwards its members to a stand-in on a {@link DryStore}. The rest of the process goes
- * on using the real ones.
+ * Keeps the handlers that `app.tasks.replay` runs from writing to real stores.
+ *
+ * A replayed handler may use any app of its process, even implicitly through `task.delay()`. So in
+ * the handler's async context, each app forwards its members to a stand-in: a second app on a
+ * {@link DryStore}, which reads the real store and discards all writes. The rest of the process
+ * goes on using the real apps. An app is identified by its `AppPlan`, its checked options.
  */
+
 import type { Store } from "../../store/store.ts";
 import { StoreClosedError } from "../../store/store-errors.ts";
 import type { HandlerApp } from "../../task/define/context.ts";
 import type { AppPlan } from "../app-options.ts";
 import { DryStore } from "./dry-store.ts";
 
-/** The stand-ins of one replay. A handler that outlives it finds them closed. */
+/**
+ * The stand-ins of one call of `app.tasks.replay`. Each is created on first use, and all are closed
+ * at the end, so a handler that outlives the call gets errors.
+ */
 export class StandIns implements AsyncDisposable {
-  readonly #ofOpen = new Map<AppPlan, HandlerApp>();
-  readonly #ofUnopened = new Map<AppPlan, Promise<HandlerApp>>();
+  readonly #forOpenApps = new Map<AppPlan, HandlerApp>();
+  readonly #forUnopenedApps = new Map<AppPlan, Promise<HandlerApp>>();
   #isClosed = false;
 
-  /** The stand-in for an app that is open on `store`. */
+  /** The stand-in for an app that is open on `store`. `create` builds it on the first call. */
   forOpen(plan: AppPlan, store: Store, create: (dry: Store) => HandlerApp): HandlerApp {
     const app =
-      this.#ofOpen.get(plan) ?? this.#added(() => create(new DryStore(store, plan.clock)));
-    this.#ofOpen.set(plan, app);
+      this.#forOpenApps.get(plan) ??
+      this.#createUnlessClosed(() => create(new DryStore(store, plan.clock)));
+    this.#forOpenApps.set(plan, app);
     return app;
   }
 
-  /** The stand-in for an app that a handler would open, which would store its definitions. */
+  /**
+   * The stand-in for an app that is not open yet. Opening the real app would store its schedules
+   * and limits, so `open` opens the stand-in instead.
+   */
   async forUnopened(plan: AppPlan, open: () => Promise<HandlerApp>): Promise<HandlerApp> {
-    const app = this.#ofUnopened.get(plan) ?? this.#added(open);
-    this.#ofUnopened.set(plan, app);
+    const app = this.#forUnopenedApps.get(plan) ?? this.#createUnlessClosed(open);
+    this.#forUnopenedApps.set(plan, app);
     return app;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true;
-    const apps = [...this.#ofOpen.values(), ...this.#ofUnopened.values()];
+    const apps = [...this.#forOpenApps.values(), ...this.#forUnopenedApps.values()];
     await Promise.allSettled(apps.map(async (app) => (await app).close()));
   }
 
-  #added<T>(create: () => T): T {
+  #createUnlessClosed<T>(create: () => T): T {
     if (this.#isClosed) throw new StoreClosedError("The replay that ran this code has ended.");
     return create();
   }

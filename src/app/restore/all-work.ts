@@ -1,3 +1,9 @@
+/**
+ * Reads all tasks of a store and all requests for tasks, for the commands that an operator runs
+ * after restoring a backup. A request is a call, such as an enqueue, that a user has committed in
+ * their own PostgreSQL transaction, and that etask has not carried out yet.
+ */
+
 import { type RequestRecord, requestIn } from "../../broker/requests/request-record.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { type KeyRange, pagesOf } from "../../store/range.ts";
@@ -7,20 +13,30 @@ import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { readTasks, type TasksRead } from "../../task/read/read-tasks.ts";
 import { joinRecords, type StoredTask } from "../../task/read/task-reader.ts";
 
-/** The waiting requests of committed transactions. Read them first: each may become a task. */
+/**
+ * Yields the waiting requests, a page at a time. Read them before the tasks, so that a request that
+ * becomes a task meanwhile is not missed.
+ */
 export async function* requestPages(store: Store): AsyncGenerator<Partial<RequestRecord>[], void> {
+  // Moves the committed requests from the inbox table to the keys that are read below.
   await store.inbox?.requests?.takeIn();
   for await (const { entries } of pagesOf(store, REQUESTS_RANGE)) {
     yield entries.map(({ value }) => requestIn(value));
   }
 }
 
-/** The queue that a request names, unchecked. */
+/**
+ * The queue that a request names, not validated. A request from etask's API has it in `task`, and
+ * one from SQL in `options`.
+ */
 export function queueOfRequest({ task, options }: Partial<RequestRecord>): unknown {
   return task?.options?.settings?.queue ?? Object(options).queue;
 }
 
-/** All readable tasks by id, a page at a time. One that moves between indexes is not missed. */
+/**
+ * Yields all readable tasks in id order, a page at a time. It reads the tasks' own records and no
+ * index, so a task that changes its state meanwhile is not missed.
+ */
 export async function* taskPages(store: Store): AsyncGenerator<StoredTask[], void> {
   const reader = new PageReader(store);
   for (let rest: KeyRange | undefined = tasksRange(""); rest; ) {

@@ -10,8 +10,13 @@ import { readNamed } from "../../task/read/task-reader.ts";
 import { queueOfRequest, requestPages, taskPages } from "./all-work.ts";
 
 /**
- * Every queue that the store names anywhere, sorted. A queue needs no record of its own, and may be
- * empty until a task is due or a schedule fires. So this reads all tasks.
+ * The sorted names of all queues that may get work, so that `etask store restored` can pause them
+ * after a restore from a backup.
+ *
+ * There is no complete list to read: a queue needs no record of its own, and may be empty until a
+ * task is due or a schedule fires. So this collects every queue that is named by a request (an
+ * enqueue from a user's transaction that is not carried out yet), a schedule, a task definition
+ * that a worker has published, the list of active queues, or any task.
  */
 export async function allQueueNames(store: Store, now: number): Promise<string[]> {
   const names = new Set<unknown>([DEFAULT_QUEUE]);
@@ -27,6 +32,7 @@ export async function allQueueNames(store: Store, now: number): Promise<string[]
   for await (const tasks of taskPages(store)) {
     for (const { spec, state } of tasks) {
       names.add(spec.queue).add(state?.queue);
+      // A sleeping workflow may hold the specs of child tasks that are still to begin.
       for (const next of state?.asleep?.next ?? []) names.add(next.spec.queue);
     }
   }

@@ -1,7 +1,17 @@
 /**
- * An operator's steps after restoring a store from a backup, which no running process may have
- * noticed: record the loss of writes, pause for a review, and resume. Every step can be repeated.
+ * The work behind `etask store restored` and `etask store resume`, which an operator runs after
+ * restoring a store from a backup.
+ *
+ * A restore loses the writes since the backup, so tasks that had finished may run again, and no
+ * running process may have noticed. The commands record that loss, pause the queues while the
+ * operator reviews the tasks, and resume them. If the restored store is a copy of production, as
+ * for staging, they also pause its schedules and remove the addresses of production's agents. Every
+ * step can be repeated.
+ *
+ * The leading Beat regularly writes a heartbeat with the time into the store. The last heartbeat
+ * therefore tells when the backup was taken, and a new one shows that the store is in use.
  */
+
 import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { DamagePass } from "../../beat/damage-scan.ts";
@@ -71,7 +81,11 @@ export class RestoredStore {
     return meta !== undefined && readMeta(meta) !== undefined;
   }
 
-  /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if a Beat leads, as in production. */
+  /**
+   * Guards against treating production as the copy.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) if a live Beat leads in this store.
+   */
   async requireUnused(): Promise<void> {
     const heartbeatAt = await lastHeartbeatAt(this.#store);
     if (heartbeatAt === undefined || !(await this.#hasHeartbeatAfter(heartbeatAt))) return;
@@ -81,7 +95,11 @@ export class RestoredStore {
     );
   }
 
-  /** Records the loss. `isInUse`: a Beat leads already, so the last heartbeat tells nothing. */
+  /**
+   * Records the period whose writes were lost: from the backup's last heartbeat (`from`) until now
+   * (`at`). `resumedAfter` is the time before which the restored store got no write. If a Beat is
+   * already running (`isInUse`), it has overwritten the heartbeat, and only `at` is known.
+   */
   async record(): Promise<{ loss: LossRecord; isInUse: boolean }> {
     const from = await lastHeartbeatAt(this.#store);
     const isInUse = from !== undefined && (await this.#hasHeartbeatAfter(from));
@@ -93,14 +111,20 @@ export class RestoredStore {
     return { loss: await recordLoss(this.#store, found), isInUse };
   }
 
-  /** Hands running tasks that no worker lists to the rescue, and counts them. Not in a dry run. */
+  /**
+   * Finds the running tasks that no worker's records list, and hands them to the recovery for lost
+   * workers. Returns their number. A dry run does not search, and returns 0.
+   */
   async relistOrphans(): Promise<number> {
     const pass = new DamagePass(this.#store, this.#runtime.clock);
     while (!this.#dryRun && !pass.isDone) await pass.step();
     return pass.orphans;
   }
 
-  /** A backup has the key of its leader too, so only a new heartbeat shows that one is alive. */
+  /**
+   * Whether a Beat is alive, which may take one heartbeat interval to find out. The leader's key
+   * does not prove it, because the backup contains that key too.
+   */
   async #hasHeartbeatAfter(heartbeatAt: number): Promise<boolean> {
     const { clock } = this.#runtime;
     const waitMs = Math.min(SILENT_MS, heartbeatAt + SILENT_MS - clock.now());
@@ -109,7 +133,7 @@ export class RestoredStore {
     return (await lastHeartbeatAt(this.#store)) !== heartbeatAt;
   }
 
-  /** Pauses all queues. One that is paused keeps its author and reason. */
+  /** Pauses all queues. A queue that is already paused keeps the author and reason of its pause. */
   async pauseQueues(): Promise<Paused[]> {
     const queues = new Queues(this.#store, this.#runtime);
     const all: Paused[] = [];
@@ -122,7 +146,10 @@ export class RestoredStore {
     return all;
   }
 
-  /** Resumes the queues that {@link pauseQueues} has paused, and dismisses the finding. */
+  /**
+   * Resumes the queues that {@link pauseQueues} has paused, which are recognized by the author of
+   * the pause. Also dismisses the finding about the lost writes.
+   */
   async resumeQueues(): Promise<{ resumed: string[]; stillPaused: string[]; dismissed: boolean }> {
     const queues = new Queues(this.#store, this.#runtime);
     const [resumed, stillPaused]: [string[], string[]] = [[], []];
@@ -152,8 +179,9 @@ export class RestoredStore {
   }
 
   /**
-   * Removes the address of every agent: its registration, and the copy in each call that it has
-   * accepted. A call without an end counts as lost. Returns the agents' names.
+   * Keeps a copy from calling production's agents. Deletes each agent's registration, and blanks
+   * its address in the records of the calls that it has accepted. A call that had not ended is
+   * marked as lost. Returns the agents' names.
    */
   async dropAgents(): Promise<string[]> {
     const { entries } = await listAll(this.#store, AGENTS_RANGE);

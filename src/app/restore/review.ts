@@ -1,7 +1,13 @@
 /**
- * Lists the work that may run twice because the store has lost writes. No record says which: it is
- * inferred from the times of the tasks and of the loss. In doubt, a task is listed.
+ * `etask store review`: lists the work that may run twice because the store has lost writes in a
+ * restore or a failover. A task that finished during the lost period looks unfinished again.
+ *
+ * No record says which tasks those are, so they are inferred from times: a task is listed if it was
+ * unfinished and due before the loss was noticed (`loss.at`). In doubt, a task is listed. The same
+ * goes for schedules with a due run, and for requests: enqueues that users committed in their own
+ * PostgreSQL transactions, and that etask has not carried out yet.
  */
+
 import type { RequestRecord } from "../../broker/requests/request-record.ts";
 import { schedulesIn } from "../../schedule/change-schedule.ts";
 import { pagesOf } from "../../store/range.ts";
@@ -16,7 +22,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
 import { queueOfRequest, requestPages, taskPages } from "./all-work.ts";
 
-/** A task that was unfinished and due when writes were lost, or a schedule with such a run. */
+/** A task that may run twice, or a schedule whose run may. */
 export interface Repeatable {
   readonly kind: "task" | "schedule";
   /** The task's id, or the schedule's name. */
@@ -30,7 +36,9 @@ export interface Repeatable {
   readonly atMostOnce: "yes" | "no" | "unknown";
 }
 
-/** The last recorded loss with what it may repeat, in pages; `undefined` if there is none. */
+/**
+ * The last recorded loss, and the work that may run twice, in pages; `undefined` without a loss.
+ */
 export async function reviewLoss(
   store: Store,
 ): Promise<{ loss: LossRecord; pages: AsyncIterable<Repeatable[]> } | undefined> {
@@ -39,13 +47,16 @@ export async function reviewLoss(
 }
 
 async function* repeatableAfter(store: Store, loss: LossRecord): AsyncGenerator<Repeatable[]> {
-  // Before the tasks, because a Beat may create the run meanwhile.
+  // Schedules and requests are read before tasks, because each may become a task meanwhile.
   for await (const { entries } of pagesOf(store, SCHEDULES_RANGE)) {
     yield schedulesIn(entries).flatMap(({ name: id, record }): Repeatable[] => {
       const { definition, buffered, nextTick = Number.POSITIVE_INFINITY } = record;
+      // `nextTick` is the time of the next run, and `buffered` has due runs that have not started.
       if (record.paused || (nextTick > loss.at && buffered.length === 0)) return [];
       const { task: name, queue } = definition;
-      return [{ kind: "schedule", id, name, queue, state: "due", atMostOnce: onceOf(definition) }];
+      return [
+        { kind: "schedule", id, name, queue, state: "due", atMostOnce: atMostOnceOf(definition) },
+      ];
     });
   }
   for await (const requests of requestPages(store)) {
@@ -56,18 +67,24 @@ async function* repeatableAfter(store: Store, loss: LossRecord): AsyncGenerator<
   }
 }
 
+/**
+ * Whether a task may have run in the lost period. `at` is when the loss was noticed, and records
+ * from before `resumedAfter` are those of the backup.
+ */
 function wasUnfinishedAndDue(task: StoredTask, { at, resumedAfter }: LossRecord): boolean {
   const { spec } = task;
-  // The run of a schedule is created again after the loss.
+  // A task that was created after the loss is new. But a schedule's run may have been created for
+  // the second time, so the time at which it was due (`tick`) counts too.
   if (Math.min(spec.createdAt, spec.schedule?.tick ?? spec.createdAt) > at) return false;
   const state = currentState(spec, task.state);
   if (state.at >= resumedAfter) {
-    // It may have changed since the backup, whose state is then not known any more.
+    // The task may have changed since the restore, so its state in the backup is unknown. List it
+    // if it was due by the time of the loss, or has been started before its due time.
     const { dueAt = 0 } = spec;
     return dueAt <= at || (state.takenAt ?? dueAt) < dueAt;
   }
   if (state.state !== "scheduled") return !isFinal(state.state);
-  // A signal may have woken a workflow before its time.
+  // A sleeping workflow is always listed, because a lost signal may have woken it early.
   return state.asleep !== undefined || (ownDueAt(state) ?? 0) <= at;
 }
 
@@ -75,7 +92,7 @@ function repeatableOf({ id, spec, state: stored }: StoredTask): Repeatable {
   const current = currentState(spec, stored);
   const { queue } = positionOf(spec, current);
   const { state } = current;
-  return { kind: "task", id, name: spec.name, queue, state, atMostOnce: onceOf(spec) };
+  return { kind: "task", id, name: spec.name, queue, state, atMostOnce: atMostOnceOf(spec) };
 }
 
 function requestedBy(request: Partial<RequestRecord>): Repeatable[] {
@@ -84,11 +101,11 @@ function requestedBy(request: Partial<RequestRecord>): Repeatable[] {
   const name = String(task?.name ?? request.name);
   const queue = String(queueOfRequest(request) ?? DEFAULT_QUEUE);
   const settings = task?.options?.settings;
-  const atMostOnce = settings ? onceOf(settings) : "unknown";
+  const atMostOnce = settings ? atMostOnceOf(settings) : "unknown";
   return [{ kind: "task", id, name, queue, state: "requested", atMostOnce }];
 }
 
-function onceOf(task: Pick<SpecRecord, "atMostOnce" | "byName">): Repeatable["atMostOnce"] {
+function atMostOnceOf(task: Pick<SpecRecord, "atMostOnce" | "byName">): Repeatable["atMostOnce"] {
   if (task.atMostOnce) return "yes";
   return task.byName ? "unknown" : "no";
 }
