@@ -83,7 +83,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/beat/leftover-states.ts",
-        find: "  if (task && isDeferred(task.state)) return start(visit, task, steps, canWatch);",
+        find: "  if (task && isDeferred(task.state)) return startDeferredRun(visit, task, steps, canWatch);",
         replace: "",
       },
     ],

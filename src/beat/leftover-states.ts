@@ -1,14 +1,20 @@
 /**
- * Cancels the child tasks that an ended workflow has left, one visit at a time (`leftovers.ts`).
+ * Cleans up the child tasks ("steps") that are still active after their workflow has ended. The
+ * Beat calls `advanceLeftover` repeatedly for each such workflow (`leftovers.ts`); each call is a
+ * "visit" and does a small amount of work.
  *
- * The key `over/{id}` keeps these steps from starting, so it does not matter how soon they are
- * cancelled. Once none is active, the key is deleted; if the task's next run waits for that (it is
- * "deferred"), the same commit starts it. If the task is being removed, the Beat finishes the
- * removal instead.
+ * When the workflow ended, it got the key `over/{id}`, which prevents its steps from starting. So
+ * there is no hurry. The visits cancel the steps chunk by chunk (`cancelling`), wait until the
+ * running ones have stopped (`waiting`), and then delete the key.
  *
  *     new → cancelling → waiting → done      any state → removing → done
  *
- * When the task's state changes, cancelling starts over, because its commits are guarded by that.
+ * There are two special cases. If the workflow is to run again as soon as its old steps have ended
+ * (it is "deferred"), the commit that deletes the key also starts it. If a caller has begun to
+ * remove the workflow, the Beat finishes the removal instead (`removing`).
+ *
+ * The cancelling commits apply only while the workflow's state is unchanged, so cancelling starts
+ * over whenever that state changes.
  */
 
 import { cancelBelow, cancelSteps } from "../broker/moves/cancel-steps.ts";
@@ -28,15 +34,22 @@ import type { BeatDeps } from "./leadership.ts";
 
 /** The pause between two checks of the steps that were told to stop. */
 const CHECK_MS = 1_000;
-/** A deferred run pauses only this long for each step, so that changes of many share a check. */
+/**
+ * A deferred workflow pauses this long for each open step, up to `CHECK_MS`. So a small one starts
+ * soon, and in a large one a single check covers the changes of many steps.
+ */
 const CHECK_MS_PER_STEP = 5;
-/** How long a removal is left to its caller. */
+/** How long the Beat lets the caller who began a removal go on alone. */
 const REMOVAL_MS = 2_000;
 
 type StepIds = readonly string[];
+/** Yields after each chunk, and finally returns the steps that have not stopped yet. */
 type Cancellation = AsyncGenerator<void, StepIds>;
 
-/** `revision` is that of the task's state. Each visit advances a generator by one commit. */
+/**
+ * How far the cleanup of one workflow has come. `revision` is the revision of the workflow's state
+ * when cancelling began. Each visit advances the generator `commits` by one commit.
+ */
 export type LeftoverState =
   | { readonly is: "new" }
   | { readonly is: "cancelling"; readonly revision: Revision; readonly commits: Cancellation }
@@ -46,14 +59,17 @@ export type LeftoverState =
 /** What all visits share. */
 export interface LeftoverDeps {
   readonly beat: BeatDeps;
+  /** What earlier leading Beats have passed on to this one. */
   readonly handover: Handover;
+  /** Starts deferred workflows. */
   readonly starter: DeferredStarter;
 }
 
 interface Visit extends LeftoverDeps {
   readonly store: Store;
-  /** The key under `over/`, and its task as this visit has read it. */
+  /** The entry under `over/`. */
   readonly entry: Entry;
+  /** The workflow's records, as this visit has read them. */
   readonly ended: TaskRecords;
 }
 
@@ -61,9 +77,9 @@ interface Visit extends LeftoverDeps {
 interface Next {
   readonly state: LeftoverState;
   readonly pauseMs: number;
-  /** After the pause, it also waits until one of these keys changes. */
+  /** If set, the next visit also waits until one of these keys changes. */
   readonly awaits?: readonly string[];
-  /** Those keys may not show every change, so it polls meanwhile. */
+  /** A watch of `awaits` may not show every relevant change, so the caller must poll too. */
   readonly polls?: boolean;
 }
 
@@ -77,9 +93,11 @@ export async function advanceLeftover(
   if (task && isBeingRemoved(task)) return remove(visit, task, before);
 
   const record = readOr(entry, decodeOver) ?? { at: 0 };
+  // Continue from the previous visit, unless the workflow's state has changed since.
   let state = "revision" in before && before.revision === revision ? before : undefined;
   if (!state) {
-    // A cancel without undos comes first. A retry may have rewritten the key that says so.
+    // After a cancel with `undo: false` (`marked`), all tasks below are first ended by force. If
+    // the key was written more than once, a retry may have overwritten that flag.
     if (record.marked || entry.version > 1) await terminateBelow(store, beat.clock, id);
     state = { is: "cancelling", revision, commits: cancelSteps(store, beat, ended) };
   }
@@ -87,11 +105,13 @@ export async function advanceLeftover(
     state.is === "waiting"
       ? await cancelBelow(store, beat, ended, state.steps)
       : (await state.commits.next()).value;
+  // There are more chunks to cancel.
   if (!steps) return { state, pauseMs: 0 };
 
-  // Earlier visits of `cancelling` may have read these steps, so a watch could miss their end.
+  // In `cancelling`, an earlier visit may have read these steps. They may have ended since, and a
+  // watch that starts at this visit's revision would miss that.
   const canWatch = state.is === "waiting";
-  if (task && isDeferred(task.state)) return start(visit, task, steps, canWatch);
+  if (task && isDeferred(task.state)) return startDeferredRun(visit, task, steps, canWatch);
   if (steps.length > 0) {
     const next: Next = { state: { is: "waiting", revision, steps }, pauseMs: CHECK_MS };
     const own = task ? [awaitedKeyOf(id)] : [];
@@ -102,7 +122,10 @@ export async function advanceLeftover(
   return undefined;
 }
 
-async function start(
+/**
+ * Starts a deferred workflow if it has nothing left to wait for; otherwise plans the next visit.
+ */
+async function startDeferredRun(
   { starter, store, entry }: Visit,
   task: StoredTask,
   stopping: StepIds,
@@ -112,7 +135,8 @@ async function start(
   if (result === "started") return undefined;
   const { steps } = result;
   const keys = stopping.length > 0 ? keysOfSteps(task.id, stopping) : result.keys;
-  // Steps that the starter has found are cancelled only by the next visit.
+  // Further steps that the starter has found are cancelled only by the next visit, so that visit
+  // must come even if no watched key changes.
   const hasWork = stopping.length > 0 ? !canWatch : steps.length > 0;
   return {
     state: { is: "waiting", revision: task.stateRevision, steps },
@@ -122,6 +146,7 @@ async function start(
   };
 }
 
+/** Advances the removal of a workflow by one commit. A refused removal starts over. */
 async function remove(
   { store, handover }: Visit,
   task: StoredTask,
@@ -129,6 +154,7 @@ async function remove(
 ): Promise<Next | undefined> {
   if (state.is !== "removing") {
     const commits = removingTree(store, removalOf(task));
+    // If leaders have been changing quickly (`mayBeShort`), this one may not outlast the pause.
     return { state: { is: "removing", commits }, pauseMs: handover.mayBeShort ? 0 : REMOVAL_MS };
   }
   const { done, value } = await state.commits.next();
@@ -136,7 +162,7 @@ async function remove(
   return value.result?.applied ? undefined : { state: { is: "new" }, pauseMs: 0 };
 }
 
-/** The keys by which to await some steps, and the tasks between them and `top`. */
+/** The keys to watch for changes of `steps`, and of their ancestors below the task `top`. */
 function keysOfSteps(top: string, steps: StepIds): string[] {
   return steps.flatMap((step) => tasksBetween(top, step)).map(awaitedKeyOf);
 }

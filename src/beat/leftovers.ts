@@ -1,11 +1,15 @@
 /**
- * Cleans up after workflows that ended or started over while child tasks were still active. Each
- * has a key under `over/`. This file decides when each key is visited, and `leftover-states.ts`
- * what a visit does.
+ * A loop of the leading Beat that cleans up after workflows which ended or started over while their
+ * child tasks were still active. Each such workflow has a key under `over/`.
  *
- * The keys are visited round-robin, so a small workflow does not wait for a large one. If the
- * process dies, the next leader starts with all existing keys. Every write is guarded by the state
- * of the key's task, so any number of these loops is harmless.
+ * The loop watches these keys and keeps a `Job` for each. It "visits" a job when it is due: it
+ * reads the workflow and calls `advanceLeftover`, which does a little work, such as cancelling one
+ * chunk of children. That function returns when to visit again: after a pause, or once certain keys
+ * have changed. When no work is left, the job is dropped.
+ *
+ * Jobs are visited round-robin, so a small workflow does not wait for a large one. If the process
+ * dies, the next leader starts with all existing keys. Every write applies only if the workflow's
+ * state is unchanged, so any number of these loops is harmless.
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -35,22 +39,25 @@ export async function runLeftovers(beat: BeatDeps, signal: AbortSignal): Promise
   await followAndAct(beat, OVER_RANGE, leftovers, signal);
 }
 
-/** A key under `over/`. Times are on the monotonic clock. */
+/** The cleanup of one workflow, with its entry under `over/`. Times are on the monotonic clock. */
 interface Job {
   readonly entry: Entry;
   state: LeftoverState;
   /** The time of the next visit. */
   dueAt: number;
-  /** A change of something that it waits for brings the visit forward to this time. */
+  /** When a key that the job waits for changes, the visit is brought forward to this time. */
   earliestAt: number;
   /** The pause before the next poll. It doubles until something changes. */
   pollMs: number;
 }
 
+/** `followAndAct` reports the keys under `over/` to `reset` and `apply`, while `run` works. */
 class Leftovers implements ActingSink, AsyncDisposable {
   readonly #deps: LeftoverDeps;
+  /** The jobs by their key, with the least recently visited first. */
   readonly #jobs = new Map<string, Job>();
   readonly #wakeup = new Wakeup();
+  /** Watches the keys that jobs wait for, and calls `#changed` with the job's key. */
   readonly #awaited: AwaitedKeys;
 
   constructor(beat: BeatDeps, handover: Handover) {
@@ -59,12 +66,14 @@ class Leftovers implements ActingSink, AsyncDisposable {
     this.#deps = { beat, handover, starter: new DeferredStarter(beat, handover, changed) };
   }
 
+  /** Replaces all jobs after the keys were listed anew. */
   reset(entries: readonly Entry[]): void {
     for (const key of this.#jobs.keys()) this.#delete(key);
     for (const entry of entries) this.#add(entry);
     this.#deps.starter.keep(this.#jobs);
   }
 
+  /** A written key gets a new job. A deleted key gets a visit, which finds what is left to do. */
   apply({ events }: WatchBatch): void {
     for (const event of events) {
       if (event.type === "put") this.#add(event.entry);
@@ -77,6 +86,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
     await Promise.all([starter[Symbol.asyncDispose](), this.#awaited[Symbol.asyncDispose]()]);
   }
 
+  /** Visits the due jobs, a few at a time, and sleeps while none is due. */
   async run(signal: AbortSignal): Promise<void> {
     const { beat, starter } = this.#deps;
     while (!signal.aborted) {
@@ -117,9 +127,11 @@ class Leftovers implements ActingSink, AsyncDisposable {
   async #visit(job: Job, store: Store): Promise<void> {
     const { entry, state } = job;
     const { key } = entry;
-    // Moves it to the end of the queue.
+    // Moves the job to the end of the map, which gives the round-robin order.
     if (this.#jobs.delete(key)) this.#jobs.set(key, job);
+    // If `#changed` is called during the awaits below, it overwrites this value.
     job.dueAt = NEVER;
+    // `undefined` if the key was obsolete. A workflow whose records are unreadable is left alone.
     const ended = await endedBy(store, entry);
     const hasWork = ended && !mustKeepEntries(ended);
     const next = hasWork && (await advanceLeftover({ ...this.#deps, store, entry, ended }, state));
@@ -136,6 +148,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
     if (!next.awaits) return;
     this.#awaited.set(key, next.awaits, ended.readRevision);
     if (hasChangedMeanwhile) return;
+    // Without polling this is `NEVER`, so only a change of an awaited key makes the job due.
     job.dueAt = now + pollMs;
     job.pollMs = Math.min(2 * job.pollMs, POLL_MS_MAX);
   }

@@ -1,14 +1,19 @@
 /**
- * Cleans up calls that an agent has accepted (`task/nodes/acceptances.ts`) and that no worker waits
- * for any more.
+ * A loop of the leading Beat that cleans up calls to agents for which no worker waits any more.
  *
- * Such a call is marked as lost when its agent has restarted, has been absent for
- * {@link ABSENT_MS}, or is late from a reboot. Then its task can be requeued. Once the task has
- * ended, the call's record is deleted; a result or a program's exit moves to the task first. The
- * record of a late reboot stays until its node is back or forgotten. Permits that no call needs any
- * more are freed.
+ * Before an agent runs a method for a task, it stores a record of the call, an `Acceptance`.
+ * Normally the task's worker deletes that record with the attempt's outcome. This loop handles the
+ * records that stay behind:
  *
- * Each write is guarded by what was read, so any number of these loops is harmless.
+ * - A call without a recorded `end` is marked as lost when its agent has restarted, has been absent
+ *   for {@link ABSENT_MS}, or is late from an announced reboot. Then its task can be requeued.
+ * - A call with an `end` is deleted once its task has ended. If it has a result or a program's exit
+ *   status that the task lacks, that is copied to the task first.
+ * - The record of a late reboot stays until its node is back, or an operator forgets the node.
+ *
+ * The loop also frees the permits of limits that were kept only for such calls (`releaseHolds`). An
+ * agent's `incarnation` changes with each restart. Each write applies only if what was read is
+ * unchanged, so any number of these loops is harmless.
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -42,7 +47,7 @@ import type { BeatDeps } from "./leadership.ts";
 /** Interval of the checks while there are records, and while there are none. */
 const POLL_MS = 2_000;
 const QUIET_MS = 10_000;
-/** How long an agent without a key may be cut off, as in `kinds/rpc/whereabouts.ts`. */
+/** How long an unregistered agent may merely be cut off, as in `kinds/rpc/whereabouts.ts`. */
 const ABSENT_MS = 20_000;
 /** How long the record of a lost call waits for a late result. */
 const LATE_MS = 86_400_000;
@@ -52,24 +57,28 @@ const UNTIL_CHANGED = Number.POSITIVE_INFINITY;
 export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = beat;
   const handover = await handoverOf(beat);
+  // Measures how long each incarnation has been absent, also across changes of the leader.
   const waits = handover.waitsOf("agents");
-  let ms = handover.mayBeShort ? 0 : QUIET_MS;
+  // If leaders have been changing quickly, this one may not outlast a first pause.
+  let pauseMs = handover.mayBeShort ? 0 : QUIET_MS;
+  // Resolves to how long further checks can be skipped, provided that no watched key changes.
   const check = async () => {
     const all = await listAcceptances(store);
-    ms = all.length > 0 ? POLL_MS : QUIET_MS;
+    pauseMs = all.length > 0 ? POLL_MS : QUIET_MS;
     const liveAgents = all.length > 0 ? await listLiveAgents(store) : undefined;
     const gone = all.filter(
       ({ agent, record }) => liveAgents?.get(agent)?.incarnation !== record.incarnation,
     );
     const absent = new Set(gone.map(({ record }) => record.incarnation));
     const open = gone.filter(({ record }) => !record.end);
-    const awaited = new Set(open.map(({ record }) => record.incarnation));
-    waits.keep((incarnation) => awaited.has(incarnation));
+    const withOpenCalls = new Set(open.map(({ record }) => record.incarnation));
+    waits.keep((incarnation) => withOpenCalls.has(incarnation));
     // For each call: how long until it needs another check.
     const delaysMs = await readBounded(store, all, async (call, store) => {
       const { end, incarnation, at } = call.record;
       const isAbsent = absent.has(incarnation);
       const isReplaced = isAbsent && liveAgents?.has(call.agent);
+      // The node is late from a reboot. Once its agent is back, `judgeCall` records the success.
       if (isDown(call)) {
         if (!isReplaced) return UNTIL_CHANGED;
         await judgeCall(store, call, undefined, clock.now());
@@ -77,6 +86,7 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
         if (!isAbsent) return UNTIL_CHANGED;
         await markIfLost({ ...beat, store }, call, waits.waitedMs(incarnation) >= ABSENT_MS);
       } else {
+        // An agent that was only cut off may still deliver the result of a lost call.
         const mayReturnMs = end.is === "lost" && !isReplaced ? at + LATE_MS - clock.now() : 0;
         if (mayReturnMs > 0) return mayReturnMs;
         await deleteIfTaskEnded(store, call, clock.now());
@@ -86,17 +96,22 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
     if (signal.aborted || (await releaseHolds(store)) === 0) {
       return delaysMs.reduce((least, each) => Math.min(least, each), UNTIL_CHANGED);
     }
-    ms = POLL_MS;
+    // Some permits were kept for reasons that the watches do not show, so check again soon.
+    pauseMs = POLL_MS;
     return 0;
   };
   const ranges = [acceptancesRange(), AGENTS_RANGE, prefixRange(PREFIX.held)];
   const audits = new AuditWhenChanged(store, clock, ranges);
   while (!signal.aborted) {
-    await pause(beat, ms, signal);
+    await pause(beat, pauseMs, signal);
     await audits.run(signal, check);
   }
 }
 
+/**
+ * Records an open call as lost if its agent has restarted, or has been absent too long (`isGone`).
+ * After an announced reboot, `judgeCall` instead records a success, or that the node is late.
+ */
 async function markIfLost(
   { store, clock }: BeatDeps,
   call: Acceptance,
@@ -104,11 +119,16 @@ async function markIfLost(
 ): Promise<void> {
   const { state, unreadable } = await readRecords(store, call.id);
   if (unreadable && !state) return;
-  // Its worker can ask the agent, and knows better.
+  // If the task runs in a live worker, that worker can ask the agent, so the decision is left to
+  // it.
   if (state?.state === "running" && (await store.get(workerKey(state.worker as string)))) return;
   await judgeCall(store, call, isGone ? "AGENT_GONE" : undefined, clock.now());
 }
 
+/**
+ * Deletes the record of an ended call, unless the run of the task that made it is still active. An
+ * "edition" identifies one run of a task; it changes with a manual retry, for example.
+ */
 async function deleteIfTaskEnded(store: Store, call: Acceptance, now: number): Promise<void> {
   const read = await readRecords(store, call.id);
   if (mustKeepEntries(read)) return;
@@ -119,27 +139,33 @@ async function deleteIfTaskEnded(store: Store, call: Acceptance, now: number): P
   const guards = [acceptanceAsRead(call), ...taskAsRead(read), ...(late?.guards ?? [])];
   const writes = [
     del(acceptanceKey(call.agent, call.id)),
-    // Another run's restart entry may be for a call that its agent does not record.
+    // An entry under `restart/` announces a reboot. If the task has another run by now, the entry
+    // may belong to that run's call, even though no record of that call exists.
     ...(isSameRun ? [del(restartKey(call.agent, call.id))] : []),
     ...(late?.writes ?? []),
   ];
   await store.commit([{ guards, writes }]);
 }
 
+/** The guards and writes that copy the call's result to a task that ended without success. */
 function lateResult(task: StoredTask, { agent, record }: Acceptance, at: number): Part | undefined {
   if (record.end?.is !== "result" || task.state?.state === "succeeded") return undefined;
   const { end, ...call } = record;
   return lateResultPart(task, { agent, result: end.result }, at, call);
 }
 
-/** The exit of the last attempt's program, unless a worker has recorded it. */
+/**
+ * The guards and writes that copy a program's exit code or signal to the ended task. `undefined`
+ * unless the program belongs to the last attempt, and no worker has recorded its exit yet.
+ */
 function lateExit(task: StoredTask, { agent, record }: Acceptance, at: number): Part | undefined {
   const { state, progress, attempts } = task;
   const failure = record.end && "failure" in record.end ? record.end.failure : undefined;
   if (!failure || (failure.exitCode ?? failure.signal) === undefined) return undefined;
   if (!state || state.state === "succeeded" || record.retriedAs !== undefined) return undefined;
   const isKnown = progress?.lateExit?.attempt === state.attempt;
-  // An attempt that only waited for an earlier call has begun none.
+  // The last attempt may only have waited for an earlier attempt's call. It made the call itself if
+  // its progress record names the agent, or if there was no earlier attempt.
   const hasCalled = progress?.attempt === state.attempt && progress.agent === agent;
   const isLast = hasCalled || attempts.length === 0;
   return isLast && !isKnown ? lateExitPart(task, failure, at) : undefined;

@@ -1,4 +1,7 @@
-/** Removes old records of lost workers, see `broker/moves/rescue-worker.ts`. */
+/**
+ * When a worker dies while it runs tasks, the process that requeues them stores a record of the
+ * loss under `lost/`. This loop of the leading Beat removes old records once an hour.
+ */
 import { pause } from "../base/async/loop.ts";
 import { listAll } from "../coordination/follower.ts";
 import { del } from "../store/part.ts";

@@ -1,8 +1,11 @@
 /**
- * Finds orphaned tasks: running tasks that no live worker has. Either their worker is gone, or its
- * in-flight list (`hand/`) does not name them. Rescuers find only listed tasks, and no index has
- * the others, so the search reads all tasks. `doctor` and `store repair` share it; the Beat has
- * `damage-scan.ts`.
+ * Finds and repairs orphaned tasks: tasks whose state is `running`, but which no live worker has.
+ * `etask doctor` and `etask store repair` use this; the Beat has its own search, `damage-scan.ts`.
+ *
+ * A worker records the tasks that it takes in "in-flight lists" (under `hand/`). When it dies,
+ * another process "rescues" the tasks on its lists: it requeues or ends them. So a task is orphaned
+ * either because its worker is gone and nobody has rescued it yet, or because it is on no list. No
+ * index has the unlisted ones, so the search has to read all tasks.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -25,7 +28,7 @@ const RECENT_MS = 600_000;
 export interface OrphanedTask {
   readonly id: string;
   readonly worker: string;
-  /** Whether rescuers find it by themselves. */
+  /** Whether its worker's in-flight list names it, so that an ordinary rescue finds it. */
   readonly isListed: boolean;
 }
 
@@ -39,7 +42,7 @@ export function searchRanges(now: number): [recent: KeyRange, older: KeyRange] {
   ];
 }
 
-/** The orphaned tasks on a page. Only running tasks cost further reads. */
+/** The orphaned tasks in one page of task records. Only running tasks cost further reads. */
 export async function orphansIn(store: Store, { groups }: TasksRead): Promise<OrphanedTask[]> {
   const reads = new Map<string, Promise<Entry | undefined>>();
   const getOnce = (key: string) => {
@@ -55,32 +58,36 @@ export async function orphansIn(store: Store, { groups }: TasksRead): Promise<Or
     const { worker } = state;
     if (worker === undefined) return [];
     if (listsTask(await getOnce(inFlightKeyOf(state)), id)) {
+      // A worker that has lost its lease can "reclaim" a task whose handler it still runs.
       const isAlive = (await getOnce(workerKey(worker))) || (await isReclaimed(store, state));
       return isAlive ? [] : [{ id, worker, isListed: true }];
     }
+    // Confirms that the task has not simply moved on since the page was read.
     return (await isUnlisted(store, id, state, revision)) ? [{ id, worker, isListed: false }] : [];
   });
   return found.flat();
 }
 
-/** Saves decoding the results of all ended tasks. */
+/** A cheap search of a state's bytes, which saves decoding the results of all ended tasks. */
 function mayBeRunning({ value }: Entry): boolean {
   return Buffer.from(value.buffer, value.byteOffset, value.byteLength).includes('"running"');
 }
 
-/** Hands orphaned tasks to the ordinary rescue, and runs that for the workers that are gone. */
+/** Puts unlisted tasks back on an in-flight list, and rescues the tasks of the dead workers. */
 export async function rescueOrphans(
   store: Store,
   runtime: Runtime,
   orphans: readonly OrphanedTask[],
 ): Promise<void> {
   for (const { id, isListed } of orphans) if (!isListed) await relist(store, id);
-  // The store may just have been away, so a worker gets its time to reclaim what it still runs.
+  // The store may just have had an outage, in which a live worker lost its lease. So this assumes
+  // that one has just ended, which gives the worker time to reclaim the tasks that it still runs.
   const startedAt = runtime.clock.monotonic();
   const sinceOutageMs = () => runtime.clock.monotonic() - startedAt;
   const { signal } = new AbortController();
   for (const worker of new Set(orphans.map((orphan) => orphan.worker))) {
     const who = { worker, by: "store-repair", sinceOutageMs };
+    // A finite result means that some tasks were spared for that reason, and when to try again.
     let waitMs = await rescueWorker(store, runtime, who, signal);
     while (waitMs !== undefined && Number.isFinite(waitMs)) {
       await runtime.clock.sleep(waitMs);

@@ -1,12 +1,19 @@
 /**
- * Removes rate limit (`starts`) permits whose period has passed. They are harmless, because whoever
- * needs a permit reuses them. But if each customer has a limit of its own, nobody may ever need
- * them again. The same goes for the records of budgets, and for zombie markers left behind.
+ * A loop of the leading Beat that removes expired keys under `permit/`, every minute or two. There
+ * are three sorts:
+ *
+ * - Permits of rate limits. A task that starts under a `starts` limit stores its start time in a
+ *   permit, which counts for the limit's period. An expired permit is harmless, because a later
+ *   start reuses it. But if each customer has a limit of its own, there may never be a later start.
+ * - Records of budgets, which are rate limits where each start has a cost. A record lists recent
+ *   costs in time "slices", and is removed with its last slice.
+ * - Zombie markers, which say that a handler still runs although its attempt has ended. A marker is
+ *   removed once its worker is done with that attempt.
  *
  * A process whose clock was ahead writes permits with a start time in the future, which would block
  * their limit until then. The Beat's own clock could be the wrong one instead, so the wall clock
  * cannot tell their age. But the start certainly happened before the sweeper first saw the permit.
- * So the permit's age is measured from that moment (`leader-waits.ts`).
+ * So the age of such a permit is measured from that moment (`LeaderWaits`).
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -42,6 +49,7 @@ export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Pro
   while (!signal.aborted) {
     const { entries, revision: after } = await listAll(store, PERMITS_RANGE);
     const permits = new Map(entries.map((entry) => [entry.key, entry]));
+    // The list is reused for each sweep, and read again only after some permit has been written.
     const outdated = new AbortController();
     const outdate = () => outdated.abort();
     const wait = { after, signal: outdated.signal };
@@ -58,17 +66,24 @@ export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Pro
   }
 }
 
+/** The first write in a batch of changes, ignoring the Beat's own heartbeat key. */
 function firstPut({ events }: WatchBatch): WatchEvent | undefined {
   return events.find(({ type, key }) => type === "put" && !isHeartbeatKey(key));
 }
 
-/** The period of a limit. Infinite if its settings are unreadable, as it could be any length. */
+/**
+ * The period of a limit for one of its keys, or 0 if it has none. Infinite if the settings exist
+ * but are unreadable, because the period could then have any length.
+ */
 function periodMs({ settings, revision }: StoredLimit, key: string): number {
   if (!settings) return revision > 0 ? Number.POSITIVE_INFINITY : 0;
   return numberFor(settings, key).perMs ?? 0;
 }
 
-/** Removes the slices of a budget that no longer count, and its record with the last one. */
+/**
+ * Builds the conditional write (`Part`) that drops the expired slices of a budget, or deletes its
+ * record if none is left. Returns none if no slice has expired.
+ */
 function sweepBudget(
   entry: Entry,
   perMs: number,
@@ -78,6 +93,7 @@ function sweepBudget(
   const record = readOr(entry, decodeBudget);
   if (!record) return [];
   const countsMs = Math.max(record.perMs, perMs) + LATE_MS;
+  // A slice is `[time of its first start, time of its last start, summed cost]`.
   const slices = record.slices.filter(([, last]) => ageMs(`${key}@${last}`, last) < countsMs);
   if (slices.length > 0 && slices.length === record.slices.length) return [];
   const rest = encodeRecord({ perMs: record.perMs, slices, next: record.next });
@@ -85,7 +101,7 @@ function sweepBudget(
   return [{ guards: [keyUnchanged(key, modRevision)], writes: [write] }];
 }
 
-/** Removes what has expired, from the store and from `known`. */
+/** Removes the expired keys from the store and from `permits`. */
 async function sweepPermits(
   { store, clock }: BeatDeps,
   permits: Map<string, Entry>,
@@ -93,13 +109,14 @@ async function sweepPermits(
   signal: AbortSignal,
 ): Promise<void> {
   const limits = new Map<string, StoredLimit>();
-  /** The current period of a semaphore, which may have been changed. */
+  /** The current period of a semaphore (`{limit}/{key}`). It may differ from that in a permit. */
   const periodOf = async (semaphore: string) => {
     const name = semaphore.slice(0, semaphore.indexOf("/"));
     const limit = limits.get(name) ?? (await readLimit(store, name));
     limits.set(name, limit);
     return periodMs(limit, semaphore.slice(name.length + 1));
   };
+  // The starts that are dated in the future, each under a name that stays the same between sweeps.
   const ahead = new Set<string>();
   const ageMs = (start: string, at: number) => {
     if (!isFromAhead(at, clock.now())) return clock.now() - at;
@@ -115,6 +132,7 @@ async function sweepPermits(
       if (isStale) parts.push({ guards: [], writes: [del(entry.key)] });
       const { semaphore } = parsePermitKey(entry.key) ?? {};
       const { at, perMs = 0 } = (semaphore && readOr(entry, decodePermit)) || {};
+      // Only the permits of rate limits have a start time.
       if (semaphore === undefined || at === undefined) continue;
       const countsMs = Math.max(perMs, await periodOf(semaphore));
       if (ageMs(String(entry.modRevision), at) < countsMs + LATE_MS) continue;
@@ -125,5 +143,6 @@ async function sweepPermits(
     for (const { key } of parts.flatMap(({ writes }) => writes)) permits.delete(key);
     if (signal.aborted) return;
   }
+  // Stops measuring the age of all other starts.
   waits.keep((start) => ahead.has(start));
 }

@@ -1,16 +1,19 @@
 /**
- * Makes delayed tasks ready when their time has come.
+ * A loop of the Beat that "promotes" scheduled tasks: it makes them pending when their time has
+ * come.
  *
- * Any number of promoters may run: each promotion is guarded by the due entry and the state as they
- * were read, so one of them wins and the others do nothing. If the entry contains a copy of the
- * task's spec and the task has no state, no read is needed. Otherwise, and after such a promotion
- * was refused, the task is read. The data of an entry are in its key. Foreign keys are skipped, and
- * entries that contradict their task are dropped. A task that comes due after its latest start
- * expires. A task whose spec is damaged fails. A task with a damaged state, or with records of a
- * newer etask, keeps its entry. A task that sleeps between two steps without a time of its own is
- * only checked (`broker/moves/forgotten.ts`), and so is a deferred run.
+ * Each scheduled task has an entry under `due/`, whose key contains its due time and its id. For
+ * each entry that is due, the promoter commits a `Part` (one conditional transaction) that moves
+ * the task into its queue. There are two paths:
  *
- * If the process dies, another promoter continues; without any, entries wait.
+ * - A task that has not changed since its enqueue has no state record, and its entry usually
+ *   contains a copy of its spec (the record of what was enqueued). It is promoted without a read.
+ * - Any other task is read first, and so is one whose promotion by the first path was refused.
+ *   `promotionPart` then decides what to do with it.
+ *
+ * Keys that etask did not write are skipped. Any number of promoters may run: each promotion
+ * applies only if the entry and the task's state are unchanged, so one of them wins and the others
+ * do nothing. If the process dies, another promoter continues; without any, entries wait.
  */
 
 import { sleepOnPart } from "../broker/moves/forgotten.ts";
@@ -48,7 +51,7 @@ export function runPromoter(beat: BeatDeps, signal: AbortSignal): Promise<void> 
   return runTimedIndex(beat.store, beat, index, signal);
 }
 
-/** Returns whether all of them were handled. */
+/** Promotes the tasks of due entries. Returns whether all entries were handled. */
 async function promote(store: Store, entries: readonly Entry[], now: number): Promise<boolean> {
   const ours = entries.filter(({ key }) => isId(idOfDueKey(key)));
   const copied = ours.flatMap((due) => {
@@ -64,17 +67,21 @@ async function promote(store: Store, entries: readonly Entry[], now: number): Pr
   return promoteRead(store, left, now);
 }
 
-/** The copy of the spec in the entry, if it suffices for a promotion. */
+/**
+ * The copy of the spec in an entry. `undefined` if there is none, if it does not match the entry's
+ * key, or if the task has expired and so must not be promoted.
+ */
 function copyIn(due: Entry, now: number): SpecRecord | undefined {
   const spec = readOr(due, decodeDue)?.spec;
   if (!spec || spec.id !== idOfDueKey(due.key) || spec.dueAt !== dueTime(due.key)) return undefined;
   return spec.expiresAt !== undefined && spec.expiresAt <= now ? undefined : spec;
 }
 
+/** Reads the tasks of due entries and promotes them. Returns whether all entries were handled. */
 async function promoteRead(store: Store, dues: readonly Entry[], now: number): Promise<boolean> {
-  const find = publishedOnce(store);
+  const findPublished = publishedOnce(store);
   let done = true;
-  const decide = (due: Entry, store: Store) => promotionPart(store, due, now, find);
+  const decide = (due: Entry, store: Store) => promotionPart(store, due, now, findPublished);
   for await (const found of readInBatches(store, dues, decide, READS_AT_ONCE)) {
     const parts = found.filter((part) => typeof part !== "boolean");
     // Several commits may be needed, because the errors of earlier attempts may be large.
@@ -84,32 +91,44 @@ async function promoteRead(store: Store, dues: readonly Entry[], now: number): P
   return done;
 }
 
-/** The part to commit. If there is none: whether the entry was handled. */
+/**
+ * Reads the task of a due entry, and returns the part to commit. If there is nothing to commit,
+ * returns whether the entry has been handled.
+ */
 async function promotionPart(
   store: Store,
   due: Entry,
   now: number,
-  find: FindPublished,
+  findPublished: FindPublished,
 ): Promise<Part | boolean> {
   const read = await readRecords(store, idOfDueKey(due.key) as string);
   const { task, unreadable } = read;
+  // A task with a damaged state, or with records of a newer etask, keeps its entry.
   if (unreadable === "newer" || unreadable === "damaged-state") return true;
-  // A task without a state has never moved, so its entry says what it waits for.
+  // The spec may be damaged. If the task has no state either, it has not changed since its enqueue,
+  // so it is scheduled for the time of its entry.
   const initial = toScheduled(NEVER_TAKEN, now, { dueAt: dueTime(due.key) ?? 0 });
   const state = read.state ?? (unreadable && initial);
+  // An entry that contradicts its task is dropped.
   if (!waitsFor(due, task ? currentState(task.spec, task.state) : state)) {
     return dropDuePart(due, read);
   }
   if (task) {
+    // A task that has missed a deadline, such as its latest start, is ended instead.
     const overdue = overdueState(task, now);
-    if (overdue) return endOverdue(store, task, overdue, now, find);
+    if (overdue) return endOverdue(store, task, overdue, now, findPublished);
+    // A deferred task waits for other tasks to end. Its due time was only a check, which is put
+    // off.
     if (isDeferred(task.state)) return stayDeferredPart(store, task, now);
+    // A workflow that waits for its steps is also only checked, and normally goes on waiting.
     return (await sleepOnPart(store, due, task, now)) ?? promotePart(due, task, now);
   }
+  // The spec is missing or damaged, so the task fails.
   const { failedMs } = DEFAULT_RETENTION;
   return failDuePart(due, read, state as StateRecord, { at: now, failedMs });
 }
 
+/** Whether a task with this state is scheduled for exactly the time of the entry. */
 function waitsFor(due: Entry, state: StateRecord | undefined): boolean {
   return state?.state === "scheduled" && state.dueAt === dueTime(due.key);
 }

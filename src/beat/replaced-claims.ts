@@ -1,10 +1,19 @@
 /**
- * With `unique.replace`, a new task takes over the unique key (the claim) from earlier tasks, its
- * "earlier holders" (`broker/moves/earlier-holders.ts`). The Beat follows how these end.
+ * The Beat's check of a unique key that is used with `unique.replace`.
  *
- * If one may have done the work (`doubt`), a task that still waits fails now, and not days later
- * when it is due, unless it has `replace: "always"`. The claim is removed with its markers once no
- * task needs it.
+ * With that option, a new task cancels the task that has its unique key, and takes the key over.
+ * The store's record of who has the key is the "claim". It names the newest task, the replaced
+ * tasks that have not stopped yet ("earlier holders"), and the time of the next check (`checkAt`).
+ * An entry under `deadline/` triggers that check, which does one of these things:
+ *
+ * - While earlier holders are still active, it plans another check.
+ * - If an earlier holder may have done the work despite its cancel (a "doubt"), it fails the
+ *   waiting new task now, and not days later when that is due. `replace: "always"` turns this off.
+ * - Once no task needs the claim, it deletes the claim, and the keys under `replaced/` ("markers")
+ *   that track the earlier holders.
+ *
+ * Where another check is pointless until some task changes, the check is "parked": the entry stays
+ * as it is, and the Beat watches those tasks. `broker/moves/earlier-holders.ts` has the details.
  */
 import { holderOf, restoredClaim } from "../broker/moves/claim-holder.ts";
 import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.ts";
@@ -30,20 +39,28 @@ import type { ClaimRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
 import type { Park } from "./parked-checks.ts";
 
-/** Handles the entry under `deadline/` that names a claim; false if the claim has just changed. */
+/**
+ * Checks the claim that an entry under `deadline/` names, and deletes or replaces the entry.
+ * Returns false if the claim has just changed, so that the check must be repeated.
+ */
 export async function judgeReplaced(
   store: Store,
   entry: Entry,
   { at, claim }: { readonly at: number; readonly claim: string },
   now: number,
-  find: FindPublished,
+  findPublished: FindPublished,
   park: Park,
 ): Promise<boolean> {
-  const found = await restoredClaim(store, claim, now);
-  const record = found && readOr(found, decodeClaim);
-  if (found && !record && isNewerRecord(found.value)) return true;
-  const isDue = found && record?.checkAt === at;
-  const next = isDue ? await nextClaimRecord(store, found, record, now, find, park) : record;
+  const claimEntry = await restoredClaim(store, claim, now);
+  const record = claimEntry && readOr(claimEntry, decodeClaim);
+  // A record of a newer etask is left alone.
+  if (claimEntry && !record && isNewerRecord(claimEntry.value)) return true;
+  // If the claim has another check time by now, this entry is outdated, and the claim stays as it
+  // is.
+  const isDue = claimEntry && record?.checkAt === at;
+  const next = isDue
+    ? await nextClaimRecord(store, claimEntry, record, now, findPublished, park)
+    : record;
   if (next === "parked") return true;
   const writes = [
     del(entry.key),
@@ -52,26 +69,31 @@ export async function judgeReplaced(
   ];
   const guards = [
     keyUnchanged(entry.key, entry.modRevision),
-    keyUnchanged(claim, found?.modRevision ?? 0),
+    keyUnchanged(claim, claimEntry?.modRevision ?? 0),
   ];
   const [result] = await store.commit([{ guards, writes: lastWrites(writes) }]);
   return result?.applied === true;
 }
 
-/** Fails the claim's task if it must not start. Returns the next record, if one is needed. */
+/**
+ * Fails the claim's newest task if it must not start. Returns the claim's next record, `"parked"`
+ * if the check was parked, or `undefined` if the claim can be deleted.
+ */
 async function nextClaimRecord(
   store: Store,
-  found: Entry,
+  claimEntry: Entry,
   record: ClaimRecord,
   now: number,
-  find: FindPublished,
+  findPublished: FindPublished,
   park: Park,
 ): Promise<ClaimRecord | "parked" | undefined> {
   const { id } = record;
-  const { earlier, doubt } = await standingsOf(store, found.key, record.earlier ?? [], record);
+  const { earlier, doubt } = await standingsOf(store, claimEntry.key, record.earlier ?? [], record);
   const read = await readRecords(store, id);
-  const task = read.task && claimOf(read.task.spec) === found.key ? read.task : undefined;
+  const task = read.task && claimOf(read.task.spec) === claimEntry.key ? read.task : undefined;
   const next = { id, earlier, ...doubt };
+  // Parking writes nothing, so it is possible only if the stored list of earlier holders is
+  // current.
   const isRecorded = earlier.length === (record.earlier?.length ?? 0);
   if (earlier.length > 0) {
     const keys = isRecorded && (await keysOfHolders(store, earlier));
@@ -81,22 +103,33 @@ async function nextClaimRecord(
   if (task && refuses(doubt, task.spec) && awaitsFirstStart(task)) {
     const why = "a task that it replaces may have done the work";
     const facts = tooLate(id, doubt.inDoubt);
-    const hasFailed = await endOverdue(store, task, { to: "failed", why, facts }, now, find);
-    // Retention may remove the refused task long before it would have been due.
-    const first = hasFailed && { doubtUntil: task.spec.dueAt ?? 0 };
-    return { ...first, ...next, checkAt: earlyCheck(now) };
+    const hasFailed = await endOverdue(
+      store,
+      task,
+      { to: "failed", why, facts },
+      now,
+      findPublished,
+    );
+    // Further calls with this key inherit the doubt until the failed task would have been due. That
+    // time is stored in the claim, because retention may remove the task long before.
+    const firstRefusal = hasFailed && { doubtUntil: task.spec.dueAt ?? 0 };
+    return { ...firstRefusal, ...next, checkAt: earlyCheck(now) };
   }
   const doubtUntil = (doubt && endOfDoubt(doubt, task)) ?? now;
   if (doubtUntil > now) return { ...next, doubtUntil, checkAt: nextCheck(now, doubtUntil) };
-  if (!(await holderOf(store, found, now))) return undefined;
+  if (!(await holderOf(store, claimEntry, now))) return undefined;
   const dueAt = task && ownDueAt(currentState(task.spec, task.state));
+  // The task is active and waits for no particular time, so nothing tells when to check again.
   const isOpenEnded =
     task && !isFinal(task.state?.state ?? "pending") && isRecorded && dueAt === undefined;
   if (isOpenEnded && park([awaitedKeyOf(id)], read.readRevision)) return "parked";
   return { ...next, checkAt: nextCheck(now, dueAt) };
 }
 
-/** The keys by which to await earlier holders; `undefined` if one has just stopped. */
+/**
+ * The keys to watch for changes of the earlier holders and their children; `undefined` if one of
+ * the holders has just stopped.
+ */
 async function keysOfHolders(store: Store, ids: readonly string[]) {
   const all: string[] = [];
   for (const id of ids) {
@@ -107,7 +140,10 @@ async function keysOfHolders(store: Store, ids: readonly string[]) {
   return all;
 }
 
-/** A task that a person has retried runs whatever its earlier holders did. */
+/**
+ * Whether a task waits and has never begun. Its generation is above 1 after a manual retry, and a
+ * task that a person has retried runs whatever its earlier holders did.
+ */
 function awaitsFirstStart({ spec, state }: StoredTask): boolean {
   const current = currentState(spec, state);
   const waits = current.state === "scheduled" || current.state === "pending";

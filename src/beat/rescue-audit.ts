@@ -1,14 +1,15 @@
 /**
- * Rescues the tasks of vanished workers when no worker is left to do it.
+ * A loop of the leading Beat that rescues (requeues or ends) the tasks of dead workers when no
+ * worker is left to do it.
  *
- * Workers rescue each other's tasks immediately (`worker/peers/rescuer.ts`). But if the last one
- * vanishes, its tasks would appear to be running until a new worker comes. So every
- * {@link AUDIT_MS} the leading Beat, too, compares the in-flight lists (`hand/`) and the entries
- * under `signal/` with the live workers. Each rescue is guarded by "the worker is gone" and by the
- * task's fence, so it does not matter who else does the same. If the process dies half-way, the
- * next audit continues.
+ * Normally workers rescue each other's tasks immediately (`worker/peers/rescuer.ts`). But if the
+ * last one dies, its tasks would appear to be running until a new worker comes. So every
+ * {@link AUDIT_MS} the Beat looks for keys that belong to a worker which is no longer registered:
+ * its lists of taken tasks (`hand/`) and the messages to it (`signal/`). While none of these keys
+ * and no worker changes, the audit is skipped.
  *
- * While none of these keys changes, the audit is skipped.
+ * A rescue applies only if the worker is gone and the task is still in the same attempt, so it does
+ * not matter who else does the same. If the process dies half-way, the next audit continues.
  */
 import { pause } from "../base/async/loop.ts";
 import { rescueWorker, workersWithTraces } from "../broker/moves/rescue-worker.ts";
@@ -27,19 +28,25 @@ export async function runRescueAudit(
   const { store } = beat;
   const electedAt = beat.clock.monotonic();
   const handover = await handoverOf(beat);
+  // Measures how long each worker has been missing, also across changes of the leader.
   const waits = handover.waitsOf("workers");
-  const sparedMs = (worker: string) => {
-    // An outage may be the reason for this election.
+  // After an outage of the store, `rescueWorker` spares some tasks for a while, because their
+  // worker may only have lost its lease. This is how much of that time has passed for a worker.
+  const msSinceOutage = (worker: string) => {
+    // An outage may be the reason for this election, so the election counts as the end of one.
     const ms = Math.max(beat.clock.monotonic() - electedAt, waits.waitedMs(worker));
     return Math.min(ms, beat.sinceOutageMs?.() ?? Infinity);
   };
-  const audit = async (goneMs = 0) => {
+  // Rescues the workers that have been gone for `minGoneMs`. Resolves to how long further audits
+  // can be skipped if no key changes: for ever, unless it has found a dead worker.
+  const audit = async (minGoneMs = 0) => {
     let nextAuditMs = Number.POSITIVE_INFINITY;
     const spared = new Set<string>();
     for await (const worker of workersWithTraces(store)) {
       if (await store.get(workerKey(worker))) continue;
-      const who = { worker, by: beat.leader, sinceOutageMs: () => sparedMs(worker) };
-      const isTooRecent = goneMs > 0 && waits.waitedMs(worker) < goneMs;
+      const who = { worker, by: beat.leader, sinceOutageMs: () => msSinceOutage(worker) };
+      const isTooRecent = minGoneMs > 0 && waits.waitedMs(worker) < minGoneMs;
+      // `rescueWorker` returns a finite delay if it has spared tasks until then.
       if (isTooRecent || Number.isFinite(await rescueWorker(store, beat, who, signal))) {
         spared.add(worker);
       }
@@ -48,8 +55,9 @@ export async function runRescueAudit(
     waits.keep((worker) => spared.has(worker));
     return nextAuditMs;
   };
-  // A short leadership may end within the pause below, so it audits at once. It skips workers that
-  // vanished less than a pause ago: only workers can tell an outage from a crash.
+  // If leaders have been changing quickly, this one may not outlast the pause below, so it audits
+  // at once. It skips workers that vanished less than a pause ago: only workers can tell an outage
+  // from a crash.
   if (handover.mayBeShort && !signal.aborted) await audit(AUDIT_MS);
   const ranges = [WORKERS_RANGE, inFlightRange(), signalRange()];
   const audits = new AuditWhenChanged(store, beat.clock, ranges);

@@ -1,15 +1,16 @@
 /**
- * Whether the Beat may compact an etcd early. A compaction removes the history of all keys, also
- * of other programs, and cannot be undone.
+ * Decides whether the Beat may compact an etcd early, which discards its old revisions. A
+ * compaction removes the history of all keys, also of other programs, and cannot be undone.
  *
- * `beat/history` says `guest` if the namespace was created with the promise to spare other
- * programs' history. A guest's Beat compacts early only if `compaction` is set, or if it has just
- * read the rest of etcd and found nothing. It reads before each compaction, because another program
- * may arrive at any time. compat(data): a namespace without the marker compacts as it always has.
+ * The decision rests on the record `beat/history`. Its flag `guest` is set if etask's namespace was
+ * created with the promise to spare other programs' history. The Beat then compacts early only if
+ * the user has set the option `compaction`, or if it has just searched the rest of etcd and found
+ * no keys. It searches before each compaction, because another program may arrive at any time.
+ * compat(data): a namespace without the record compacts as it always has.
  *
- * The record also has a `note`: `chosen` while the leader has `compaction` set, so that `doctor`
- * does not question that choice, and `warned` once a guest has warned that `compaction` should be
- * set.
+ * The record also has a `note`. That is `chosen` while the leading Beat has `compaction` set, so
+ * that `etask doctor` does not question the choice. It is `warned` once a Beat has warned that
+ * `compaction` should be set, so that the warning is not repeated.
  */
 import { publish } from "../base/events/events.ts";
 import { decodeJson } from "../base/values/json.ts";
@@ -23,15 +24,15 @@ import { encodeRecord } from "../task/records/records.ts";
 
 type Note = "chosen" | "warned" | undefined;
 
-/** What `beat/history` says. */
+/** The contents of the record `beat/history`. */
 export interface HistoryPolicy {
   readonly guest: boolean;
   readonly note: Note;
-  /** Of the record; 0 if there is none. */
+  /** The revision that last wrote the record; 0 if there is none. */
   readonly modRevision: Revision;
 }
 
-/** A damaged record counts as a guest's, which removes nothing. */
+/** Reads the record. A damaged one counts as `guest`, which is the cautious choice. */
 export async function readHistoryPolicy(store: Store): Promise<HistoryPolicy> {
   const entry = await store.get(HISTORY_KEY);
   if (!entry) return { guest: false, note: undefined, modRevision: 0 };
@@ -43,10 +44,14 @@ export async function readHistoryPolicy(store: Store): Promise<HistoryPolicy> {
   };
 }
 
-/** Why a Beat without `compaction` must keep the history; `undefined` if it may compact. */
+/**
+ * Why a Beat without the option `compaction` must keep the history: etcd has keys of other programs
+ * (`some`), or this user may not look (`hidden`). `undefined` if the Beat may compact.
+ */
 export async function whyHistoryIsKept(
   store: Store,
 ): Promise<Exclude<OtherKeys, "none"> | undefined> {
+  // Only a store that other programs can share has `sharing`.
   const sharing = store.upkeep?.sharing;
   if (!sharing || !(await readHistoryPolicy(store)).guest) return undefined;
   const others = await sharing.otherKeys();
@@ -69,11 +74,15 @@ export async function noteChoice(store: Store, isChosen: boolean): Promise<void>
   await writeNote(store, policy, isChosen ? "chosen" : undefined);
 }
 
-/** Resolves to whether it was written. A full store is no error: it must still be compacted. */
+/**
+ * Stores the note unless the record has changed, and resolves to whether it did. A full store is
+ * not an error here, because the caller must still go on to compact it.
+ */
 async function writeNote(store: Store, before: HistoryPolicy, note: Note): Promise<boolean> {
   const guards = [keyUnchanged(HISTORY_KEY, before.modRevision)];
   const writes = [put(HISTORY_KEY, encodeRecord({ guest: before.guest, note }))];
   try {
+    // After a lost response, the value of the `witness` key shows whether the write was applied.
     const [result] = await store.commit([{ guards, writes, witness: HISTORY_KEY }]);
     return result?.applied === true;
   } catch (error) {

@@ -1,26 +1,28 @@
 /**
- * Refuses new tasks while the store is nearly full, so that existing ones can still finish.
+ * A loop of the leading Beat that refuses new tasks while the store is nearly full, so that
+ * existing tasks can still finish.
  *
- * The quota is compared with the size of records and history, not with that of the file. etcd
- * raises its alarm by the size of the file. But the file never shrinks without a defragmentation,
- * and grows only when its free space does not suffice: it can stay at 90 % of the quota for ever,
- * half empty, without a problem. The used size never exceeds the file's, makes the file grow, and
- * falls when tasks are swept and history is compacted. So admission recovers by itself, where the
- * file's size would need an operator.
+ * It polls the store's usage. When {@link CLOSE_SHARE} of the quota is used, it creates the key
+ * `beat/admission`. Every enqueue, in any process, applies only while that key is absent. When the
+ * usage has fallen below {@link OPEN_SHARE}, it deletes the key, which also works when the store is
+ * out of space. The key is the only state, and both writes are conditional. So a new leader
+ * continues where the last one stopped, two leaders agree, and a key deleted by hand is created
+ * again.
+ *
+ * "Used" is the size of the records and their history, not of the database file, although etcd
+ * raises its out-of-space alarm by the size of the file. The file never shrinks without a
+ * defragmentation, and grows only when its free space does not suffice: it can stay at 90 % of the
+ * quota for ever, half empty, without a problem. The used size is what makes the file grow, and it
+ * falls when ended tasks are removed and history is compacted. So new tasks are accepted again
+ * without an operator.
  *
  * There is one exception. etcd refuses a write, and raises the alarm, if file and write together
- * exceed the quota, however much of the file is free. So if less than {@link FILE_RESERVE_BYTES}, a
- * few of the largest commits, is left between file and quota, new tasks are refused until the
- * members were defragmented. The alternative is the alarm, which stops running tasks as well.
+ * exceed the quota, however much of the file is free. So if less than {@link FILE_RESERVE_BYTES} is
+ * left between file and quota, new tasks are refused until etcd's members were defragmented. The
+ * alternative is the alarm, which stops running tasks as well.
  *
- * *Accepting*, no key: at {@link CLOSE_SHARE} `beat/admission` is created; every enqueue is guarded
- * by its absence, in all processes from that revision on. *Refusing*, the key exists: below {@link
- * OPEN_SHARE} it is deleted. The key is the only state, so a new leader continues where the last
- * one stopped, two leaders agree, and a key deleted by hand is created again. Both writes are
- * guarded. Deleting also works when the store is out of space.
- *
- * Without a leader nothing changes, and nothing is swept either. Nothing that somebody wants to
- * keep is removed early to make space: retention and `keep` say what may go.
+ * Without a leader the key does not change, and no ended tasks are removed either. No task is
+ * removed early to make space: only retention and a queue's `keep` say what may go.
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -35,7 +37,10 @@ import type { Leadership } from "./leadership.ts";
 
 const CLOSE_SHARE = 0.8;
 const OPEN_SHARE = 0.7;
-/** Upper bound; a smaller quota reserves less. */
+/**
+ * The gap to keep between file and quota: three of the largest commits, or the following share of
+ * the quota if that is less.
+ */
 const FILE_RESERVE_BYTES = 3 * COMMIT_BYTES_MAX;
 const FILE_RESERVE_SHARE = 0.1;
 const POLL_MS = 5_000;
@@ -74,6 +79,7 @@ function pauseFor(usage: StoreUsage | undefined): number {
   return usedShare(usage) > CLOSELY_SHARE ? POLL_CLOSELY_MS : POLL_MS;
 }
 
+/** Deletes or creates the admission key if the usage calls for that. */
 async function adjust(
   store: Store,
   usage: StoreUsage | undefined,

@@ -1,10 +1,14 @@
 /**
- * Sums up the workers' statistics by the minute into hours, and removes old ones: minutes after 3
- * hours, hours after 30 days. It also removes old entries of the indexes for diagnosis.
+ * A loop of the leading Beat that maintains the statistics, once an hour.
  *
- * An hour is written once, some minutes after its end, when the last workers have written theirs;
- * the guard that it must not exist yet also holds with two leaders. Minutes are kept long enough
- * for another leader to do this if one dies.
+ * Each worker stores its statistics minute by minute. This loop sums the minutes of each past hour
+ * into one record, and removes old records: minutes after 3 hours, hours and the records of
+ * releases after 30 days. It also removes the entries that list retried, paused and expired tasks
+ * for `etask doctor` (`troubleRange`), once they are an hour old.
+ *
+ * An hour is written once, some minutes after its end, when the last workers have written their
+ * minutes. The write applies only if the record does not exist, so two leaders do no harm. Minutes
+ * are kept long enough for another leader to sum them if one dies.
  */
 import { pause } from "../base/async/loop.ts";
 import { COMMIT_PARTS_MAX } from "../store/limits.ts";
@@ -48,6 +52,7 @@ export async function runStatistician(beat: BeatDeps, signal: AbortSignal): Prom
   }
 }
 
+/** Stores the sum of the hour that begins at `hour`, unless it exists or would be empty. */
 async function addUp({ store }: BeatDeps, hour: number): Promise<void> {
   const key = hourStatKey(hour);
   if (await store.get(key)) return;
@@ -56,12 +61,16 @@ async function addUp({ store }: BeatDeps, hour: number): Promise<void> {
   await store.commit([{ guards: [keyAbsent(key)], writes: [put(key, encodeRecord({ kinds }))] }]);
 }
 
-/** Keeps the last hours before a long shutdown, which no Beat was there to add up. */
+/**
+ * Sums the hours of these minutes before the minutes are deleted. That preserves the last hours
+ * before a long shutdown, which no Beat was there to sum.
+ */
 async function addUpHoursOf(beat: BeatDeps, keys: readonly string[]): Promise<void> {
   const hours = keys.map((key) => Math.floor(timeOfStatKey(key) / HOUR_MS) * HOUR_MS);
   for (const hour of new Set(hours.filter(Number.isFinite))) await addUp(beat, hour);
 }
 
+/** Deletes all keys in `range`, page by page. `before` gets each page before it is deleted. */
 async function clear(
   beat: BeatDeps,
   range: KeyRange,

@@ -1,10 +1,15 @@
 /**
- * Finds and repairs stranded tasks: delayed tasks without an entry under `due/`. compat(data):
- * Beats before 0.4.0 deleted that entry when they could not read the task, which then never ran.
+ * Finds stranded tasks for `etask doctor` and `etask store repair`, and prepares their repair.
  *
- * No index lists such tasks, so the search reads all tasks, page by page. Each repair is guarded by
- * the task as it was read, and is safe beside running workers. The same pages are searched for
- * running tasks that no live worker has (`orphaned-tasks.ts`).
+ * The Beat starts a scheduled task when it finds the task's entry in the index `due/`. A task is
+ * stranded if that entry is missing, so that it never runs. compat(data): Beats before 0.4.0
+ * deleted the entry when they could not read the task. The repair writes the entry again. If the
+ * task's spec (the record of what was enqueued) is damaged, the repair fails the task instead.
+ *
+ * No index lists such tasks, so the search reads all tasks, page by page. Each repair is a `Part`,
+ * a conditional transaction that applies only if the task is unchanged, so it is safe beside
+ * running workers. The same pages are searched for "orphans": running tasks that no live worker
+ * has.
  */
 
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
@@ -56,10 +61,12 @@ export async function findStrandedTasks(
 ): Promise<StrandedSearch> {
   const reader = new PageReader(store);
   const tasks: StrandedTask[] = [];
+  /** Tasks with a damaged spec and no state. Whether an index lists them is checked at the end. */
   const damaged: TaskRecords[] = [];
   const orphans: OrphanedTask[] = [];
   const ranges = [...searchRanges(now)];
   const hasCapacity = () => tasks.length + damaged.length + orphans.length < CANDIDATES_MAX;
+  // `ranges` is what remains to be read; the first range shrinks with each page.
   for (let keys = 0; ranges[0] && keys < keysMax && hasCapacity(); ) {
     const page = await readTasks(reader, ranges[0], PAGE_KEYS);
     orphans.push(...(await orphansIn(store, page)));
@@ -79,7 +86,7 @@ export async function findStrandedTasks(
   return { tasks, orphans, complete: ranges.length === 0 && unlisted !== undefined };
 }
 
-/** A readable task is stranded if it is due and has no entry. The repair restores its entries. */
+/** Returns the task if it is stranded: it is due, and has no entry. Otherwise returns nothing. */
 async function checkReadable(
   store: Store,
   read: TaskRecords,
@@ -91,16 +98,21 @@ async function checkReadable(
   if (state.state !== "scheduled" || state.dueAt === undefined || state.dueAt > now) return [];
   const due = formatOf(task.spec, state).dueKey(state.dueAt, id);
   if ((await store.get(due)) || (await hasChanged(store, read))) return [];
-  // Claims and permits are left out, because another task may have them by now.
+  // The repair restores the task's index entries, except those that last across states (`stays`):
+  // its unique key and its permits of limits. Another task may have those by now.
   const entries = entriesOf(task.spec, state).filter(({ stays }) => !stays);
   const writes = entries.map(({ key, value }) => put(key, value()));
   const repair = { guards: [...taskAsRead(read), keyAbsent(due)], writes };
   return [{ id, state: "scheduled", repair }];
 }
 
-/** An unlisted task with a damaged spec is stranded unless it has moved. The repair fails it. */
+/**
+ * Checks a task with a damaged spec that no index lists. It is stranded unless it has changed since
+ * it was read, and the repair fails it.
+ */
 async function checkDamaged(store: Store, read: TaskRecords, now: number): Promise<StrandedTask[]> {
   if (await hasChanged(store, read)) return [];
+  // The repair treats it as a due task, with an entry that does not exist (revision 0).
   const missing = { key: dueKey(now, read.id), modRevision: 0 };
   const state = toScheduled(NEVER_TAKEN, now, { dueAt: now });
   const facts = { at: now, failedMs: DEFAULT_RETENTION.failedMs };
@@ -113,8 +125,9 @@ async function hasChanged(store: Store, before: TaskRecords): Promise<boolean> {
 }
 
 /**
- * The tasks that neither `due/` nor `ready/` lists; `undefined` if these have too many entries.
- * Both are read in full, because the key of a task's entry follows from its spec.
+ * Those of the tasks that neither `due/` nor `ready/` (the queues) lists; `undefined` if these
+ * indexes have over `keysMax` entries. Both are read in full, because the key of a task's entry
+ * cannot be computed from a damaged spec.
  */
 async function withoutIndexEntry(
   store: Store,

@@ -1,10 +1,14 @@
 /**
- * Creates the tasks of schedules when they are due.
+ * A loop of the leading Beat that creates the tasks of recurring schedules when they are due.
  *
- * A schedule is one record under `schedule/`: what to run, the next instant, and which runs are
- * waiting. The ticker follows all schedules and sleeps until the first one is due. Each instant is
- * handled by a single part, which updates the record and creates the task. It is guarded by the
- * record as it was read and by the absence of the task's id, which contains the instant. So an
+ * A schedule is one record under `schedule/`. An "instant" (or tick) is a time at which it fires,
+ * and a "run" is the task created for an instant. The record says what to run, the next instant,
+ * the recent runs, and the "buffered" instants, which wait until earlier runs have ended.
+ *
+ * The ticker watches all schedules and sleeps until the first one is due. `nextStep` then decides
+ * on one step for it: create a run, or only advance the record. The step is committed as a single
+ * `Part`, a conditional transaction that updates the record and creates the task. It applies only
+ * if the record is unchanged and no task has the run's id, which contains the instant. So an
  * instant creates exactly one task, whatever happens:
  *
  * 1. Two tickers at once: one of them finds the record changed, and continues with what the other
@@ -19,12 +23,13 @@
  *    repeated. The clock jumps ahead, or no Beat ran for a while: instants that are more than 10 s
  *    late were missed, and the schedule's policy says which of them to make up for.
  *
- * While a run waits for earlier ones, they are read again when one changes. This includes
- * `cancelOther`: the newest instant waits while earlier runs are cancelled. If this leader dies in
- * between, the next one cancels them again, which is harmless. A waiting run of a task that the
- * schedule no longer names holds nothing back once no live worker has that task.
+ * While an instant is buffered, the earlier runs are watched, and read again when one changes. With
+ * `overlap: "cancelOther"`, the ticker also cancels them. If this leader dies in between, the next
+ * one cancels them again, which is harmless. If the schedule was changed to another task type, an
+ * earlier run of the former type may wait for ever. So once no live worker has that type, the run
+ * is an "orphan" and no longer holds anything back.
  *
- * If the store accepts no new tasks, instants stay due and are retried. If it is away, the
+ * If the store accepts no new tasks, instants stay due and are retried. If it is unavailable, the
  * surrounding loop restarts this one with a new list. A record that is damaged, or whose time zone
  * is unknown here, is reported and left alone until it changes.
  */
@@ -66,26 +71,29 @@ import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const SLEEP_MS_MAX = 1_000;
-/** Least time between two checks of the runs that others wait for. */
+/** Least time between two checks of the earlier runs for which a buffered instant waits. */
 const POLL_MS = 500;
-/** How often to ask whether a worker still has the former task of a run that others wait for. */
+/** How often to check whether an earlier run of a former task type has become an orphan. */
 const FORMER_TASK_MS = 15_000;
+/** The pause of a schedule after its step was refused. */
 const REFUSED_MS = 1_000;
 const MIDDLEWARE_MS_MAX = 2_000;
-/** Steps of one schedule before others are served, and schedules handled in parallel. */
+/** Most steps of one schedule before other schedules are served. */
 const STEPS_MAX = 8;
 const SCHEDULES_AT_ONCE = 64;
 
+/** A schedule as the ticker knows it. */
 interface Followed {
   readonly stored: StoredSchedule;
-  /** Monotonic time of the next check of runs that others wait for. */
+  /** Monotonic time of the next check of its earlier runs; 0 if it has not waited for any yet. */
   readonly pollAt: number;
   /** Nothing is done before this monotonic time. */
   readonly notBefore: number;
 }
 
-/** A schedule whose buffered run waits for a change of earlier runs. */
+/** A schedule whose buffered instant waits until one of its earlier runs changes. */
 interface Blocked {
+  /** The revision of the schedule's record. A change of the record ends the wait, too. */
   readonly revision: Revision;
   /** Monotonic time at which the runs are read even without a change. */
   readonly until: number;
@@ -97,6 +105,7 @@ export async function runTicker(beat: BeatDeps, signal: AbortSignal): Promise<vo
   await followAndAct(beat, SCHEDULES_RANGE, ticker, signal);
 }
 
+/** `followAndAct` reports the stored schedules to `reset` and `apply`, while `run` works. */
 class Ticker implements ActingSink, AsyncDisposable {
   readonly #store: Store;
   readonly #deps: BeatDeps;
@@ -104,6 +113,7 @@ class Ticker implements ActingSink, AsyncDisposable {
   readonly #wakeup = new Wakeup();
   readonly #schedules = new Map<string, Followed>();
   readonly #blocked = new Map<string, Blocked>();
+  /** Watches the earlier runs of blocked schedules, and unblocks a schedule when one changes. */
   readonly #awaited: AwaitedKeys;
 
   constructor(store: Store, deps: BeatDeps) {
@@ -123,7 +133,7 @@ class Ticker implements ActingSink, AsyncDisposable {
 
   reset(entries: readonly Entry[]): void {
     this.#schedules.clear();
-    for (const entry of entries) this.#see(entry);
+    for (const entry of entries) this.#noteEntry(entry);
     for (const [name, { stored }] of this.#schedules) {
       reportAbbreviation(name, stored.record.definition.rhythm);
     }
@@ -132,8 +142,8 @@ class Ticker implements ActingSink, AsyncDisposable {
 
   apply({ events }: WatchBatch): void {
     for (const event of events) {
-      if (event.type === "put") this.#see(event.entry);
-      else this.#forget(nameOfKey(event.key), event.modRevision);
+      if (event.type === "put") this.#noteEntry(event.entry);
+      else this.#noteDeleted(nameOfKey(event.key), event.modRevision);
     }
     if (events.length > 0) this.#wakeup.wake();
   }
@@ -148,7 +158,8 @@ class Ticker implements ActingSink, AsyncDisposable {
     }
   }
 
-  #see(entry: Entry): void {
+  /** Takes in a schedule's record from the store, unless a newer one is known. */
+  #noteEntry(entry: Entry): void {
     const name = nameOfKey(entry.key);
     const known = this.#schedules.get(name);
     // The watch also delivers this ticker's own writes, later.
@@ -158,12 +169,15 @@ class Ticker implements ActingSink, AsyncDisposable {
     } else this.#schedules.delete(name);
   }
 
-  #forget(name: string, revision: Revision): void {
+  #noteDeleted(name: string, revision: Revision): void {
     const known = this.#schedules.get(name);
     if (known && known.stored.revision < revision) this.#schedules.delete(name);
   }
 
-  /** Stores the new state, unless the watch was faster. */
+  /**
+   * Keeps a schedule in memory with the times in `when`, unless the watch has meanwhile delivered a
+   * newer record or a deletion. Returns what is known afterwards.
+   */
   #remember(stored: StoredSchedule, when: Partial<Followed> = {}): Followed | undefined {
     const known = this.#schedules.get(stored.name);
     if (!known || known.stored.revision > stored.revision) return known;
@@ -172,12 +186,14 @@ class Ticker implements ActingSink, AsyncDisposable {
     return followed;
   }
 
+  /** Whether the schedule has a buffered instant, and its earlier runs are worth reading again. */
   #mayStartBuffered({ name, record, revision }: StoredSchedule): boolean {
     if (!hasBuffered(record)) return false;
     const blocked = this.#blocked.get(name);
     return blocked?.revision !== revision || this.#deps.clock.monotonic() >= blocked.until;
   }
 
+  /** Whether there may be something to do for the schedule now. */
   #mayStep({ stored, pollAt, notBefore }: Followed): boolean {
     const { record } = stored;
     const [now, wall] = [this.#deps.clock.monotonic(), this.#deps.clock.now()];
@@ -202,6 +218,7 @@ class Ticker implements ActingSink, AsyncDisposable {
     return Math.max(0, ms);
   }
 
+  /** Takes the steps of one schedule that are due, up to `STEPS_MAX`. */
   async #advance(first: Followed, store: Store, signal: AbortSignal): Promise<void> {
     let followed: Followed | undefined = first;
     try {
@@ -217,7 +234,7 @@ class Ticker implements ActingSink, AsyncDisposable {
     }
   }
 
-  /** Handles one instant; `undefined` if the schedule is gone. */
+  /** Takes one step of a schedule. Returns its new state, or `undefined` if it is gone. */
   async #step(
     { stored, pollAt }: Followed,
     store: Store,
@@ -226,26 +243,29 @@ class Ticker implements ActingSink, AsyncDisposable {
     const { clock } = this.#deps;
     const { name, record } = stored;
     if (!isDue(record, clock.now()) && !hasBuffered(record)) return this.#remember(stored);
-    // Only a run that has had to wait before is worth a watch.
+    // The revision from which to watch the earlier runs. That is worthwhile only from the second
+    // check on, because most schedules never have to wait.
     const after = pollAt > 0 ? await currentRevision(store) : 0;
     const read = await readRuns(store, record.runs);
     const runs = await withOrphans(store, record, read);
     const step = nextStep(name, record, runs, clock.now());
+    // Nothing can be done now, typically because a buffered instant waits for earlier runs.
     if (!step) {
       const cancels = record.definition.overlap === "cancelOther" && hasBuffered(record);
       const earlier = runsInTheWay(record, runs);
-      const gone = cancels && (await this.#cancel(name, earlier));
-      if (!gone && after > 0 && earlier.length > 0) {
+      const haveEnded = cancels && (await this.#cancel(name, earlier));
+      if (!haveEnded && after > 0 && earlier.length > 0) {
         const keys = earlier.map(({ id }) => awaitedKeyOf(id));
         const mayBeOrphaned = earlier.some((run) => waitsAsFormerTask(record, run));
         const until = clock.monotonic() + (mayBeOrphaned ? FORMER_TASK_MS : Infinity);
         this.#blocked.set(name, { revision: stored.revision, until });
         this.#awaited.set(name, keys, after);
       }
-      return this.#remember(stored, { pollAt: clock.monotonic() + (gone ? 0 : POLL_MS) });
+      return this.#remember(stored, { pollAt: clock.monotonic() + (haveEnded ? 0 : POLL_MS) });
     }
     if (step.kind === "run" && record.definition.overlap === "cancelOther") {
-      // Nobody could run their undos, so the new run does not wait for their end.
+      // Orphans are cancelled too, but the new run does not wait for their end: they may have steps
+      // to undo first, and no worker could do that.
       const orphans = runs.filter(({ isOrphan }) => isOrphan);
       await this.#cancel(name, orphans);
     }
@@ -254,12 +274,15 @@ class Ticker implements ActingSink, AsyncDisposable {
         ? await this.#enqueue(stored, step, signal)
         : await this.#commit(advancePart(stored, step.next));
     if (!result) return this.#postpone(stored);
-    if (!result.applied) return this.#refused(stored, step, result);
+    if (!result.applied) return this.#handleRefusal(stored, step, result);
     this.#publishStep(name, step);
     return this.#remember({ name, record: step.next, revision: result.revision });
   }
 
-  /** `undefined` if a middleware refused. */
+  /**
+   * Commits a run, inside the app's enqueue middleware. Returns `undefined` if a middleware threw
+   * or hung before it called `next()`.
+   */
   async #enqueue(
     stored: StoredSchedule,
     { next, run }: ScheduleStep & { kind: "run" },
@@ -297,10 +320,12 @@ class Ticker implements ActingSink, AsyncDisposable {
   }
 
   /**
-   * Handles a refused part according to the entries that were found: the schedule has changed, the
-   * task exists, its key belongs to another one, or no tasks are accepted.
+   * Handles a step whose commit was refused. For a run, `reads` has the current entries of: [0] a
+   * task with the run's id, [1] the schedule, [2] the key that stops new tasks in a full store, and
+   * [3] the task's claim (its `unique`, `throttle` or `debounce` key). For any other step, [0] is
+   * the schedule.
    */
-  async #refused(
+  async #handleRefusal(
     stored: StoredSchedule,
     step: ScheduleStep,
     { reads }: PartResult,
@@ -314,7 +339,8 @@ class Ticker implements ActingSink, AsyncDisposable {
       return undefined;
     }
     const claim = reads[3];
-    if (step.kind === "run" && claim && !reads[0]) return this.#claimed(stored, step, claim);
+    if (step.kind === "run" && claim && !reads[0]) return this.#handleTakenKey(stored, step, claim);
+    // The task exists already, so only the record is advanced.
     if (step.kind === "run" && reads[0]) {
       const { applied, revision } = await this.#commit(advancePart(stored, step.next, step.run.id));
       if (applied) return this.#remember({ name, record: step.next, revision });
@@ -322,7 +348,12 @@ class Ticker implements ActingSink, AsyncDisposable {
     return this.#postpone(stored);
   }
 
-  async #claimed(
+  /**
+   * Handles a run that was refused because its claim exists. If no task holds the claim any more,
+   * it is deleted, and the run is tried again. Otherwise the instant is skipped; with `debounce`,
+   * it is also merged into the waiting task, like any other call (`joinPart`).
+   */
+  async #handleTakenKey(
     stored: StoredSchedule,
     run: ScheduleStep & { kind: "run" },
     claim: Entry,
@@ -352,19 +383,19 @@ class Ticker implements ActingSink, AsyncDisposable {
     return result as PartResult;
   }
 
-  /** Returns whether all of them have ended; running ones first have to obey. */
+  /** Cancels runs. Returns whether all have ended; a running one ends only when it has stopped. */
   async #cancel(name: string, runs: readonly RunNow[]): Promise<boolean> {
-    let gone = true;
+    let haveEnded = true;
     for (const { id } of runs) {
       try {
         const reason = `The next run of the schedule ${name} is due.`;
         const { outcome } = await cancelTask(this.#store, this.#deps, id, { reason, by: "beat" });
-        gone &&= outcome === "cancelled" || outcome === "ended";
+        haveEnded &&= outcome === "cancelled" || outcome === "ended";
       } catch (error) {
         if (!(error instanceof TaskNotFoundError)) throw error;
       }
     }
-    return gone;
+    return haveEnded;
   }
 
   #publishStep(schedule: string, step: ScheduleStep): void {

@@ -1,3 +1,13 @@
+/**
+ * Enforces a queue's `keep` setting, which limits the number and the bytes of its ended tasks. The
+ * leading Beat calls `trim`, which removes the tasks that would expire soonest until the queue is
+ * within its limits.
+ *
+ * Ended tasks are listed under `expire/`, by the minute in which their retention ends. The
+ * `KeepLedger` has, in memory, the count and bytes (a `Held`) for each queue and minute. A minute
+ * is "doubtful" if its totals may be too high, for example because somebody removed a task by hand.
+ */
+
 import type { Runtime } from "../base/async/loop.ts";
 import { MINUTE_MS } from "../base/time/minute.ts";
 import { readExpire } from "../broker/moves/sweep.ts";
@@ -23,8 +33,8 @@ export class Trimmer {
   }
 
   /**
-   * Trims a queue until it is within its limits or `signal` aborts. Totals that may be wrong are
-   * recounted before anything is removed. Returns whether any total was in doubt.
+   * Trims a queue until it is within its limits or `signal` aborts. Doubtful minutes are recounted
+   * before anything is removed. Returns whether any minute was doubtful.
    */
   async trim(queue: string, signal: AbortSignal): Promise<boolean> {
     const ledger = this.#ledger;
@@ -33,9 +43,9 @@ export class Trimmer {
     for (let excess = ledger.excess(queue); excess && !signal.aborted; ) {
       const minute = ledger.soonest(queue);
       if (minute === undefined) break;
-      const wholly = await this.#trimMinute(queue, minute, excess, signal);
+      const readWholeMinute = await this.#trimMinute(queue, minute, excess, signal);
       excess = ledger.excess(queue);
-      if (wholly && ledger.soonest(queue) === minute) {
+      if (readWholeMinute && ledger.soonest(queue) === minute) {
         // The whole minute was read, and yet the ledger claims that something is left in it.
         ledger.doubt(minute);
         return true;
@@ -45,8 +55,8 @@ export class Trimmer {
   }
 
   /**
-   * Removes tasks that expire in `minute` until the excess is gone. Returns whether it reached the
-   * end of the minute.
+   * Removes the queue's tasks that expire in `minute`, until the excess is gone. Returns whether it
+   * has read the minute from its very start to its end.
    */
   async #trimMinute(
     queue: string,
@@ -68,7 +78,7 @@ export class Trimmer {
         const record = readExpire(entry.value);
         if (record?.queue !== queue) continue;
         chosen.push(entry);
-        left = less(left, heldBy(record));
+        left = excessAfter(left, heldBy(record));
       }
       await this.#sweep(chosen, signal);
       this.#cursors.set(queue, { minute, start: afterKey(last) });
@@ -78,6 +88,7 @@ export class Trimmer {
     return start === range.start;
   }
 
+  /** Removes the tasks of these entries, and tells the ledger before and after. */
   async #sweep(chosen: readonly Entry[], signal: AbortSignal): Promise<void> {
     this.#ledger.sweeping(chosen);
     const deleted = await sweepEntries(this.#store, this.#runtime, chosen, signal);
@@ -95,7 +106,8 @@ export class Trimmer {
   }
 }
 
-function less(held: Held, taken: Held): Held | undefined {
-  const left = { count: held.count - taken.count, bytes: held.bytes - taken.bytes };
+/** The excess that remains after a removal; `undefined` if there is none. */
+function excessAfter(excess: Held, removed: Held): Held | undefined {
+  const left = { count: excess.count - removed.count, bytes: excess.bytes - removed.bytes };
   return left.count > 0 || left.bytes > 0 ? left : undefined;
 }

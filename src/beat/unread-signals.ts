@@ -1,6 +1,10 @@
 /**
- * Checks a task for as long as it has unread signals from `signalOrStart`. If it has succeeded
- * without reading them, it is started again. Any other end is recorded for diagnosis.
+ * Makes sure that a signal from `signalOrStart` is not lost when its task ends without reading it.
+ *
+ * `signalOrStart` also writes an entry under `deadline/`, which makes the Beat call `checkSignals`.
+ * If the task has read all such signals, the entry is deleted. Otherwise it is replaced by one for
+ * a later check. If the task has succeeded without reading them, it is started again. Any other end
+ * is recorded under `unread/`, from where `etask doctor` reports it.
  */
 
 import { publish } from "../base/events/events.ts";
@@ -24,7 +28,11 @@ const ACTIVE_MS = 2_000;
 const QUIET_MS = 60_000;
 const NOTHING = new Uint8Array();
 
-/** Handles the entry that asks for a check. Returns false if that has just been written again. */
+/**
+ * Checks the task `id`, for which `entry` has come due. Returns false if the check must be
+ * repeated, as when the entry has just been written again. `park` leaves the entry as it is, and
+ * has the Beat repeat the check when the task changes.
+ */
 export async function checkSignals(
   beat: BeatDeps,
   entry: Entry,
@@ -33,6 +41,7 @@ export async function checkSignals(
 ): Promise<boolean> {
   const { store, clock } = beat;
   const read = await readRecords(store, id);
+  // The task's records are unreadable, so it is left alone.
   if (mustKeepEntries(read)) return true;
   const { task, readRevision } = read;
   const signals = task && (await readStartSignals(store, id));
@@ -44,7 +53,7 @@ export async function checkSignals(
     const onlyWaits = !isActive && (await needsNothing(store, task, signals));
     if (onlyWaits && park([awaitedKeyOf(id)], readRevision)) return true;
     const next = signalCheckKey(id, clock.now(), isActive ? ACTIVE_MS : QUIET_MS);
-    // The clock was set back.
+    // The clock was set back, so that the next entry would have the key of the one being deleted.
     if (next === entry.key) return false;
     writes.push(put(next, NOTHING));
     if (isFinal(state) && !restarted) writes.push(put(unreadKey(id), NOTHING));
@@ -61,7 +70,10 @@ async function needsNothing(store: Store, task: StoredTask, signals: StartSignal
   return !isFinal(state) || (await store.get(unreadKey(task.id))) !== undefined;
 }
 
-/** Starts a succeeded task again if its signals ask for that, and returns whether it did. */
+/**
+ * Starts a succeeded task again, and returns whether it did. `startsAgain` prevents an endless
+ * loop: it is false if the run was itself started for a signal and has read none.
+ */
 async function restart(beat: BeatDeps, task: StoredTask, signals: StartSignals): Promise<boolean> {
   if (!startsAgain(task.spec, signals)) return false;
   const { store, clock, random } = beat;
@@ -72,7 +84,8 @@ async function restart(beat: BeatDeps, task: StoredTask, signals: StartSignals):
     publish("etask:task:restarted", { id: task.id, name: task.spec.name, by: "beat" });
     return true;
   } catch (error) {
-    // A later check starts it when its key is free, unless it is gone.
+    // Another task has its unique key, in which case a later check tries again, or the task is
+    // gone.
     const obstacles = [TaskNotUniqueError, TaskNotFoundError];
     if (obstacles.some((obstacle) => error instanceof obstacle)) return false;
     throw error;

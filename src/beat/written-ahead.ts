@@ -1,5 +1,6 @@
 /**
- * Finds tasks and schedules that will be late because the clock that wrote them was ahead.
+ * Finds, for `etask doctor`, the tasks and schedules that will be late because they were written by
+ * a process whose clock was ahead.
  *
  * A delay is stored as two times of the same clock: when it was written, and when it ends. If the
  * first is still in the future, either that clock was ahead or this one is behind. The store cannot
@@ -32,7 +33,10 @@ export interface TaskFromAhead {
   readonly delayMs: number | undefined;
 }
 
-/** Such tasks, among those that are due next or whose generated id is in the future. */
+/**
+ * Finds such tasks in two samples: the tasks that are due next, and those whose generated id, which
+ * begins with a timestamp, lies in the future.
+ */
 export async function tasksFromAhead(store: Store, now: number): Promise<TaskFromAhead[]> {
   const from = now + 2 * CLOCKS_APART_MS;
   const firstId = (ms: number) => tasksRange(sequenceFloor(ms)).start;
@@ -52,12 +56,15 @@ export async function tasksFromAhead(store: Store, now: number): Promise<TaskFro
   return tasks.flatMap((task) => (task && fromAhead(task, now)) ?? []);
 }
 
+/** Describes the task if it is scheduled with a delay that began in the future. */
 function fromAhead({ id, spec, state }: StoredTask, now: number): TaskFromAhead | undefined {
   const current = currentState(spec, state);
   const { at, dueAt, asleep } = current;
   if (current.state !== "scheduled" || dueAt === undefined || !isFromAhead(at, now)) return;
-  // A date means the same on every clock, and so does the instant of a schedule.
+  // A due time that was given as a date (`dated`), or comes from a schedule, does not depend on the
+  // writer's clock.
   if (state ? state.dated : (spec.dated ?? spec.schedule)) return;
+  // These wait for other tasks or for signals. Their due time is only that of a check by the Beat.
   if (current.deferred || (asleep && asleep.until === undefined)) return;
   return { id, aheadMs: at - now, delayMs: asleep ? undefined : Math.max(0, dueAt - at) };
 }
@@ -68,6 +75,7 @@ export async function schedulesFromAhead(store: Store, now: number): Promise<str
   return running.filter(({ record }) => canSetBack(record, now)).map(({ name }) => name);
 }
 
+/** Whether the schedule's stored next run is later than it should be by this clock. */
 function canSetBack(record: ScheduleRecord, now: number): boolean {
   try {
     return setBack(record, now) !== undefined;

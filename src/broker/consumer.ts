@@ -1,9 +1,15 @@
 /**
- * Takes single tasks by id, for consumers that are not a `Worker`.
+ * Lets a program that is not a `Worker` take a single task by id, as `app.tasks.take` does, and
+ * then report its progress and end it.
  *
- * The first take opens a session like a worker's, with a key under `worker/`, so that all tasks
- * return to their queues if this process dies. If the session is lost, so are its tasks
- * (`TakenTask.lost` aborts), and the next take opens a new one.
+ * The first take opens a session: a leased key under `worker/`, like a worker's. So if this process
+ * dies, other processes "rescue" its tasks, which returns them to their queues. If the session is
+ * lost, so are its tasks (`TakenTask.lost` aborts), and the next take opens a new one.
+ *
+ * A take reads the task and its entry in its queue, reserves what its limits require, and commits.
+ * The commit makes the task `running`, and writes an "in-flight list" (`hand/`) from which a
+ * rescuer learns of the task. Each limit needs a permit; a budget (a rate limit with costs) is
+ * charged instead. A "part" is one conditional transaction in a commit.
  */
 
 import { setMaxListeners } from "node:events";
@@ -57,12 +63,13 @@ const SESSION_TTL_MS = 15_000;
 /** Longest time that `close()` waits for the store to take tasks back. */
 const GIVE_BACK_MS = 5_000;
 /**
- * The start of a task is dated this far ahead of its take, for limits of starts per period. A task
- * taken later than that is released.
+ * A rate limit counts a task from its recorded start time, which is set this far after the take. If
+ * the take itself lasts longer, the task is released and taken again.
  */
 const START_MS = 1_000;
 /** Tries of a take that is refused because settings or permits have changed. */
 const TAKE_TRIES_MAX = 20;
+/** The key of a hidden method of taken tasks, which ends the attempt with any outcome. */
 const FINISH = Symbol("finish");
 
 /** A task held by this process. Once the task is lost, every write is refused. */
@@ -89,18 +96,26 @@ export interface TakenTask {
 /** Takes tasks and holds them in a session, which it opens at the first take. */
 export class Consumer {
   readonly #store: PlainStore;
-  /** Commits unless the store's layout is too new. Adds no guard, as parts may be sent again. */
-  readonly #checked: Pick<Store, "commit">;
+  /**
+   * Commits only if this version supports the store's layout (its data format). The check adds no
+   * guard to the parts, because they may have to be sent again unchanged.
+   */
+  readonly #layoutCheckedStore: Pick<Store, "commit">;
   readonly #runtime: Runtime;
   readonly #resultBytesMax: BytesMax;
   readonly #nextSequence: IdSource;
+  /** Caches the states of parent workflows, which the end of a child task needs. */
   readonly #parents: Parents;
   readonly #closing = new AbortController();
   #session: Promise<{ session: Session; worker: string }> | undefined;
   /** For each held task, the function that releases it. */
-  readonly #held = new Set<(signal: AbortSignal) => Promise<void>>();
+  readonly #releasers = new Set<(signal: AbortSignal) => Promise<void>>();
+  /** Numbers the takes; each has its own in-flight list. */
   #batches = 0;
-  /** Revision of `hand/{worker}/refused`, by worker; see `moves/refused-takes.ts`. */
+  /**
+   * The revision of `hand/{worker}/refused`, by session. Takes are conditional on that key, so
+   * rewriting it invalidates a request that is still on its way (`moves/refused-takes.ts`).
+   */
   readonly #refusedAt = new Map<string, Revision>();
 
   constructor(
@@ -110,7 +125,9 @@ export class Consumer {
     layout?: LayoutMonitor,
   ) {
     this.#store = store;
-    this.#checked = layout ? { commit: (all) => layout.checked(() => store.commit(all)) } : store;
+    this.#layoutCheckedStore = layout
+      ? { commit: (all) => layout.checked(() => store.commit(all)) }
+      : store;
     this.#runtime = runtime;
     this.#resultBytesMax = resultBytesMax;
     this.#nextSequence = createIdSource(runtime.clock, runtime.random);
@@ -124,13 +141,17 @@ export class Consumer {
   /** Takes one waiting task; see `app.tasks.take`. */
   async take(id: string): Promise<TakenTask | undefined> {
     for (let tries = 0; tries < TAKE_TRIES_MAX; tries += 1) {
-      const taken = await this.#take(id);
+      const taken = await this.#tryTake(id);
       if (taken !== "again") return taken;
     }
     return undefined;
   }
 
-  async #take(id: string): Promise<TakenTask | "again" | undefined> {
+  /**
+   * One try. Returns `"again"` if another try may succeed, and `undefined` if the task cannot be
+   * taken now: it is not in its queue, is paused, has expired, or has to wait for a limit.
+   */
+  async #tryTake(id: string): Promise<TakenTask | "again" | undefined> {
     const task = await readTask(this.#store, id);
     if (!task) throw new TaskNotFoundError(id);
     requireKey(task.spec, "take it");
@@ -162,20 +183,29 @@ export class Consumer {
       refusedAt: this.#refusedAt.get(worker) ?? 0,
     };
     const take = takeBatch(facts, batch, [{ ...waiting, ...limited }], this.#runtime.clock.now());
-    // If a take was applied but its answer was lost, the task would stay held until this session
-    // ends.
-    const results = await commitUntilKnown(this.#checked, take.parts, this.#runtime, session.lost);
+    // Repeat the commit until the store answers. Otherwise a take that was applied, but whose
+    // answer was lost, would keep the task until this session ends.
+    const results = await commitUntilKnown(
+      this.#layoutCheckedStore,
+      take.parts,
+      this.#runtime,
+      session.lost,
+    );
+    // After a refusal, a request that was sent earlier may still apply. `settleRefused` rules that
+    // out, and returns the attempt if it has applied already.
     const held = take.heldBack(results).filter(mayPass);
     const refused = { take, held, lost: session.lost };
-    const late = await settleRefused(this.#store, this.#runtime, facts, refused);
-    this.#refusedAt.set(worker, late.refusedAt);
-    const [attempt] = [...take.attempts(results), ...late.attempts];
-    if (attempt) return this.#takenTask(attempt, task.spec, settings.record, session.lost);
+    const settled = await settleRefused(this.#store, this.#runtime, facts, refused);
+    this.#refusedAt.set(worker, settled.refusedAt);
+    const [attempt] = [...take.attempts(results), ...settled.attempts];
+    if (attempt) return this.#handOutOrRelease(attempt, task.spec, settings.record, session.lost);
     if (costs) await costs.close();
-    // If this delete fails, the in-flight list names a task that is not held, which is harmless. If
-    // the session has ended, the take may have been applied, so the rescuer needs the list.
-    const forget = { guards: [], writes: [del(inFlightKey(worker, batch))] };
-    if (!late.isGone) this.#store.commit([forget]).catch(() => {});
+    // The take was refused. If this delete fails, the in-flight list names a task that is not held,
+    // which is harmless. If the session has ended (`isGone`), the take may have been applied, so
+    // the rescuer needs the list.
+    const deleteList = { guards: [], writes: [del(inFlightKey(worker, batch))] };
+    if (!settled.isGone) this.#store.commit([deleteList]).catch(() => {});
+    // Try again if the task is still in its queue, unless a workflow above it has ended (`over`).
     const [heldBack] = take.heldBack(results);
     const hasAncestorEnded = heldBack?.over && (await endedBy(this.#store, heldBack.over));
     return heldBack?.waits && !hasAncestorEnded ? "again" : undefined;
@@ -189,9 +219,9 @@ export class Consumer {
     this.#closing.abort();
     const open = await this.#session?.catch(() => undefined);
     this.#session = undefined;
-    const late = new AbortController();
-    const cancel = this.#runtime.clock.after(GIVE_BACK_MS, () => late.abort());
-    await Promise.allSettled([...this.#held].map((giveBack) => giveBack(late.signal)));
+    const timeout = new AbortController();
+    const cancel = this.#runtime.clock.after(GIVE_BACK_MS, () => timeout.abort());
+    await Promise.allSettled([...this.#releasers].map((giveBack) => giveBack(timeout.signal)));
     cancel();
     await open?.session.close();
     const { worker = "" } = open ?? {};
@@ -199,6 +229,7 @@ export class Consumer {
     if (this.#refusedAt.get(worker)) await this.#store.commit([refused]).catch(() => {});
   }
 
+  /** Returns the current session and its worker id. Opens a new one if there is no live one. */
   async #open(): Promise<{ session: Session; worker: string }> {
     if (this.#closing.signal.aborted) throw new InvalidOptionsError("The app is closed.");
     const pending = this.#session;
@@ -233,30 +264,37 @@ export class Consumer {
   }
 
   /**
-   * Gives the task back and frees its start if it must wait for the tasks that it replaces, or was
-   * taken so late that its start would count too briefly for its limit.
+   * Returns the handle of a task that was just taken. In two cases it gives the task back instead,
+   * and refunds what its rate limits have counted:
+   *
+   * - It has `unique.replace`, and must wait or fail because of the tasks that it replaces.
+   * - The take lasted beyond the recorded start time, so a rate limit would count it too briefly.
+   *   The caller then tries again.
    */
-  async #takenTask(
+  async #handOutOrRelease(
     attempt: Attempt,
-    ...facts: TakenFacts
+    ...facts: TakeContext
   ): Promise<TakenTask | "again" | undefined> {
     const { start, costs } = attempt;
     const [spec, , giveUp] = facts;
     const deps = { store: this.#store, runtime: this.#runtime, giveUp };
-    const held = spec.replace && (await heldByReplaced(attempt, spec, deps));
+    const replacedOutcome = spec.replace && (await heldByReplaced(attempt, spec, deps));
     const isLate = start !== undefined && this.#runtime.clock.now() > start.by;
-    if (!held && !isLate) return this.#heldTask(attempt, ...facts);
+    if (!replacedOutcome && !isLate) return this.#createHandle(attempt, ...facts);
     const refunded = costs ? attemptWith(attempt, { paid: await costs.close() }) : attempt;
-    const unused = this.#heldTask(refunded, ...facts);
+    const unused = this.#createHandle(refunded, ...facts);
     try {
-      await (held ? unused[FINISH](held) : unused.release());
+      await (replacedOutcome ? unused[FINISH](replacedOutcome) : unused.release());
     } finally {
       await freeUnusedStart(deps, attempt);
     }
-    return held ? undefined : "again";
+    return replacedOutcome ? undefined : "again";
   }
 
-  /** Frees the permits of an attempt that another process has ended: they stay with its holder. */
+  /**
+   * Frees the permits of an attempt that another process has ended. That process leaves them taken,
+   * because the work may still be going on here.
+   */
   #freeLeftPermits({ id, fence, state }: Attempt): void {
     const owner = { id, worker: state.worker ?? "", since: fence };
     const free = () => freePermits(this.#store, owner, permitsIn(state));
@@ -264,7 +302,8 @@ export class Consumer {
     untilAnswered(free, this.#runtime, this.#closing.signal).catch(() => {});
   }
 
-  #heldTask(attempt: Attempt, ...[spec, settings, lost]: TakenFacts): HeldTask {
+  /** Creates the `TakenTask` of an attempt, and registers it so that `close` releases it. */
+  #createHandle(attempt: Attempt, ...[spec, settings, lost]: TakeContext): HeldTask {
     const facts = (spec: SpecRecord): FinishFacts => ({
       at: this.#runtime.clock.now(),
       nextSequence: this.#nextSequence,
@@ -277,23 +316,26 @@ export class Consumer {
     const finish = async (outcome: Outcome, signal = this.#closing.signal) => {
       const commit: EndingCommit = async (ending, parent) => {
         const parts = [withOwnExpiry(ending)];
+        // The end of a child task may create its workflow's next steps, which needs the layout
+        // check.
         const creates = parent && createsSteps(ending.part, parent, attempt.id);
-        const store = creates ? this.#checked : this.#store;
+        const store = creates ? this.#layoutCheckedStore : this.#store;
         const [result] = await commitUntilKnown(store, parts, this.#runtime, signal);
         return result as PartResult;
       };
+      // A failure may start an `onFailed` hook, which only the workers' published definition names.
       const hooked = () => withPublishedHook(this.#store, { spec });
       const known =
         outcome.kind === "failed" ? await untilAnswered(hooked, this.#runtime, signal) : { spec };
       const ended = await endAttempt(commit, attempt, outcome, facts(known.spec));
-      this.#held.delete(giveBack);
+      this.#releasers.delete(giveBack);
       if (!ended) {
         this.#freeLeftPermits(attempt);
         throw staleError(attempt);
       }
     };
     const giveBack = (signal: AbortSignal) => finish(outcomeAtClose(attempt), signal);
-    this.#held.add(giveBack);
+    this.#releasers.add(giveBack);
     return {
       id: attempt.id,
       name: spec.name,
@@ -323,6 +365,7 @@ export class Consumer {
     };
   }
 
+  /** Creates the `progress` method of a taken task. */
   #reporterOf(attempt: Attempt): TakenTask["progress"] {
     let percent = 0;
     return async (reported, given, ...extra) => {
@@ -344,9 +387,12 @@ export class Consumer {
 }
 
 type HeldTask = TakenTask & { [FINISH](outcome: Outcome): Promise<void> };
-type TakenFacts = [spec: SpecRecord, settings: QueueRecord, lost: AbortSignal];
+type TakeContext = [spec: SpecRecord, settings: QueueRecord, lost: AbortSignal];
 
-/** The holder of a task with `atMostOnce` may have done its work, so it must not begin again. */
+/**
+ * How `close` ends an attempt. Normally it releases the task. But the holder of a task with
+ * `atMostOnce` (`began`) may have done the work, so that task fails and does not begin again.
+ */
 function outcomeAtClose({ state, ready }: Attempt): Outcome {
   if (!state.began) return { kind: "released" };
   const error = outcomeUnknown(ready, "the app that held it was closed");

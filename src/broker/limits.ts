@@ -1,8 +1,11 @@
 /**
- * Manages limits: how many tasks may run at once, or start in a period.
+ * `app.limits`, with which operators read, change, pause and remove limits. A limit says how many
+ * tasks may run at once, or start in a period. Its "number" is that amount. A limit with keys, such
+ * as one per customer, counts each key separately, and a key can have its own number or pause.
  *
- * The settings of a limit are one record. Every take that needs a permit is guarded by its
- * revision, so a change applies from the returned revision on, even before workers have seen it.
+ * The settings of a limit are one record, which each method changes by compare-and-swap
+ * (`changeLimit`). A worker can take a limited task only if that record is still as the worker read
+ * it. So a change applies from the returned revision on, even before workers have seen it.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -77,7 +80,7 @@ export class Limits {
 
   /** Lists the limits that apps have declared, by name; a page has 100, or `limit` up to 1,000. */
   list(options: LimitListOptions = {}): Promise<Page<LimitView>> {
-    const { limit = 100, cursor, at } = known("list", options, ["limit", "cursor", "at"]);
+    const { limit = 100, cursor, at } = checkedOptions("list", options, ["limit", "cursor", "at"]);
     return viewLimits(storeAsOf(this.#store, this.#runtime.clock, at), this.#runtime.clock.now(), {
       limit: requireInteger("limit", limit, 1, 1_000),
       cursor: cursor === undefined ? undefined : requireName(cursor),
@@ -90,7 +93,7 @@ export class Limits {
    * @throws LimitNotFoundError (`LIMIT_NOT_FOUND`) when no app has declared it.
    */
   async get(limit: string, options: AtOption = {}): Promise<LimitDetail> {
-    const { at } = known("get", options, ["at"]);
+    const { at } = checkedOptions("get", options, ["at"]);
     const store = storeAsOf(this.#store, this.#runtime.clock, at);
     const found = await viewLimit(store, requireName(limit), this.#runtime.clock.now());
     if (!found) throw notFound(limit);
@@ -106,23 +109,30 @@ export class Limits {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */
   async set(limit: string, options: SetLimitOptions): Promise<LimitChange> {
-    const { key, ifRevision: _seen, ...numbers } = known("set", options, SET);
+    const { key, ifRevision: _seen, ...numbers } = checkedOptions("set", options, SET_OPTIONS);
     const name = requireName(limit);
-    const of = key === undefined ? undefined : storedLimitKey("key", key);
+    const storedKey = key === undefined ? undefined : storedLimitKey("key", key);
     const resets = Object.values(numbers).every((number) => number === null);
-    if (resets && (of === undefined || Object.keys(numbers).length === 0)) limitNumberIn("set", {});
+    // `null` is valid only with a key. Parsing no number at all throws the fitting error.
+    if (resets && (storedKey === undefined || Object.keys(numbers).length === 0))
+      limitNumberIn("set", {});
     const number = resets ? undefined : limitNumberIn("set", numbers, true);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
       if (number) requireKind(name, number.kind, before);
-      // Only a budget may have so high a number.
+      // The number was parsed with the higher maximum of a budget (a rate limit with costs). Any
+      // other limit has a lower one, so this throws if the number exceeds that.
       if (number && !before.budget) limitNumberIn("set", numbers);
+      // `kept` marks an earlier number set by hand, which the new one replaces.
       const { kept: _kept, ...settings } = before;
-      if (of === undefined) return { ...settings, ...number };
-      requireKeyed(name, of, before);
-      const { [of]: _before, ...keys } = before.keys ?? {};
+      if (storedKey === undefined) return { ...settings, ...number };
+      requireKeyed(name, storedKey, before);
+      const { [storedKey]: _before, ...keys } = before.keys ?? {};
       const { kind: _kind, ...own } = number ?? { kind: undefined };
-      return { ...before, keys: bounded(number ? { ...keys, [of]: own } : keys) } as LimitSettings;
+      return {
+        ...before,
+        keys: requireFewKeys(number ? { ...keys, [storedKey]: own } : keys),
+      } as LimitSettings;
     };
     return changeLimit(this.#store, name, change, options);
   }
@@ -133,35 +143,36 @@ export class Limits {
    */
   async pause(limit: string, options: Duration | PauseLimitOptions = {}): Promise<LimitChange> {
     const given: PauseLimitOptions = typeof options === "object" ? options : { for: options };
-    const { key, for: time } = known("pause", given, PAUSE);
+    const { key, for: time } = checkedOptions("pause", given, PAUSE_OPTIONS);
     const name = requireName(limit);
-    const of = key === undefined ? "" : storedLimitKey("key", key);
+    const storedKey = key === undefined ? "" : storedLimitKey("key", key);
     const ms = time === undefined ? undefined : durationMs("for", time, 1, TEN_YEARS_MS);
     const why = whoAndWhy(given);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
-      if (of !== "") requireKeyed(name, of, before);
+      if (storedKey !== "") requireKeyed(name, storedKey, before);
       const at = this.#runtime.clock.now();
+      // Pauses are stored by key, with "" for the whole limit. Expired ones are dropped here.
       const paused = Object.entries(before.paused ?? {}).filter(
         ([, { until = Number.POSITIVE_INFINITY }]) => until > at,
       );
       const others = Object.fromEntries(paused);
-      const { until = Number.POSITIVE_INFINITY } = others[of] ?? { until: 0 };
+      const { until = Number.POSITIVE_INFINITY } = others[storedKey] ?? { until: 0 };
       if (ms !== undefined && until >= at + ms) return before;
       const pause = { at, ...(ms !== undefined && { until: at + ms }), ...why };
-      return { ...before, paused: bounded({ ...others, [of]: pause }) };
+      return { ...before, paused: requireFewKeys({ ...others, [storedKey]: pause }) };
     };
     return changeLimit(this.#store, name, change, given);
   }
 
   /** Lets tasks with this limit start again. */
   async resume(limit: string, options: ResumeLimitOptions = {}): Promise<LimitChange> {
-    const { key } = known("resume", options, ["key", "ifRevision"]);
+    const { key } = checkedOptions("resume", options, ["key", "ifRevision"]);
     const name = requireName(limit);
-    const of = key === undefined ? "" : storedLimitKey("key", key);
+    const storedKey = key === undefined ? "" : storedLimitKey("key", key);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
-      const { [of]: _over, ...others } = before.paused ?? {};
+      const { [storedKey]: _over, ...others } = before.paused ?? {};
       return { ...before, paused: others };
     };
     return changeLimit(this.#store, name, change, options);
@@ -178,10 +189,10 @@ export class Limits {
   }
 }
 
-const SET = ["key", "running", "unfinished", "ready", "starts", "ifRevision"];
-const PAUSE = ["key", "for", "reason", "by", "ifRevision"];
+const SET_OPTIONS = ["key", "running", "unfinished", "ready", "starts", "ifRevision"];
+const PAUSE_OPTIONS = ["key", "for", "reason", "by", "ifRevision"];
 
-function known<T extends object>(what: string, given: T, members: readonly string[]): T {
+function checkedOptions<T extends object>(what: string, given: T, members: readonly string[]): T {
   requireKnownKeys(what, given, members);
   return given;
 }
@@ -204,7 +215,7 @@ function requireKeyed(limit: string, key: string, { keyed }: LimitSettings): voi
   );
 }
 
-function bounded<T>(members: Readonly<Record<string, T>>): Readonly<Record<string, T>> {
+function requireFewKeys<T>(members: Readonly<Record<string, T>>): Readonly<Record<string, T>> {
   if (Object.keys(members).length <= KEYS_MAX) return members;
   throw new InvalidOptionsError(
     `At most ${KEYS_MAX} keys of a limit can have their own value or pause. Nothing was ` +

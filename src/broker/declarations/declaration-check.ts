@@ -1,10 +1,15 @@
 /**
- * Compares the schedules, limits and task types in the code of one worker or Beat with the stored
- * ones, at its start and then each minute. It stores the definitions that `rule.ts` allows. Any
- * other difference is reported once, and again when it ends.
+ * Keeps the definitions in the store in line with those in the code. Schedules, limits and task
+ * types are declared in code and also stored, and during a deploy the two can differ.
  *
- * While code and store agree, a check reads only the declared records. It writes only to mark a
- * definition as run, once.
+ * Each worker or Beat has one `DeclarationCheck`, which compares its own definitions with the
+ * stored ones by their digests (`hash`), at its start and then each minute. If one differs, the
+ * check reads what the other live processes declare, and asks `obstacleToReturn` whether it may
+ * store its own definition ("restore" it). If there is an obstacle, such as a process that
+ * disagrees, the difference is reported once, and again when it ends.
+ *
+ * While code and store agree, a check reads only the declared records. Its only write is to set a
+ * definition's flag `ran`, once, which records that a worker or Beat has run with it.
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -32,15 +37,18 @@ const CHECK_EVERY_MS = 60_000;
 /** A definition in the code, and its record as it has just been read. */
 export interface Comparison extends OwnDefinition {
   readonly key: string;
-  /** `undefined` if the record is gone. No check creates it again. */
+  /**
+   * The digests of the stored definition and its predecessors. `undefined` if the record is gone;
+   * no check creates it again.
+   */
   readonly stored: DeclaredHistory | undefined;
-  /** What an operator has done to the record. */
+  /** Set if an operator has changed or removed the record by hand. */
   readonly byOperator?: Difference | undefined;
-  /** Stores the code's definition, unless the record's history is no longer the `judged` one. */
+  /** Stores the code's definition, unless the record has changed from `judged` meanwhile. */
   restore(judged: DeclaredHistory): Promise<void>;
-  /** Marks the stored definition as run, likewise. Absent: nothing depends on that flag. */
+  /** Sets the flag `ran`, on the same condition. Absent if nothing depends on that flag. */
   readonly markRun?: ((judged: DeclaredHistory) => Promise<void>) | undefined;
-  /** Publishes that code and store differ. Absent: that is not reported. */
+  /** Publishes that code and store differ. Absent if such a difference is not reported. */
   report?(text: DifferenceText): void;
 }
 
@@ -49,7 +57,7 @@ export type Compare = () => Promise<readonly Comparison[]>;
 
 /** The checks of one worker or Beat. */
 export class DeclarationCheck {
-  /** What the process publishes, unchanged for as long as it runs. */
+  /** The digests that this process publishes for other processes to read. They never change. */
   readonly declares: Declarations;
   readonly #store: Store;
   readonly #runtime: Runtime;
@@ -76,7 +84,7 @@ export class DeclarationCheck {
   async first(signal: AbortSignal): Promise<void> {
     const atStart = this.#atStart;
     this.#atStart = undefined;
-    if (atStart) await this.#try(async () => atStart, signal);
+    if (atStart) await this.#runCheck(async () => atStart, signal);
   }
 
   /** Checks each minute until `signal` aborts. Never rejects. */
@@ -84,13 +92,13 @@ export class DeclarationCheck {
     await pause(this.#runtime, CHECK_EVERY_MS, signal);
     while (!signal.aborted) {
       const paused = pause(this.#runtime, CHECK_EVERY_MS, signal);
-      await this.#try(this.#compare, signal);
+      await this.#runCheck(this.#compare, signal);
       await paused;
     }
   }
 
-  /** A stop does not wait for a check, which is safe to interrupt. */
-  async #try(compare: Compare, signal: AbortSignal): Promise<void> {
+  /** Runs one check and reports its errors. Returns early on abort: a check is safe to abandon. */
+  async #runCheck(compare: Compare, signal: AbortSignal): Promise<void> {
     const checked = this.#check(compare, signal).catch((error) => reportFailure(error, signal));
     await within(checked, { signals: [signal] });
   }
@@ -124,7 +132,7 @@ export class DeclarationCheck {
     });
   }
 
-  /** One record that cannot be written does not hold up the others. */
+  /** Returns whether the write went without an error, so that one failure does not stop others. */
   async #restore(each: Comparison, stored: DeclaredHistory, signal: AbortSignal): Promise<boolean> {
     try {
       await each.restore(stored);
@@ -135,6 +143,7 @@ export class DeclarationCheck {
     }
   }
 
+  /** Reads the records again, and reports the end of the difference for those now stored. */
   async #reportRestored(keys: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
     const compared = await this.#compare();
     await this.#markRun(compared, signal);
@@ -147,6 +156,7 @@ export class DeclarationCheck {
     }
   }
 
+  /** Reports a new obstacle, or without one the end of a difference. Repeats are not reported. */
   #reportChange({ key, report }: Comparison, obstacle: Difference | undefined): void {
     if (!report || this.#reported.get(key) === obstacle?.is) return;
     if (obstacle) {
@@ -167,10 +177,11 @@ export class DeclarationCheck {
 export async function openDeclarationCheck(
   store: Store,
   runtime: Runtime,
-  parts: readonly Compare[],
+  comparers: readonly Compare[],
 ): Promise<DeclarationCheck | undefined> {
-  if (parts.length === 0) return undefined;
-  const compare = async () => (await Promise.all(parts.map((part) => part()))).flat();
+  if (comparers.length === 0) return undefined;
+  const compare = async () =>
+    (await Promise.all(comparers.map((compareSome) => compareSome()))).flat();
   return new DeclarationCheck(store, runtime, compare, await compare());
 }
 

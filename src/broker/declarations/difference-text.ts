@@ -1,6 +1,10 @@
 import type { Difference } from "./rule.ts";
 
-/** Why code and store differ, and what to do. Neither has a capital at its start or a period. */
+/**
+ * Why the definition of a schedule, limit or task type in the code differs from the stored one, and
+ * what to do about it. Both texts are inserted into sentences, so they have no initial capital and
+ * no period.
+ */
 export interface DifferenceText {
   readonly reason: string;
   readonly remedy: string;

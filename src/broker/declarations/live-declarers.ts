@@ -1,4 +1,9 @@
-/** Reads what the live workers and Beats declare. */
+/**
+ * Reads which schedules, limits and task types the live workers and Beats have in their code. Each
+ * such process (a "declarer") publishes a digest of each of its definitions, under the store key of
+ * that definition's record. Callers use this to see whether all processes agree on a definition, or
+ * whether any process still declares a record.
+ */
 import { digestOf } from "../../base/values/digest.ts";
 import type { Store } from "../../store/store.ts";
 import { DECLARING_BEATS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
@@ -16,7 +21,7 @@ type LiveDeclarers = ReadonlyMap<string, readonly Declarer[]>;
 /** Whether a live worker or Beat declares the record with this key. */
 export type IsDeclared = (key: string) => Promise<boolean>;
 
-/** For one operation on many records: the declarers are read once, when they are first needed. */
+/** Creates an `IsDeclared` for one operation on many records. It reads once, on first use. */
 export function declaredIn(store: Store): IsDeclared {
   let declarers: Promise<LiveDeclarers> | undefined;
   return async (key) => {
@@ -30,7 +35,7 @@ export function processOf({ id }: { readonly id: string }): string {
   return `worker ${id}`;
 }
 
-/** Reads the workers and the Beats that declare something, each in one list. */
+/** Reads the declarations of all live workers and Beats, with one range read for each group. */
 export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
   const [workers, beats] = await Promise.all([
     readWorkers(store),
@@ -44,7 +49,8 @@ export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
       byKey.set(key, declarers);
     }
   };
-  // A worker's record leaves out the task types that have only ever had the defaults.
+  // A worker lists all its task types in `kinds`, but leaves out of `declares` those that have only
+  // ever had the default options. These count as declared with the defaults.
   const defaults = declarationOf({ hash: DEFAULTS_HASH });
   for (const { id, kinds, declares } of workers) {
     const types = Object.fromEntries(kinds.map((name) => [definitionKey(name), defaults]));

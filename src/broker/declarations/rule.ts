@@ -1,17 +1,25 @@
 /**
- * Decides which definition of a schedule, a limit or a task type is stored, while several versions
- * of the code run. A record keeps the digest of its definition and those that it has replaced.
+ * Schedules, limits and task types are defined in code, and each also has a record in the store.
+ * During a deploy or a rollback, several versions of the code run at once. These pure functions
+ * decide whose definition is stored.
+ *
+ * A record has a history: the digest of its definition (`hash`), and the digests of those that it
+ * has replaced (`superseded`). Each live worker and Beat (a "declarer") publishes the digests in
+ * its own code. The rules are:
  *
  * 1. A higher `version` replaces the stored definition, and a lower one never does.
- * 2. A definition that the record has never seen replaces the stored one at once, through any
- *    process. So does every definition under `--watch`, whose code is known to be the newest.
- * 3. An earlier definition returns only through a worker or Beat, and only if all live ones that
- *    declare the record agree on it. Then nobody is left to bring the other one back.
- * 4. Until a worker or Beat has run with the stored definition, an earlier one does not return
- *    through a process that was running when a never-seen definition arrived. That is a deploy
- *    which has reached the producers, but not yet the workers. Once one has run with it and all of
- *    them are gone, the rollout has failed. A process sets the flag `ran` only after it has
- *    published what it declares, so whoever reads the flag also finds that process while it lives.
+ * 2. A definition that is new to the record's history replaces the stored one at once, as soon as
+ *    any process opens its app. So does every definition under `--watch`, whose code is known to be
+ *    the newest.
+ * 3. A superseded definition is stored again (it "returns") only by a worker or Beat, and only if
+ *    all live declarers of the record agree on it. So old and new code do not keep overwriting each
+ *    other.
+ * 4. A process may not bring its definition back if a new one has arrived since its start, and no
+ *    worker or Beat has run with the stored one yet. The process is "overtaken": a deploy has
+ *    reached the producers, but not yet the workers. Once one has run with the stored definition
+ *    (the flag `ran`) and all such processes are gone, the rollout has failed, and rule 3 applies.
+ *    A process sets `ran` only after it has published its declarations, so whoever reads the flag
+ *    also finds that process while it lives.
  *
  * No clock takes part. Every write is a compare-and-swap of the record. A definition that returns
  * by mistake, as through an old worker that is alone for a moment, is replaced under rule 3 again.
@@ -23,7 +31,10 @@ import type {
 } from "../../task/records/declarations.ts";
 
 const SUPERSEDED_MAX = 20;
-/** Enough to tell the definitions of one record apart. Workers' records are written often. */
+/**
+ * The length of the digests that processes publish. It is enough to tell the definitions of one
+ * record apart, and keeps the workers' records small, which are written often.
+ */
 const SHORT_LENGTH = 8;
 
 /** A definition in the code of this process. */
@@ -42,7 +53,7 @@ export interface Declarer extends Declaration {
 export type Difference =
   | { readonly is: "lower-version"; readonly version: number; readonly storedVersion: number }
   | { readonly is: "disagreement"; readonly process: string }
-  /** All its declarers were running when a never-seen definition arrived, which none has run. */
+  /** Rule 4: all its declarers were running when a new definition arrived, which none has run. */
   | { readonly is: "overtaken" }
   /** Nothing prevents it: the next check of one of its declarers stores it. */
   | { readonly is: "next-check" }
@@ -51,7 +62,10 @@ export type Difference =
   /** What an operator has done to the record. */
   | { readonly is: "removed" | "created-by-hand" | "set-by-hand" };
 
-/** Rules 1 and 2: why a process that opens its app must not store its definition, if so. */
+/**
+ * Rules 1 and 2: why a process that opens its app must not store its definition; `undefined` if it
+ * may.
+ */
 export function obstacleAtOpening(
   own: OwnDefinition,
   stored: DeclaredHistory,
@@ -61,7 +75,10 @@ export function obstacleAtOpening(
   return stored.superseded.includes(own.hash) ? { is: "earlier" } : undefined;
 }
 
-/** Why a running worker or Beat must not store its definition; `undefined` if it must. */
+/**
+ * Rules 1, 3 and 4: why a running worker or Beat must not store its definition; `undefined` if it
+ * should store it now.
+ */
 export function obstacleToReturn(
   own: Declaration,
   stored: DeclaredHistory,
@@ -71,10 +88,10 @@ export function obstacleToReturn(
   if (versionOf(own) < versionOf(stored)) return lowerVersion(own, stored);
   const other = declarers.find(({ hash }) => hash !== own.hash);
   if (other) return { is: "disagreement", process: other.process };
-  const isAble = (each: Declaration) =>
+  const mayStore = (each: Declaration) =>
     versionOf(each) >= versionOf(stored) && !isOvertaken(each, stored);
-  if (isAble(own)) return undefined;
-  return { is: declarers.some(isAble) ? "next-check" : "overtaken" };
+  if (mayStore(own)) return undefined;
+  return { is: declarers.some(mayStore) ? "next-check" : "overtaken" };
 }
 
 /** Whether the store has the declared definition, with its version or a higher one. */
@@ -82,10 +99,13 @@ export function isStored(own: Declaration, stored: DeclaredHistory): boolean {
   return own.hash === shortened(stored.hash) && versionOf(own) <= versionOf(stored);
 }
 
-/** What a process publishes of its definition, if `stored` is what it finds at its start. */
+/**
+ * What a process publishes about its definition. `stored` is the history that it found at its
+ * start; `knew` lists the other digests in it, so that a later arrival can be recognised.
+ */
 export function declarationOf(own: OwnDefinition, stored?: DeclaredHistory): Declaration {
   const hash = shortened(own.hash);
-  const knew = stored ? seenBy(stored).filter((each) => each !== hash) : [];
+  const knew = stored ? digestsIn(stored).filter((each) => each !== hash) : [];
   return { hash, ...(own.version && { version: own.version }), ...(knew.length > 0 && { knew }) };
 }
 
@@ -98,7 +118,7 @@ export function historyWith(hash: string, stored?: DeclaredHistory): DeclaredHis
 /** Whether a decision about the first history still holds for the second. */
 export function isSameHistory(one: DeclaredHistory, other: DeclaredHistory | undefined): boolean {
   if (!other || versionOf(one) !== versionOf(other)) return false;
-  return seenBy(one).join() === seenBy(other).join();
+  return digestsIn(one).join() === digestsIn(other).join();
 }
 
 /** The history with these flags set (1) or removed (0); `undefined` if that changes nothing. */
@@ -111,12 +131,15 @@ export function withFlags<History extends DeclaredHistory>(
   return { ...stored, ran: ran || undefined, refused: refused || undefined };
 }
 
+/**
+ * Rule 4: nobody has run the stored definition, and the history has a digest new to the process.
+ */
 function isOvertaken({ hash, knew = [] }: Declaration, stored: DeclaredHistory): boolean {
   if (stored.ran) return false;
-  return seenBy(stored).some((each) => each !== hash && !knew.includes(each));
+  return digestsIn(stored).some((each) => each !== hash && !knew.includes(each));
 }
 
-function seenBy({ hash, superseded }: DeclaredHistory): string[] {
+function digestsIn({ hash, superseded }: DeclaredHistory): string[] {
   return [...superseded, hash].map(shortened);
 }
 

@@ -1,8 +1,12 @@
 /**
- * A task that is enqueued by name or from SQL lacks the options of its definition. This compares
- * such calls with the definitions that workers have published, and warns of what they miss. Nothing
- * here changes a call or makes it fail: if the store does not answer, the next call is checked
- * instead.
+ * Warns when a task is enqueued without options that its definition has.
+ *
+ * A producer that enqueues a task by name, or from SQL, does not have the task's code. So its call
+ * lacks options of the definition, such as the queue or `unique`, unless it states them itself.
+ * Workers publish these options in the store, and this class compares calls with them.
+ *
+ * Nothing here changes a call or makes it fail. If the store does not answer, the check is dropped,
+ * and the next call is checked instead.
  */
 
 import { PendingCalls } from "../../base/async/pending-calls.ts";
@@ -34,10 +38,12 @@ const NOTE_EVERY_MS = 20_000;
 export class CallsByName {
   readonly #store: EncodedStore;
   readonly #clock: Clock;
+  /** Whether this app has a codec for payloads. */
   readonly #encodes: boolean;
   readonly #definitions: PublishedDefinitions;
-  readonly #logged = new Set<string>();
-  readonly #noted = new Map<string, { faultyAt: number; correctAt: number }>();
+  readonly #warnedTypes = new Set<string>();
+  /** By task type: when a faulty and a correct call from SQL last went to the store's record. */
+  readonly #sqlCheckTimes = new Map<string, { faultyAt: number; correctAt: number }>();
   readonly #pending = new PendingCalls();
 
   constructor(store: EncodedStore, clock: Clock, encodes: boolean) {
@@ -47,54 +53,70 @@ export class CallsByName {
     this.#definitions = new PublishedDefinitions(store, clock);
   }
 
-  /** The warning for these calls, if they lack anything. Logs the first of each type. */
+  /** The warning for these calls of a task type, if they lack options. Logs each type's first. */
   warning(name: string, calls: readonly StatedOptions[]): Promise<string | undefined> {
-    return this.#bounded(async () => {
-      const facts = await this.#definitions.find(name);
-      return facts && this.#report(name, missingIn(calls, facts, this.#encodes));
+    return this.#bestEffort(async () => {
+      const published = await this.#definitions.find(name);
+      return published && this.#report(name, missingIn(calls, published, this.#encodes));
     });
   }
 
-  /** Checks calls while they are made, so that a program that exits right after them is told. */
-  async during<T>(name: string, calls: readonly StatedOptions[], made: Promise<T>): Promise<T> {
-    if (this.#logged.has(name)) return made;
+  /**
+   * Checks calls while their enqueue is under way, and waits for both. So a program that exits
+   * right after the enqueue still gets the warning.
+   */
+  async during<T>(
+    name: string,
+    calls: readonly StatedOptions[],
+    enqueuing: Promise<T>,
+  ): Promise<T> {
+    if (this.#warnedTypes.has(name)) return enqueuing;
     const checked = this.warning(name, calls);
-    const result = await made;
+    const result = await enqueuing;
     // A caller in a transaction must not wait for another database connection.
     if (calls[0]?.tx === undefined) await checked;
     return result;
   }
 
   /**
-   * Checks a task in its worker, which published its definitions at `startedAt`. A call before then
-   * could not be checked, and a schedule is checked only when it is stored.
+   * Checks a task that a worker has taken, if its producer could not check it: the task was
+   * enqueued before the definition was published, or comes from a schedule, which is checked only
+   * when it is stored. `startedAt` is when this worker published its definitions.
    */
   noteTaken(spec: SpecRecord, startedAt: number): void {
     const { name, queue, priority, byName = [] } = spec;
     const isBefore = (at: number) => spec.createdAt < at || spec.schedule !== undefined;
-    if (this.#logged.has(name) || !isBefore(startedAt)) return;
+    if (this.#warnedTypes.has(name) || !isBefore(startedAt)) return;
+    // Reconstructs from the stored task which options its call has stated.
     const call = {
       ...Object.fromEntries(byName.map((option) => [option, true])),
       ...(queue !== DEFAULT_QUEUE && { queue }),
       ...(priority !== DEFAULT_PRIORITY && { priority }),
       ...(claimOf(spec) !== undefined && { unique: true }),
     };
-    void this.#bounded(async () => {
-      const facts = await this.#definitions.find(name);
-      if (facts && isBefore(facts.at)) this.#report(name, missingIn([call], facts, true));
+    void this.#bestEffort(async () => {
+      const published = await this.#definitions.find(name);
+      if (published && isBefore(published.at))
+        this.#report(name, missingIn([call], published, true));
     });
   }
 
-  /** Records for the findings whether a call from SQL lacked anything. */
+  /**
+   * Records in the store, for `etask doctor`, which options a call from SQL lacked. A later call
+   * that lacks none marks that record as `corrected`.
+   */
   noteSqlCall(name: string, call: StatedOptions): Promise<void> {
-    return this.#bounded(async () => {
-      const facts = await this.#definitions.find(name);
-      if (!facts) return;
-      const missing = missingIn([call], facts, false);
+    return this.#bestEffort(async () => {
+      const published = await this.#definitions.find(name);
+      if (!published) return;
+      const missing = missingIn([call], published, false);
       const [key, at] = [sqlCallKey(name), this.#clock.now()];
-      const { faultyAt = 0, correctAt = 0 } = this.#noted.get(name) ?? {};
+      const { faultyAt = 0, correctAt = 0 } = this.#sqlCheckTimes.get(name) ?? {};
       if (Math.abs(at - (missing ? faultyAt : correctAt)) < NOTE_EVERY_MS) return;
-      this.#noted.set(name, missing ? { faultyAt: at, correctAt: 0 } : { faultyAt, correctAt: at });
+      this.#sqlCheckTimes.set(
+        name,
+        missing ? { faultyAt: at, correctAt: 0 } : { faultyAt, correctAt: at },
+      );
       if (missing) {
         const record = encodeRecord({ missing: Object.keys(missing), at });
         await this.#store.commit([{ guards: [], writes: [put(key, record)] }]);
@@ -116,13 +138,14 @@ export class CallsByName {
   #report(name: string, missing: ReturnType<typeof missingIn>): string | undefined {
     if (!missing) return undefined;
     const message = `${missingText(name, missing)}. ${optionsAdvice(missing)}`;
-    if (this.#logged.has(name)) return message;
-    this.#logged.add(name);
+    if (this.#warnedTypes.has(name)) return message;
+    this.#warnedTypes.add(name);
     publish("etask:task:options-missing", { name, missing, message });
     return message;
   }
 
-  #bounded<T>(check: () => Promise<T>): Promise<T | undefined> {
+  /** Runs a check. Resolves to `undefined` if it fails or takes longer than `WAIT_MS_MAX`. */
+  #bestEffort<T>(check: () => Promise<T>): Promise<T | undefined> {
     const checked = check().catch(() => undefined);
     return this.#pending.track(within(checked, { ms: WAIT_MS_MAX, clock: this.#clock }));
   }

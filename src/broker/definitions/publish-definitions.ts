@@ -1,8 +1,13 @@
 /**
- * Publishes a worker's task types, so that producers without the code know their options.
+ * A starting worker stores the options of its task types (`DefinitionFacts`: queue, priority,
+ * `unique` and so on), one record for each type. So a producer that enqueues by name, without the
+ * code, can warn of the options that its call lacks.
  *
- * `declarations/rule.ts` says whose definition is stored. A difference is not reported: workers of
- * two apps may serve one type for good, and a call by name warns of what it misses.
+ * Workers with different code may run at once. Each record therefore has the digest of its
+ * definition (`hash`) and of those that it has replaced (`superseded`). A new definition is stored
+ * at once. A superseded one is not; the worker's periodic check restores it later if all workers
+ * agree on it (`declarations/rule.ts`). A lasting difference is not reported, because workers of
+ * two apps may serve one type for good.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -27,12 +32,15 @@ import type { Compare, Comparison } from "../declarations/declaration-check.ts";
 import { DEFAULTS_HASH } from "../declarations/live-declarers.ts";
 import { historyWith, obstacleAtOpening } from "../declarations/rule.ts";
 
-/** These keep tenants apart and payloads secret, so they count if any version has them. */
+/**
+ * Tags keep tenants apart, and a codec keeps payloads secret. So even a worker whose definition is
+ * not stored adds these flags to the record.
+ */
 const PROTECTIONS = ["tags", "codec"] as const;
 /** What a type without a record counts as. */
 const DEFAULTS: PublishedDefinition = { hash: DEFAULTS_HASH, superseded: [], at: 0 };
 
-/** The app of the worker. `watched`: its code is known to be the newest. */
+/** The app of the worker. `watched`: it runs under `--watch`, so its code is the newest. */
 interface Publisher {
   readonly clock: Clock;
   readonly coder: { readonly encodes: boolean };
@@ -49,7 +57,8 @@ interface OwnType {
 
 /**
  * Stores the definitions of a starting worker. Writes nothing for those that are unchanged. Returns
- * their comparison with the store, unless all have only ever had the defaults.
+ * the function with which the periodic check compares them with the store; `undefined` if all types
+ * have only ever had the default options.
  */
 export async function publishDefinitions(
   store: Store,
@@ -60,15 +69,16 @@ export async function publishDefinitions(
   const publish = async (type: OwnType) => {
     const entry = stored.get(type.key);
     const before = recordIn(entry);
-    // For a request, a type without a record counts as having tags.
+    // A type with only the defaults normally needs no record. It does in a store that accepts calls
+    // from SQL transactions (`requests`), where a type without a record counts as having tags.
     if (before.hash === type.hash && (entry || !store.inbox?.requests)) return true;
     const isEarlier = !watched && obstacleAtOpening(type, before) !== undefined;
-    const next = isEarlier ? withProtections(type, before) : replaced(type, before, clock);
+    const next = isEarlier ? withProtections(type, before) : withOwnDefinition(type, before, clock);
     if (!next || (await write(store, type.key, entry, next))) return true;
     stored.set(type.key, await store.get(type.key));
     return AGAIN;
   };
-  // Canvases share one name, and are never enqueued by it.
+  // Canvases (chains and groups of tasks) share one name, and are never enqueued by it.
   const named = tasks.filter(({ name }) => name !== CANVAS);
   const types = named.map((task): OwnType => {
     const facts = factsOf(task, coder.encodes);
@@ -90,11 +100,15 @@ export async function publishDefinitions(
   };
 }
 
+/**
+ * Describes one type to the periodic check. `markRun` records that a worker has run with the stored
+ * definition, which matters only if there is a superseded one that could return.
+ */
 function comparisonOf(store: Store, clock: Clock, type: OwnType, entry?: Entry): Comparison {
   const { key, hash } = type;
   const stored = recordIn(entry);
   const restore = async () => {
-    await write(store, key, entry, replaced(type, stored, clock));
+    await write(store, key, entry, withOwnDefinition(type, stored, clock));
   };
   const markRun = async () => {
     await write(store, key, entry, { ...stored, ran: 1 });
@@ -115,11 +129,15 @@ function hasOnlyDefaults({ hash, superseded }: PublishedDefinition): boolean {
   return hash === DEFAULTS_HASH && superseded.length === 0;
 }
 
-function replaced(type: OwnType, before: PublishedDefinition, clock: Clock): PublishedDefinition {
+function withOwnDefinition(
+  type: OwnType,
+  before: PublishedDefinition,
+  clock: Clock,
+): PublishedDefinition {
   return { ...type.facts, ...historyWith(type.hash, before), at: clock.now() };
 }
 
-/** `undefined` if the record has all protections of the type. */
+/** The record with the type's `PROTECTIONS` added; `undefined` if it has them all already. */
 function withProtections(
   { facts }: OwnType,
   before: PublishedDefinition,

@@ -5,12 +5,14 @@ import { QUEUE_SHARDS, shardsAfter } from "../../task/keys/ready-keys.ts";
 /** Most consecutive tasks that go to one shard. */
 const RUN_MAX = 32;
 
-/** Fewest runs per shard; a call with too few tasks for that spreads them one by one. */
+/** Each shard should get at least this many runs, so smaller calls have shorter runs, or none. */
 const RUNS_OF_A_SHARD = 4;
 
 /**
- * Generates the sequences of tasks that are enqueued by one call, so that neighbours go to the same
- * shard.
+ * Generates the sequences of tasks that are enqueued by one call. A sequence is a ULID that ends
+ * the task's generated id. A queue is split into shards by a hash of the id. This picks sequences
+ * such that a "run" of consecutive tasks goes to one shard, the next run to the next shard, and so
+ * on.
  *
  * With at least as many workers as shards, each worker takes from one shard. Records are stored in
  * the order of their ids, so a worker that takes neighbours writes to the same pages of the store.
@@ -19,13 +21,18 @@ const RUNS_OF_A_SHARD = 4;
  * so that they reach as many workers as possible.
  */
 export function bulkSequences(requests: readonly EnqueueRequest[], next: IdSource): string[] {
-  const run = Math.min(RUN_MAX, Math.floor(requests.length / (QUEUE_SHARDS * RUNS_OF_A_SHARD)));
-  if (run < 2) return requests.map(() => next());
+  const runLength = Math.min(
+    RUN_MAX,
+    Math.floor(requests.length / (QUEUE_SHARDS * RUNS_OF_A_SHARD)),
+  );
+  if (runLength < 2) return requests.map(() => next());
   let cached = { idPrefix: "", stem: "", shardWith: shardsAfter("") };
   return requests.map(({ options: { id, idPrefix } }, index) => {
     if (id !== undefined) return next();
-    const shard = Math.floor(index / run) % QUEUE_SHARDS;
-    // This ends soon: ids that differ only in the last character already cover all shards.
+    const shard = Math.floor(index / runLength) % QUEUE_SHARDS;
+    // `next` skips ULIDs until this function accepts one. It gets each as its last character and
+    // the `stem` before it, whose hash is cached. The search is short: ids that differ only in the
+    // last character already cover all shards.
     return next((stem, last) => {
       if (stem !== cached.stem || idPrefix !== cached.idPrefix) {
         cached = { idPrefix, stem, shardWith: shardsAfter(`${idPrefix}${stem}`) };

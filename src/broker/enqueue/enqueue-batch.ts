@@ -1,3 +1,14 @@
+/**
+ * Enqueues one batch of a bulk enqueue, and tracks what became of each task. After a failure,
+ * `send` can be called again, and sends only the tasks that are not confirmed yet.
+ *
+ * Most tasks are sent together, each as one "part" (a conditional transaction) of a bulk commit. A
+ * part is refused if its id or its claim is taken; a claim is the key of `unique`, `throttle` or
+ * `debounce`. The call then "joins" the existing task: its receipt names that task. Tasks for which
+ * that needs more work are sent one by one afterwards, and so are all but the first with each
+ * claim. An id that occurs twice in the batch is sent once.
+ */
+
 import { KeyedMutex } from "../../base/async/keyed-mutex.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -28,10 +39,14 @@ const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError, Pa
 /** The environment of an {@link EnqueueBatch}. */
 export interface EnqueueBatchDeps {
   readonly store: BoundedStore;
+  /** The guards and writes that the producer adds to each commit. */
   readonly extras: EnqueueExtras;
   /** Enqueues one task, whatever its claim. */
   readonly one: (encoded: EncodedSpec, store: BoundedStore) => Promise<EnqueueReceipt>;
-  /** Calls `send` so that it takes effect after the committed requests for these tasks. */
+  /**
+   * Calls `send` so that it takes effect after earlier calls for these tasks which were made in
+   * users' committed SQL transactions ("requests"), and have not been carried out yet.
+   */
   readonly afterRequests: <T>(
     specs: readonly EncodedSpec[],
     send: (store: BoundedStore) => Promise<T>,
@@ -47,19 +62,17 @@ export type Sending = <T>(
 /** Why some tasks were not confirmed. */
 export type EnqueueFailure = { readonly error: unknown } | undefined;
 
-/**
- * Enqueues a list of tasks, and knows what became of each.
- *
- * A claim is the key of `unique`, `throttle` or `debounce`. The first task of each id and of each
- * claim is sent in bulk. The others may find their claim held, so they are sent one by one.
- */
+/** A list of tasks to enqueue, with the outcome of each. */
 export class EnqueueBatch {
   readonly #specs: readonly EncodedSpec[];
   /** For each task, the index of the first one with its id. */
   readonly #firstOfId: number[] = [];
+  /** For each claim, the index of the first task with it. */
   readonly #firstOfClaim = new Map<string, number>();
   readonly #receipts: (EnqueueReceipt | undefined)[];
-  readonly #unknown = new Set<number>();
+  /** The indexes of unconfirmed tasks that may have been stored nevertheless. */
+  readonly #maybeStored = new Set<number>();
+  /** Publishes the event `etask:task:enqueued` for confirmed tasks. */
   readonly #tally = new EnqueuedTally();
 
   constructor(specs: readonly EncodedSpec[]) {
@@ -68,7 +81,7 @@ export class EnqueueBatch {
     const given = new Map<string, number>();
     for (const [index, { spec }] of specs.entries()) {
       const claim = claimOf(spec);
-      // An id that was just generated occurs once.
+      // Only an id that the caller has given can occur twice. Only such a task has a `sequence`.
       const isGiven = spec.sequence !== undefined;
       if (isGiven && !given.has(spec.id)) given.set(spec.id, index);
       this.#firstOfId.push(isGiven ? (given.get(spec.id) as number) : index);
@@ -78,11 +91,11 @@ export class EnqueueBatch {
     }
   }
 
-  /** The receipt of a task, or, if it is not confirmed, whether it may have been applied. */
+  /** The receipt of a task. If it is not confirmed: whether it was stored, `no` or `unknown`. */
   outcome(index: number): EnqueueReceipt | MissingTask["applied"] {
     const first = this.#firstOfId[index] as number;
     const receipt = this.#receipts[first];
-    if (!receipt) return this.#unknown.has(first) ? "unknown" : "no";
+    if (!receipt) return this.#maybeStored.has(first) ? "unknown" : "no";
     return first === index ? receipt : { ...receipt, created: false };
   }
 
@@ -95,7 +108,10 @@ export class EnqueueBatch {
     }
   }
 
-  /** Sends all tasks that are not confirmed. */
+  /**
+   * Sends all tasks that are not confirmed. First checks the tasks that repeat an id of the batch:
+   * other tags than the first task's are an error, and another input causes a warning.
+   */
   async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
     for (const index of this.#specs.keys()) {
       const spec = this.#spec(index);
@@ -111,6 +127,7 @@ export class EnqueueBatch {
     return deps.afterRequests(this.#specs, send).catch((error: unknown) => ({ error }));
   }
 
+  /** Sends, in bulk, the unconfirmed tasks that have no claim or are the first with theirs. */
   async #sendTogether(store: BoundedStore, extras: EnqueueExtras): Promise<EnqueueFailure> {
     const open = this.#unconfirmed().filter((index) => {
       const claim = claimOf(this.#spec(index));
@@ -130,13 +147,14 @@ export class EnqueueBatch {
     return failure;
   }
 
+  /** Sends each task that is still unconfirmed by itself. Starts no more after a failure. */
   async #sendSingly({ one, store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let failure: EnqueueFailure;
     const send = async (index: number) => {
       if (failure) return;
       try {
         this.#receipts[index] = await one(this.#encoded(index), store);
-        this.#unknown.delete(index);
+        this.#maybeStored.delete(index);
       } catch (error) {
         failure ??= { error };
         if (REFUSALS.some((refusal) => error instanceof refusal)) return;
@@ -154,7 +172,7 @@ export class EnqueueBatch {
     return failure;
   }
 
-  /** The first task of each id, unless it has a receipt. */
+  /** The indexes of the tasks without a receipt, leaving out those that repeat an id. */
   #unconfirmed(): number[] {
     return this.#firstOfId.filter((first, index) => first === index && !this.#receipts[index]);
   }
@@ -166,15 +184,20 @@ export class EnqueueBatch {
     this.#tally.add(spec, receipt);
   }
 
+  /**
+   * Handles a task whose part was refused. Normally a task with its id exists, and it joins that
+   * one. Otherwise it stays unconfirmed for `#sendSingly`, or this returns the error.
+   */
   async #readRefusal(store: BoundedStore, index: number, result: PartResult) {
     const spec = this.#spec(index);
     const [existing] = result.reads;
-    // The first copy of a part that was sent again may still arrive.
-    if (result.resent) this.#unknown.add(index);
-    else this.#unknown.delete(index);
-    // `#sendSingly` finds the holder of the claim.
+    // If the part was sent again after a lost response, the first request may still reach the store
+    // and be applied.
+    if (result.resent) this.#maybeStored.add(index);
+    else this.#maybeStored.delete(index);
+    // The id is free, so the claim may be taken. `#sendSingly` finds the task that holds it.
     if (!existing && claimOf(spec) !== undefined) return undefined;
-    // It also checks whether the task with this id is being cancelled or removed.
+    // The existing task may be being cancelled or removed, which `#sendSingly` checks.
     if (mayRefuseJoin(spec, result.reads)) return undefined;
     try {
       if (existing) await requireSameName(store, spec, existing);
@@ -187,7 +210,7 @@ export class EnqueueBatch {
 
   #noteUnconfirmed(index: number, applied: MissingTask["applied"]): void {
     // "no" does not clear an earlier "unknown": the task may have been applied by an earlier try.
-    if (applied === "unknown") this.#unknown.add(index);
+    if (applied === "unknown") this.#maybeStored.add(index);
   }
 
   #spec(index: number): EncodedSpec["spec"] {

@@ -1,16 +1,20 @@
 /**
- * Enqueues a task with a claim: the key of `unique`, `throttle` or `debounce`.
+ * Enqueues a task that has `unique`, `throttle` or `debounce`. Only one task at a time may hold the
+ * key of such an option. The store's entry for that key is the "claim", and names its holder.
  *
- * One part creates the task and its claim, and is refused if the claim has an entry. That entry is
- * read in the same commit. If the task that it names holds the claim, the caller gets that task: a
- * debounce postpones it, and its priority is raised to that of the most urgent caller. If the entry
- * is obsolete, the next try replaces it, guarded by its revision. The entry of a `unique` task is
- * deleted with the task, so an entry without a task means that the data is damaged. That is
- * repaired here. With `unique.replace`, the next try replaces the holder; see `replace.ts`.
+ * Normally one "part" (a conditional transaction) creates both the task and its claim. If the claim
+ * exists, the part is refused and returns the claim's entry. Then one of three things happens:
  *
- * If the process dies, whatever was committed remains valid. If an answer is lost, the part's
- * witness shows whether it was applied. If it was not, the first copy may still arrive, so every
- * later store error has `applied: "unknown"`, even that of a read.
+ * - The task that it names still holds the claim. The call "joins" that task: the caller gets its
+ *   id, its priority is raised to that of the most urgent caller, and a debounce postpones it.
+ * - The entry is obsolete. The next try overwrites it, provided that it is unchanged. This also
+ *   repairs damaged data, where the entry of a `unique` task has outlived the task.
+ * - With `unique.replace`, the next try cancels the holder and takes the claim (`replace.ts`).
+ *
+ * If the process dies, whatever was committed remains valid. After a lost response the store's
+ * client sends the part again, and finds out whether it had been applied. If it had not, the first
+ * request may still reach the store later. So from then on every store error has
+ * `applied: "unknown"`, even that of a read.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -43,28 +47,33 @@ export async function enqueueClaimed(
   { ofEffect, ofNew }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { spec, bytes } = encoded;
+  // The revision at which the next try expects the claim; 0 if it expects none.
   let claimRevision = 0;
-  let copyInFlight = false;
-  /** The entry whose holder the next try replaces. */
-  let held: Entry | undefined;
+  let wasResent = false;
+  /** With `replace`: the claim whose holder the next try cancels. */
+  let entryToReplace: Entry | undefined;
   const enqueue = async () => {
-    const part = held
-      ? await replacePart(store, encoded, held, clock.now())
+    const part = entryToReplace
+      ? await replacePart(store, encoded, entryToReplace, clock.now())
       : enqueuePart(spec, bytes, claimRevision);
+    // `ofEffect` and `ofNew` supply the guards and writes that the producer adds to the commit.
     const [result] = await commitWith(store, [part], ofEffect?.(spec.id), ofNew());
     const { applied, revision, reads, resent = false } = result as PartResult;
-    copyInFlight ||= resent;
-    const [sameId, entry] = reads;
-    if (sameId) await requireSameName(store, spec, sameId);
-    if (sameId) await requireJoinableById(store, spec, reads);
-    if (applied || sameId) return { id: spec.id, revision, created: applied };
-    // A replacement is also refused if the holder has changed, or the entry must be restored.
+    wasResent ||= resent;
+    const [taskWithSameId, entry] = reads;
+    if (taskWithSameId) await requireSameName(store, spec, taskWithSameId);
+    if (taskWithSameId) await requireJoinableById(store, spec, reads);
+    if (applied || taskWithSameId) return { id: spec.id, revision, created: applied };
+    // If the id is free and the claim is as expected, the part was refused because the store is
+    // full. With `replace` there are other causes, such as a change of the holder, so that is
+    // checked.
     const isSameEntry = (entry?.modRevision ?? 0) === claimRevision;
     const isFull = isSameEntry && (!spec.replace || (await store.get(ADMISSION_KEY)));
     if (isFull) throw nearlyFull(spec.id);
     if (spec.replace) {
-      held = await restoredClaim(store, claimOf(spec) as string, clock.now());
-      claimRevision = held?.modRevision ?? 0;
+      // Reads the claim, after restoring it if the end of a replaced task has deleted it.
+      entryToReplace = await restoredClaim(store, claimOf(spec) as string, clock.now());
+      claimRevision = entryToReplace?.modRevision ?? 0;
       return AGAIN;
     }
     const joined =
@@ -77,11 +86,14 @@ export async function enqueueClaimed(
   try {
     return await untilHeld(enqueue, () => new StoreBusyError(`${busy} Try again later.`));
   } catch (error) {
-    throw copyInFlight ? asUnknown(error) : error;
+    throw wasResent ? asUnknown(error) : error;
   }
 }
 
-/** Joins the task that holds the claim; `undefined` when no task does. */
+/**
+ * Joins the task that holds the claim. Returns `undefined` if no task does, and `AGAIN` if the
+ * holder has changed meanwhile.
+ */
 async function join(
   store: Store,
   now: number,
@@ -93,7 +105,9 @@ async function join(
   if (!holder) return undefined;
   await requireJoinable(store, holder, spec);
   const { id, task } = holder;
+  // The holder's own handler is making this call.
   if (id === caller) checkOwnKey(spec, id, task?.state);
+  // The holder of a throttle comes without `task`, because its state does not matter.
   if (!debounce || !task) {
     const part = task && raisedPart(task, spec.priority, now);
     if (!part) return { id, revision, created: false };

@@ -24,13 +24,14 @@ import type { EncodedSpec } from "./spec.ts";
 
 /** The environment of {@link enqueueEach}. */
 interface EnqueueEachDeps {
-  /** For `resume()`. */
+  /** Supplies the store for a later `resume()`, with that call's own timeout and signal. */
   readonly sending: Sending;
   readonly encode: (request: EnqueueRequest, index: number) => EncodedSpec;
 }
 
 /**
  * Enqueues all tasks of `source`; resolves when the source has ended and all tasks are durable.
+ * `first` has the store for this call; each `resume()` of its error gets another.
  *
  * @throws EnqueueCutError (`ENQUEUE_CUT`) when the source throws, an input is refused, or the store
  *   did not take all tasks; it says how many were accepted.
@@ -53,6 +54,7 @@ export function enqueueEach(
   return run(first);
 }
 
+/** Reads the source and writes its tasks. It keeps its position, so `run` can be repeated. */
 class EnqueueStream {
   readonly #deps: EnqueueEachDeps;
   readonly #source: AsyncIterator<EnqueueRequest>;
@@ -64,14 +66,17 @@ class EnqueueStream {
   #sourceError: EnqueueFailure;
   /** Tasks read but not yet being written. */
   #waiting: EncodedSpec[] = [];
+  /** The encoded size of the tasks in `#waiting`. */
   #bytes = 0;
   /** The batch that is being written, or was when the store failed. */
   #batch: EnqueueBatch | undefined;
+  /** The running `#flush`, if there is one. */
   #writing: Promise<void> | undefined;
   /** The error that kept some tasks of a batch from being written. */
   #failure: EnqueueFailure;
   /** Ends the wait for a slow source. */
   #interrupt: () => void = () => {};
+  /** The counts of all completed batches. */
   #written: EnqueuedCount = { accepted: 0, created: 0 };
 
   constructor(deps: EnqueueEachDeps, source: AsyncIterator<EnqueueRequest>) {
@@ -124,8 +129,8 @@ class EnqueueStream {
     } catch (error) {
       this.#sourceError = { error };
       this.#ended = true;
-      // After a refused input, the source must be closed. An error of its own would only hide the
-      // first one.
+      // If `encode` has refused an input, the source must be closed. An error from closing it is
+      // ignored, because it would hide the first error.
       await Promise.resolve(this.#source.return?.()).catch(() => {});
     }
   }
@@ -144,6 +149,7 @@ class EnqueueStream {
     });
   }
 
+  /** Writes batches until no task waits. A batch that fails stays in `#batch` for `resume()`. */
   async #flush(deps: EnqueueBatchDeps): Promise<void> {
     while (this.#batch || this.#waiting.length > 0) {
       if (!this.#batch) {

@@ -1,11 +1,18 @@
 /**
- * Enqueues tasks within a transaction of the caller, through the store's inbox.
+ * Enqueues tasks inside the caller's own PostgreSQL transaction (the option `tx`), so that they
+ * exist only if that transaction commits.
  *
- * The transaction leaves a deposit: a row with the writes of an ordinary enqueue. The store applies
- * them after the commit if the id is still free. A call that needs more decisions, such as one with
- * `unique`, leaves a request instead (`broker/requests/`), as do all later calls. If the id was
- * taken meanwhile, the store keeps the spec under `refused/`, and the Beat decides what that means
- * (`settleDeposit`).
+ * The call inserts a "deposit" into the store's inbox table: a row with the writes of an ordinary
+ * enqueue. After the commit, the store applies these writes if the task's id is still free. If the
+ * id was taken meanwhile, the store puts the task's spec (the record of what was enqueued) under
+ * `refused/`, and the Beat passes that entry to `settleDeposit`.
+ *
+ * A call that needs more decisions, such as one with `unique`, cannot be a plain deposit. It leaves
+ * a "request", which a process carries out after the commit (`broker/requests/`). Later calls then
+ * leave requests too, so that they do not overtake it.
+ *
+ * A call "joins" an existing task if it returns that task and creates none. A `Part` is one
+ * conditional transaction of the store.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -44,6 +51,7 @@ import { readRetention } from "../queues/queue-settings.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
 import type { EncodedSpec, SpecFacts } from "./spec.ts";
 
+/** The fields of the failed task that stands for a deposit which cannot be decoded. */
 const UNREADABLE = { name: "unreadable", queue: DEFAULT_QUEUE, priority: DEFAULT_PRIORITY };
 
 /** A task to deposit, with the fresh ULID of its call. */
@@ -52,7 +60,8 @@ export interface DepositedSpec extends EncodedSpec {
 }
 
 /**
- * The inbox for requests of which some have a transaction.
+ * Returns the store's inbox, for enqueues of which at least one has `tx`. With `layout`, the inbox
+ * also checks that this version supports the store's data format.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming what cannot be done in a transaction.
  */
@@ -80,7 +89,7 @@ export interface TransactionReader {
   get(key: string): Promise<Entry | undefined>;
 }
 
-/** Reads in `tx` until the caller of `store` gives up. */
+/** Reads in `tx`, within the timeout and signal of `store`. The entries have no real revision. */
 export function readerIn(store: BoundedStore, inbox: StoreInbox, tx: unknown): TransactionReader {
   const read = async (keys: readonly string[]) =>
     (await store.until(() => inbox.read(tx, keys))).map(unwritten);
@@ -99,25 +108,32 @@ export async function depositTasks(
   tx: unknown,
   tasks: readonly DepositedSpec[],
 ): Promise<EnqueueReceipt[]> {
-  const named = tasks.filter(({ spec }) => spec.sequence !== undefined);
-  const keys = named.flatMap(({ spec }) => [taskKey(spec.id, "spec"), removingKey(spec.id)]);
+  // Only an id that the caller has given can exist already. Only such a spec has a `sequence`.
+  const withGivenId = tasks.filter(({ spec }) => spec.sequence !== undefined);
+  const keys = withGivenId.flatMap(({ spec }) => [taskKey(spec.id, "spec"), removingKey(spec.id)]);
   const reader = readerIn(store, inbox, tx);
   const found = keys.length > 0 ? await reader.read([...keys, REQUEST_PREFIX]) : [];
   const existing = new Map(found.map((entry) => [entry.key, entry]));
+  // A deposit would overtake a waiting request. This tells the caller to leave a request instead.
   if (existing.has(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
-  for (const { spec } of named) {
-    const there = existing.get(taskKey(spec.id, "spec"));
-    if (!there || !mayRefuseJoin(spec, [there, existing.get(removingKey(spec.id))])) continue;
-    const own = (["state", "cancel", "progress"] as const).map((part) => taskKey(spec.id, part));
-    const records = await reader.read(own);
-    requireOtherJoinable(store, spec, joinTask([there, ...records], 0));
+  // Throws if an existing task cannot be joined, because it is being cancelled or removed.
+  for (const { spec } of withGivenId) {
+    const existingSpec = existing.get(taskKey(spec.id, "spec"));
+    if (!existingSpec || !mayRefuseJoin(spec, [existingSpec, existing.get(removingKey(spec.id))]))
+      continue;
+    const recordKeys = (["state", "cancel", "progress"] as const).map((record) =>
+      taskKey(spec.id, record),
+    );
+    const records = await reader.read(recordKeys);
+    requireOtherJoinable(store, spec, joinTask([existingSpec, ...records], 0));
   }
+  // The tasks to create. Each is added to `existing`, so a later one with its id joins it.
   const fresh = new Map<string, DepositedSpec>();
   for (const task of tasks) {
     const key = taskKey(task.spec.id, "spec");
-    const there = existing.get(key);
-    if (there) {
-      await requireSameName(reader, task.spec, there);
+    const existingSpec = existing.get(key);
+    if (existingSpec) {
+      await requireSameName(reader, task.spec, existingSpec);
       const first = fresh.get(task.spec.id);
       if (first) warnOfOtherInput(store, task.spec, first.spec);
     } else {
@@ -139,21 +155,26 @@ export async function depositTasks(
 }
 
 function depositOf({ spec, bytes, sequence }: DepositedSpec): Deposit {
-  // Without a claim, an enqueue only puts, and its spec comes first.
+  // The enqueue of a task without `unique` or the like only has puts, and that of the spec is
+  // first.
   const [own, ...others] = enqueuePart(spec, bytes).writes as readonly NewValue[];
   return { ...(own as NewValue), others, refusedKey: refusedDepositKey(sequence) };
 }
 
 /**
- * Settles an entry of `refused/`. If a task of the same name has the id, the deposit has joined it.
- * If that task is gone again, the deposit becomes a task after all. Otherwise it becomes a failed
- * task whose id is the entry's key, so that it shows, and can be retried.
+ * Decides what becomes of a deposit under `refused/`, and deletes the entry:
+ *
+ * - If the task that has its id has the same name, the deposit has joined that task.
+ * - If that task is gone again, the deposit becomes a task after all.
+ * - Otherwise it becomes a failed task, with the entry's key as its id, so that people can see it
+ *   and retry it.
  */
 export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts): Promise<void> {
   const now = facts.createdAt;
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const writes = [del(entry.key)];
   const spec = readOr(entry, decodeSpec);
+  // A record of a newer etask is left alone.
   if (!spec && isNewerRecord(entry.value)) return;
   let failure: unknown = new Error("A row of the inbox does not describe a task.");
   if (spec) {
@@ -163,9 +184,10 @@ export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts
       guards: [...part.guards, ...guards],
       writes: [...part.writes, ...writes],
     };
-    const [there] = ((await store.commit([whole]))[0] as PartResult).reads;
-    if (!there) return;
-    failure = await clashWith(store, spec, there);
+    const [existingSpec] = ((await store.commit([whole]))[0] as PartResult).reads;
+    // No task has the id: either the deposit is a task now, or the entry is left for another try.
+    if (!existingSpec) return;
+    failure = await clashWith(store, spec, existingSpec);
   }
   if (failure === undefined) {
     await store.commit([{ guards, writes }]);
@@ -176,7 +198,7 @@ export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts
   await store.commit([{ guards: [...guards, ...own.guards], writes: [...writes, ...own.writes] }]);
 }
 
-/** Creates a task that has failed without an attempt, if its id is free. */
+/** Builds the part that creates a task as already failed, without an attempt, if its id is free. */
 export async function failedAtOncePart(
   store: Store,
   failed: SpecRecord,
@@ -188,6 +210,7 @@ export async function failedAtOncePart(
   const state = toEnded(from, "failed", now, failedMs, { error: failureOf(failure) });
   const key = taskKey(failed.id, "spec");
   const also = [put(key, formatOf(failed).encode(failed)), ...tagWrites(failed)];
+  // The failure starts the task type's `onFailed` hook, if workers have published one.
   const { spec } = await withPublishedHook(store, { spec: failed });
   const facts = { guards: [keyAbsent(key)], also, seeds: usesSeeds(store) };
   return { ...movePart(spec, from, state, facts), witness: key };

@@ -1,9 +1,12 @@
 /**
- * Enqueues a list of tasks in the order given.
+ * Enqueues a list of tasks in the order given, and returns a handle for each.
  *
- * All requests have been checked before. They are encoded batch by batch, so a long list needs
- * little more memory than the requests and the handles. An id that occurs twice makes one task, as
- * it would in two calls, and so does a claim.
+ * The requests have been validated before. They are encoded and written batch by batch, so a long
+ * list needs little more memory than the requests and the handles. If a batch fails, the error says
+ * which tasks are confirmed (`landed`) and which are not (`missing`), and can send the rest again.
+ *
+ * Two requests with the same id make one task, as they would in two calls. So do two with the same
+ * `unique`, `throttle` or `debounce` key.
  */
 import { Breather } from "../../base/async/breather.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -34,7 +37,7 @@ export type HandleMaker = (receipt: EnqueueReceipt) => TaskHandle;
 
 /** The environment of {@link enqueueMany}. */
 interface EnqueueManyDeps {
-  /** For `resume()`. */
+  /** Supplies the store for a later `resume()`, with that call's own timeout and signal. */
   readonly sending: Sending;
   readonly clock: Clock;
   /** See {@link listSequences}. */
@@ -45,8 +48,9 @@ interface EnqueueManyDeps {
 }
 
 /**
- * The sequence of each request, which determines its id and its position in the queue. Those of the
- * first batch are generated at once, and the others when they are needed.
+ * Returns a function that gives the sequence of each request: a ULID that determines its generated
+ * id and its position in the queue. Those of the first batch are generated at once, and the others
+ * when they are needed.
  */
 export function listSequences(
   requests: readonly EnqueueRequest[],
@@ -61,7 +65,8 @@ export function listSequences(
 }
 
 /**
- * Enqueues `requests`, and returns their handles in the same order.
+ * Enqueues `requests`, and returns their handles in the same order. `first` has the store for this
+ * call; each `resume()` gets another.
  *
  * @throws EnqueuePartialError (`ENQUEUE_PARTIAL`) when some tasks were not confirmed; its
  *   `resume()` sends those again, and may be called repeatedly.
@@ -85,7 +90,7 @@ export function enqueueMany(
 class EnqueueList {
   readonly #deps: EnqueueManyDeps;
   readonly #requests: readonly EnqueueRequest[];
-  /** The handle of each task that was sent, or whether it may have been applied. */
+  /** For each task that was sent: its handle, or else whether it was stored (`no`, `unknown`). */
   readonly #outcomes: (TaskHandle | MissingTask["applied"])[] = [];
 
   constructor(deps: EnqueueManyDeps, requests: readonly EnqueueRequest[]) {
@@ -102,6 +107,7 @@ class EnqueueList {
       let bytes = 0;
       for (; from < this.#requests.length && indexes.length < BATCH_TASKS; from += 1) {
         if (bytes >= BATCH_BYTES) break;
+        // The task has a handle from an earlier `send`.
         if (typeof this.#outcomes[from] === "object") continue;
         const encoded = this.#deps.encode(this.#request(from), this.#deps.sequenceAt(from));
         indexes.push(from);
@@ -124,13 +130,14 @@ class EnqueueList {
     const failure = await batch.send(deps);
     for (const [at, index] of indexes.entries()) {
       const outcome = batch.outcome(at);
-      // An earlier try may have applied it.
+      // This try has not stored the task, but an earlier try may have, so it stays `unknown`.
       if (outcome === "no" && this.#outcomes[index] === "unknown") continue;
       this.#outcomes[index] = typeof outcome === "string" ? outcome : this.#deps.handleOf(outcome);
     }
     return failure;
   }
 
+  /** Sorts the tasks by outcome. `breather` yields to the event loop during a long list. */
   async report(
     breather: Breather,
   ): Promise<{ readonly landed: TaskHandle[]; readonly missing: MissingTask[] }> {

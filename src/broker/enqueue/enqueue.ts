@@ -1,3 +1,13 @@
+/**
+ * The building blocks that all ways of enqueuing share. `enqueuePart` builds the `Part` (a
+ * conditional transaction: guards and writes) that creates one task. The other functions turn the
+ * result of its commit into a receipt, an error or an event.
+ *
+ * A task's "spec" is the record of what was enqueued. Its "claim" is the key that it holds for
+ * `unique`, `throttle` or `debounce`. If the id or the claim belongs to an existing task, the call
+ * "joins" that task: it returns it, and creates none.
+ */
+
 import type { Events } from "../../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../../base/events/events.ts";
 import type { Extras, ExtrasFor } from "../../store/extras.ts";
@@ -23,6 +33,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 import { ENQUEUE_OBSERVER } from "./enqueue-observer.ts";
 
+/** The Beat creates the admission key while the store is nearly full. */
 const HAS_SPACE = keyAbsent(ADMISSION_KEY);
 const SIGNAL_AGAIN = "Repeating the call is safe only if it has a signalId.";
 
@@ -32,13 +43,16 @@ export type BeginNew = (
   commit: (part: Part) => Promise<PartResult>,
 ) => Promise<PartResult>;
 
-/** What the caller of an enqueue adds to its commits. */
+/** Further guards and writes that the producer adds to the commits of an enqueue. */
 export interface EnqueueExtras {
-  /** For the part that creates the task, or that changes the task which it joins. */
+  /** Added to the part that creates the task, or that changes the task which the call joins. */
   readonly ofEffect?: ExtrasFor;
-  /** Only for the part that creates the task. */
+  /** Added only to a part that creates a task: the check that the store's format is supported. */
   readonly ofNew: () => Extras | undefined;
-  /** Set if the commits go to a draft, so that the enqueue counts only once that is applied. */
+  /**
+   * Set if the commits are only collected in memory (a "draft"), to be stored later as one. The
+   * enqueue then counts only once the draft is applied.
+   */
   readonly draft?: { whenApplied(act: () => void): void } | undefined;
 }
 
@@ -50,19 +64,25 @@ export interface EnqueueReceipt {
   readonly created: boolean;
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
-  /** @internal The task, if it was enqueued in a transaction; it is created after `revision`. */
+  /**
+   * @internal The task, if it was enqueued in a user's SQL transaction; it is created after
+   *   `revision`.
+   */
   readonly deposited?: DepositedCall;
-  /** True if it is decided only after that transaction whether the task joins another one. */
+  /** True if it is decided only after that SQL transaction whether the call joins another task. */
   readonly requested?: boolean;
 }
 
 /**
- * Creates a task: its spec, its entry in the ready or due index, the entries for its deadlines and
- * tags, and its claim.
+ * Builds the part that creates a task: its spec, its entry in its queue or among the scheduled
+ * tasks, the entries for its deadlines and tags, and its claim. Most tasks need only the first two.
  *
- * It applies if no task has this id, the store has space, and no task holds the claim; `claimSeen`
- * is the revision of an obsolete entry to replace. Most tasks need two writes. The spec is a
- * witness, because it contains the task's sequence, which is unique to this call.
+ * The part applies if no task has this id, the store has space, and the claim is absent. To
+ * overwrite an obsolete claim, pass its revision as `claimSeen`. If the part is refused, the
+ * result's `reads` has the entries of the keys in `otherwise`, beginning with the existing spec.
+ *
+ * After a lost response, the `witness` key shows whether the part was applied. The spec serves for
+ * that, because it contains a ULID that is unique to this call.
  */
 export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Revision = 0): Part {
   const key = taskKey(spec.id, "spec");
@@ -74,7 +94,9 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
   writes.push(...deadlineWrites(spec), ...claim.writes);
   guards.push(...claim.guards);
   otherwise.push(...claim.otherwise);
+  // Only a task whose id was given has a `sequence`. Its id may be that of a task being removed.
   if (spec.sequence !== undefined && !spec.parent) otherwise.push(removingKey(spec.id));
+  // Tells the task's agent to keep a slot for it.
   if (spec.agent !== undefined && spec.dueAt === undefined) {
     for (const expected of expectedEntry(spec, undefined))
       writes.push(put(expected.key, expected.value()));
@@ -112,7 +134,8 @@ export async function joinById(
     await requireJoinableById(store, spec, refusal.reads);
     return receipt;
   } catch (error) {
-    // The first copy of a part that was sent again may still arrive, and then be applied.
+    // If the part was sent again after a lost response, the first request may still reach the store
+    // and be applied. So the error must not say that nothing was stored.
     throw refusal.resent ? asUnknown(error) : error;
   }
 }
@@ -126,9 +149,10 @@ export function nearlyFull(id: string): StoreNearlyFullError {
 }
 
 /**
- * Adds the task's id to the error of a store that did not confirm it, so that the caller can
- * enqueue it again with that id. For a debounce there is no id: its key makes one task of several
- * calls. Any other error is returned unchanged.
+ * Rewrites the error of a store that did not confirm an enqueue, so that it says whether the task
+ * may exist and how to repeat the call safely. The new error has the task's `id`, for enqueuing it
+ * again. A debounce needs no id, because its key makes one task of several calls. Any other error
+ * is returned unchanged.
  */
 export function unconfirmed(
   error: unknown,
@@ -141,22 +165,25 @@ export function unconfirmed(
   const again = joins
     ? "Repeating the call is safe: it joins the task with the same key if that has not started."
     : "Enqueue it again with the same id: that creates no duplicate.";
-  const known =
+  const outcomeText =
     applied === "no"
       ? "was not accepted by this call."
       : `may have been accepted, or may still be. ${signal ? SIGNAL_AGAIN : again}`;
-  const text = `${signal ? "The signal for task" : "Task"} ${id} ${known} ${error.message}`;
-  const same = {
+  const text = `${signal ? "The signal for task" : "Task"} ${id} ${outcomeText} ${error.message}`;
+  const errorByCode = {
     STORE_CLOSED: () => new StoreClosedError(text, applied),
     STORE_FULL: () => new StoreFullError(text, applied, cause),
     STORE_UNAVAILABLE: () => new StoreUnavailableError(text, applied, cause),
   };
-  return Object.assign(same[code](), joins ? undefined : { id });
+  return Object.assign(errorByCode[code](), joins ? undefined : { id });
 }
 
-/** Publishes `etask:task:enqueued`, once for consecutive tasks of one kind. */
+/**
+ * Publishes `etask:task:enqueued`, once for each group of consecutive tasks that have the same name
+ * and queue, and were all created or all joined.
+ */
 export class EnqueuedTally {
-  #kind: Omit<Events["etask:task:enqueued"], "count"> | undefined;
+  #group: Omit<Events["etask:task:enqueued"], "count"> | undefined;
   #count = 0;
 
   /** Counts one task, if the event has listeners. */
@@ -164,18 +191,18 @@ export class EnqueuedTally {
     ENQUEUE_OBSERVER.getStore()?.(name, created);
     if (!hasListeners("etask:task:enqueued")) return;
     const how = created ? "created" : "joined";
-    const before = this.#kind;
+    const before = this.#group;
     if (before?.name !== name || before.queue !== queue || before.how !== how) {
       this.flush();
-      this.#kind = { name, queue, how };
+      this.#group = { name, queue, how };
     }
     this.#count += 1;
   }
 
   /** Publishes what was counted. */
   flush(): void {
-    if (this.#kind) publish("etask:task:enqueued", { ...this.#kind, count: this.#count });
-    this.#kind = undefined;
+    if (this.#group) publish("etask:task:enqueued", { ...this.#group, count: this.#count });
+    this.#group = undefined;
     this.#count = 0;
   }
 }

@@ -1,11 +1,19 @@
 /**
- * Builds the part of a call with `unique.replace` whose key has an entry: it cancels the holder,
- * creates the new task, and passes the entry to it. The entry's revision orders competing calls.
+ * Enqueues a task with `unique.replace` when its unique key is in use.
  *
- * Replaced tasks that still run are the key's earlier holders. The new task waits until they have
- * ended (`moves/wait-for-replaced.ts`), and its worker checks how they did
- * (`moves/earlier-holders.ts`). No end deletes the entry, because it may name a later task by then;
- * the Beat does.
+ * The store's entry for that key is the "claim", and the task that has the key is its "holder".
+ * `replacePart` builds one `Part` (a conditional transaction) that cancels the holder, creates the
+ * new task, and passes the claim to it. It applies only if the claim is unchanged, which orders
+ * competing calls.
+ *
+ * A running task does not stop at once. So the claim lists the replaced tasks that are still active
+ * ("earlier holders"), each of which has a marker key under `replaced/`, and the new task waits
+ * until they have ended. If one of them may have done the work despite its cancel, the claim
+ * records that as a "doubt", and the new task fails instead of running
+ * (`moves/earlier-holders.ts`).
+ *
+ * The end of a task does not delete the claim, because it may name a later task by then. The Beat
+ * checks the claim at its `checkAt`, and deletes it when it is no longer needed.
  */
 
 import { del, lastWrites, type Part, put } from "../../store/part.ts";
@@ -32,7 +40,8 @@ import { enqueuePart } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
 
 /**
- * The part that replaces whichever task holds `entry`. It reads like {@link enqueuePart}.
+ * Builds the part that replaces whichever task holds the claim `entry`. If it is refused, it
+ * returns the same entries as {@link enqueuePart}.
  *
  * @throws TagMismatchError (`TAG_MISMATCH`) when the holder may be another tenant's.
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the holder's own handler makes the call.
@@ -48,71 +57,92 @@ export async function replacePart(
   if (holder) requireReadable(holder);
   if (holder?.task) requireReplaceable(given, holder.task.spec);
   const record = readOr(entry, decodeClaim);
-  const last = holder?.id === record?.id ? holder?.task : undefined;
-  if (last && last.id === caller) checkOwnKey(given, last.id, last.state);
-  const { earlier, settled, doubt } = await inheritance(store, entry, record, last, now);
-  const cancel = last && (await cancelPart(store, last, given, now));
-  if (last && (!cancel?.hasEnded || hasSteps(last.state))) earlier.push(last.id);
+  // The holder is cancelled only if it is the claim's newest task; earlier ones already were.
+  const toCancel = holder?.id === record?.id ? holder?.task : undefined;
+  if (toCancel && toCancel.id === caller) checkOwnKey(given, toCancel.id, toCancel.state);
+  const { earlier, settled, doubt } = await inheritance(store, entry, record, toCancel, now);
+  const cancel = toCancel && (await cancelPart(store, toCancel, given, now));
+  // Even a workflow that ends at once may have children that still run.
+  if (toCancel && (!cancel?.hasEnded || hasSteps(toCancel.state))) earlier.push(toCancel.id);
   const replace = given.replace as NonNullable<SpecRecord["replace"]>;
-  const spec = last ? { ...given, replace: { ...replace, of: last.id } } : given;
-  const own = enqueuePart(spec, formatOf(spec).encode(spec), modRevision);
-  const soon = (earlier.length > 0 || doubt) && { checkAt: firstCheck(record, now) };
+  const spec = toCancel ? { ...given, replace: { ...replace, of: toCancel.id } } : given;
+  const creation = enqueuePart(spec, formatOf(spec).encode(spec), modRevision);
+  const earlierCheck = (earlier.length > 0 || doubt) && { checkAt: firstCheck(record, now) };
   const writes = [
+    // The Beat's old check is dropped. So is that of `creation`; `claimWrites` adds the right one.
     ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
-    // The holder may be about to read the doubt's marker; `staleMarkerDeletes` removes it later.
+    // Earlier holders that have stopped lose their markers. The one in doubt keeps its marker,
+    // because the holder's worker may be about to read it; the Beat removes it later.
     ...settled.filter((id) => id !== doubt?.inDoubt).map((id) => del(replacedKey(claim, id))),
-    ...own.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
+    ...creation.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
+    // If there are earlier holders, the new task is created as waiting for them.
     ...(await deferredAtBirth(store, spec, earlier)),
     ...(cancel?.writes ?? []),
-    ...(last && !cancel?.hasEnded ? [put(replacedKey(claim, last.id), encodeRecord({}))] : []),
-    ...claimWrites(claim, { ...firstClaim(spec), ...soon, earlier, ...doubt }),
+    ...(toCancel && !cancel?.hasEnded
+      ? [put(replacedKey(claim, toCancel.id), encodeRecord({}))]
+      : []),
+    ...claimWrites(claim, { ...firstClaim(spec), ...earlierCheck, earlier, ...doubt }),
   ];
   return {
-    ...own,
-    guards: [...own.guards, ...(cancel?.guards ?? [])],
+    ...creation,
+    guards: [...creation.guards, ...(cancel?.guards ?? [])],
+    // Where several of these write the same key, the last one wins.
     writes: lastWrites(writes),
   };
 }
 
-/** A check that is this overdue has been made, and the Beat has parked its entry. */
+/**
+ * If a check is this overdue, the Beat has made it and has "parked" it: the Beat leaves its entry
+ * in place, and watches the tasks instead (`beat/parked-checks.ts`).
+ */
 const PARKED_AFTER_MS = 60_000;
 
-/** When the Beat first checks the key. Calls in quick succession must not postpone that. */
+/**
+ * When the Beat should check the claim: soon, but no later than was planned already, so that calls
+ * in quick succession do not keep postponing the check.
+ */
 function firstCheck(record: ClaimRecord | undefined, now: number): number {
   const { checkAt = Infinity } = record ?? {};
-  // The Beat would read all entries since that time again; see `beat/parked-checks.ts`.
+  // Keeping the old time of a parked check would make the Beat reread all entries since then.
   const isParked = checkAt < now - PARKED_AFTER_MS;
   return Math.min(isParked ? Infinity : checkAt, earlyCheck(now));
 }
 
 /**
- * The earlier holders and the doubt (`moves/earlier-holders.ts`) that the new task takes over. A
- * doubt is passed on until it has failed a task, so that it is noticed, and then until
- * `endOfDoubt`.
+ * What the new task takes over from the claim: the earlier holders that are still active
+ * (`earlier`), those that have stopped (`settled`), and the doubt. A doubt is passed on until it
+ * has failed a task, so that somebody notices it, and then until that task would have been due
+ * (`endOfDoubt`).
  */
 async function inheritance(
   store: Store,
   entry: Entry,
   record: ClaimRecord | undefined,
-  last: StoredTask | undefined,
+  toCancel: StoredTask | undefined,
   now: number,
 ) {
-  const ids = [...(record?.earlier ?? []), ...(record && !last ? [record.id] : [])];
+  const ids = [...(record?.earlier ?? []), ...(record && !toCancel ? [record.id] : [])];
   const found = await standingsOf(store, entry.key, ids, record);
   if (!record || !found.doubt) return found;
-  const { task } = last ? { task: last } : await readRecords(store, record.id);
+  const { task } = toCancel ? { task: toCancel } : await readRecords(store, record.id);
   const doubtUntil = endOfDoubt(found.doubt, task);
-  if (doubtUntil === undefined) return last ? found : { ...found, doubt: undefined };
+  // The doubt has failed no task, or is resolved. It passes on only from a task that is replaced
+  // now.
+  if (doubtUntil === undefined) return toCancel ? found : { ...found, doubt: undefined };
   return { ...found, doubt: now < doubtUntil ? { ...found.doubt, doubtUntil } : undefined };
 }
 
-/** Cancels the holder, unless it is stopping already. */
+/**
+ * The guards and writes that cancel the holder, and whether that ends it at once. There are no
+ * writes if it is stopping already.
+ */
 async function cancelPart(store: Store, holder: StoredTask, next: SpecRecord, at: number) {
   const { state } = holder;
   const { unique, ...rest } = holder.spec;
-  // The spec of a plain task that runs or undoes cannot be changed; see `restoredClaim`.
-  const stays = unique === undefined || state?.state === "running" || isUndoing(state);
-  const task = stays ? holder : { ...holder, spec: { ...rest, replace: { key: unique } } };
+  // The end of a task with plain `unique` deletes the claim, so its spec is changed to `replace`.
+  // That is impossible while it runs or undoes its steps; `restoredClaim` repairs the claim then.
+  const keepsSpec = unique === undefined || state?.state === "running" || isUndoing(state);
+  const task = keepsSpec ? holder : { ...holder, spec: { ...rest, replace: { key: unique } } };
   const { part, answer } = await decideCancel(store, task, {
     reason: `Replaced by task ${next.id}`,
     at,

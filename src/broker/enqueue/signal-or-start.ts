@@ -1,11 +1,21 @@
 /**
- * `signalOrStart`: one part stores the signal, and creates or restarts a task that is not active.
+ * Implements `signalOrStart`, which sends a signal to the task with a given id, and first creates
+ * that task if it does not exist, or restarts it if it has ended. One `Part` (a conditional
+ * transaction) does both. If the task changes between the read and the commit, the call starts
+ * over.
  *
- * A task may end before it reads the signal, and must then start again. So the part also writes the
- * task's start key. If a run uses signals, that key guards its end, and its worker restarts it
- * (`worker/run/end-with-signals.ts`). For other runs, the Beat does (`beat/unread-signals.ts`).
+ * A task may end before it reads the signal, and must then start again. For that, the part also
+ * writes two keys:
  *
- * Every such signal has an id, so a repetition after a lost answer sends nothing.
+ * - The task's "start key" has the input of this call. A run that uses signals can end only if that
+ *   key is unchanged, so its worker notices a late signal and restarts the task
+ *   (`worker/run/end-with-signals.ts`).
+ * - For other runs, a deadline entry makes the Beat check the task and restart it
+ *   (`beat/unread-signals.ts`).
+ *
+ * Every such signal has an id, which is recorded with it, so a repetition after a lost response
+ * sends nothing. A "spec" is the record of what was enqueued; here it describes the task that this
+ * call would create.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -49,12 +59,14 @@ import { beginRun } from "../retry/begin-run.ts";
 import type { Way } from "../retry/next-run.ts";
 import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
 
+/** How long after the call the Beat first checks whether the signal was read. */
 const FIRST_CHECK_MS = 1_000;
 
 type Deps = Pick<Runtime, "clock">;
 
 /**
- * Validates the signal of a request, if it has one. `fresh` is its id unless it has another.
+ * Validates the signal of a request, if it has one. `fresh` becomes the signal's id unless the
+ * caller has given one.
  *
  * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError.
  */
@@ -94,17 +106,20 @@ export async function signalOrStart(
   { ofEffect, ofNew }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { id } = spec;
-  const sent = keyOfSent(id, signal);
+  const sentKey = keyOfSent(id, signal);
+  // A task that loops with `again()` may change faster than this can read and commit. After
+  // repeated refusals (`hold.lost`), the hold makes its worker pause between two rounds.
   await using hold = new LoopHold(store, id);
   const send = async () => {
     const read = await readRecords(store, id);
     const { task } = read;
-    // The removal has deleted some of its signals and their ids already.
+    // The removal has already deleted some of its signals, and the records of their ids.
     if (task && isBeingRemoved(task)) throw beingRemoved(id);
     if (task) await requireAddressee(store, spec, task);
-    const before = await readSent(store, sent, task?.spec);
-    if (task && before && before.modRevision >= task.createRevision) {
-      return { id, revision: before.modRevision, created: false };
+    const alreadySent = await readSent(store, sentKey, task?.spec);
+    // This signal id was accepted before, by this task and not by a removed one with the same id.
+    if (task && alreadySent && alreadySent.modRevision >= task.createRevision) {
+      return { id, revision: alreadySent.modRevision, created: false };
     }
     if (task) requireNotCancelling(task, "Send the signal again when it has ended.");
     const state = currentState(task?.spec ?? spec, task?.state);
@@ -116,16 +131,17 @@ export async function signalOrStart(
     const at = deps.clock.now();
     const sequence = spec.sequence as string;
     const part: Part = {
-      guards: [...base.guards, keyUnchanged(sent, before?.modRevision ?? 0)],
+      guards: [...base.guards, keyUnchanged(sentKey, alreadySent?.modRevision ?? 0)],
       writes: [
         ...base.writes,
         ...signalWrites(read, state, signal, { at, sequence }).writes,
         put(startKey(id), WITH_STEPS.encode(startRecord(spec, at))),
         put(signalCheckKey(id, at, FIRST_CHECK_MS), new Uint8Array()),
       ],
-      witness: sent,
+      witness: sentKey,
     };
     requireFits(id, part, limitsOf(store));
+    // `ofEffect` and `ofNew` supply the guards and writes that the producer adds to the commit.
     const [result] = await commitWith(store, [part], ofEffect?.(id), task ? undefined : ofNew());
     if (result?.applied) {
       if (task && created) publish("etask:task:restarted", { id, name: spec.name, by: "caller" });
@@ -138,13 +154,14 @@ export async function signalOrStart(
   return await untilHeld(send, () => new StoreBusyError(busy));
 }
 
+/** Throws unless the existing task is a top-level task with the name and tags of the call. */
 async function requireAddressee(store: Store, spec: SpecRecord, { spec: there }: StoredTask) {
   if (there.name !== spec.name) throw idTakenError(spec, there.name);
   if (there.parent) throw new TaskHasParentError(there.id, there.parent.id);
   await requireSameTags(store, spec, there);
 }
 
-/** Creates or restarts the task; `undefined` if it has to be read again. */
+/** Builds the part that creates or restarts the task; `undefined` if it has to be read again. */
 async function startPart(
   store: Store,
   deps: Deps,
@@ -161,12 +178,17 @@ async function startPart(
   if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
   const signals = await readStartSignals(store, id);
   if (task) return restartPart(store, deps, task, given, signals.read);
-  // Signals that a removed task with this id has left count as read.
+  // A removed task with this id may have left signals behind. The new task counts them as read.
   const spec = { ...given, signalsRead: signals.read + signals.unread };
-  const free = await requireFree(store, spec, deps.clock.now());
-  const counted = keyUnchanged(startKey(id), signals.revision);
+  const uniqueKeyGuards = await requireFree(store, spec, deps.clock.now());
+  const noNewSignal = keyUnchanged(startKey(id), signals.revision);
   return {
-    guards: [keyAbsent(taskKey(id, "spec")), keyAbsent(ADMISSION_KEY), counted, ...free],
+    guards: [
+      keyAbsent(taskKey(id, "spec")),
+      keyAbsent(ADMISSION_KEY),
+      noNewSignal,
+      ...uniqueKeyGuards,
+    ],
     writes: enqueuePart(spec, formatOf(spec).encode(spec)).writes,
   };
 }
@@ -189,20 +211,25 @@ async function restartPart(
   }
 }
 
-/** The restart for the unread signals of a task, by a process other than their sender. */
+/**
+ * Describes the restart of a task that has ended with unread signals, for its worker or the Beat.
+ * The new run gets the input of the last `signalOrStart` call.
+ */
 export async function restartFor(
   store: Store,
   spec: SpecRecord,
   { call = {}, read: signalsRead }: StartSignals,
 ): Promise<Way> {
   const { value, limits, agent } = call;
-  // compat(data): without the definition, or before 0.5.0, the caller has not computed the limits.
+  // Limits may depend on the input. If the caller has not computed them, `inputByName` leaves that
+  // to the worker. compat(data): it has not without the task's definition, or before 0.5.0.
   const isKnown = limits !== undefined || withOwnLimits(spec).limits === undefined;
   const input =
     isKnown && !keepsLimits(spec) ? { value, limits } : await inputByName(store, spec, value);
   return { is: "restart", input: { ...input, agent }, signalsRead };
 }
 
+/** The value of the start key: the call's input, and the limits and agent computed from it. */
 function startRecord(spec: SpecRecord, at: number): StartRecord {
   const { input: value, limits, agent, byName, limitsGiven } = spec;
   return {

@@ -1,3 +1,13 @@
+/**
+ * Turns an `EnqueueRequest`, as `task.delay` builds it, into the task's "spec": the stored record
+ * of what was enqueued.
+ *
+ * That takes two stages. `takenRequest` validates the request and copies its input when the call is
+ * made. `encodeSpec` later adds the id and the absolute times, and encodes the record. A request's
+ * `claim` is its option `unique`, `throttle` or `debounce`, with the key that the task holds for
+ * it.
+ */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
@@ -19,24 +29,30 @@ import { withTags } from "../../task/tags.ts";
 export interface EncodedSpec {
   readonly spec: SpecRecord;
   readonly bytes: Buffer;
-  /** How the call joins the task of an earlier one. */
+  /** With `debounce`: how this call changes a task that is already waiting with the same key. */
   readonly debounce?: ResolvedDebounce | undefined;
-  /** As in the request. */
+  /** With `unique`: the id of the task whose handler makes the call, if any. */
   readonly caller?: string | undefined;
 }
 
 type SpecDraft = { -readonly [Field in keyof SpecRecord]: SpecRecord[Field] };
 
-/** The facts that a new task gets from its call. */
+/** The values that are generated for a new task when it is enqueued. */
 export interface SpecFacts {
   /** A fresh ULID: the end of a generated id, or the queue position of a task with a given id. */
   readonly sequence: string;
   readonly createdAt: number;
+  /**
+   * For a call that was made in an SQL transaction and is carried out later: the time since which
+   * its id can have meant this task; 0 if the id was generated.
+   */
   readonly requestedAt?: number;
 }
 
 /**
- * Checks a request and copies its input, for {@link encodeSpec}.
+ * Validates a request and copies its input, for {@link encodeSpec}. Also notes whether the call
+ * comes from a step's undo (`byUndo`) or from a task's handler (`caller`). `at` locates the request
+ * within a list, for error messages.
  *
  * @throws NotJsonError (`NOT_JSON`) naming the field of the input that JSON cannot represent.
  * @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) when the input is larger than allowed.
@@ -58,12 +74,12 @@ function requireRequest(given: unknown, at = ""): void {
   const { name, options } = Object(given) as Partial<EnqueueRequest>;
   if (typeof name === "string" && typeof options?.settings?.queue === "string") return;
   throw new InvalidOptionsError(
-    `${wrongIn(given, `request${at}`)}. The broker expects a request built by task.delay. ` +
+    `${describeProblem(given, `request${at}`)}. The broker expects a request built by task.delay. ` +
       "To enqueue a task by name, call app.tasks.enqueue(name, input, options).",
   );
 }
 
-function wrongIn(given: unknown, what: string): string {
+function describeProblem(given: unknown, what: string): string {
   if (typeof given !== "object" || given === null) {
     return `${what} must be an object { name, input, options }; got ${shown(given)}`;
   }
@@ -106,7 +122,7 @@ export function requireTimes(request: EnqueueRequest, createdAt: number): void {
   timesOf(request, createdAt);
 }
 
-/** Like {@link specOf}, with the record. */
+/** Like {@link specOf}, and also encodes the spec. */
 export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): EncodedSpec {
   const spec = specOf(request, facts, seed);
   const bytes = formatOf(spec).encode(spec);
@@ -114,8 +130,8 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: See
 }
 
 /**
- * Makes the spec of a request from {@link takenRequest}. `seed` is for a task that etask itself
- * creates.
+ * Builds the spec of a request that {@link takenRequest} has returned. `seed` is given for a task
+ * that etask itself creates, such as a step; its idempotency keys are derived from that.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the task would be due in more than 10 years,
  *   or expire before it may start.
@@ -146,7 +162,10 @@ export function specOf(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): 
   return spec;
 }
 
-/** Whether a time was given as a date; those of schedules count from their instants anyway. */
+/**
+ * Whether the caller gave a time as a date, not as a delay. Such a time does not depend on the
+ * producer's clock. A schedule's runs need no flag, because they count from the schedule's times.
+ */
 function isDated({ options, schedule }: EnqueueRequest): boolean {
   return !schedule && (options.at !== undefined || options.expiresAt !== undefined);
 }
@@ -155,7 +174,7 @@ function debounceOf({ claim }: EnqueueRequest): ResolvedDebounce | undefined {
   return claim?.kind === "debounce" ? claim : undefined;
 }
 
-/** The options with the due time of a debounce, which replaces any other. */
+/** The request's options. With `debounce`, its waiting time replaces the delay. */
 function timedOptions(request: EnqueueRequest): ResolvedDelayOptions {
   const debounce = debounceOf(request);
   return debounce ? { ...request.options, delayMs: debounce.waitMs } : request.options;

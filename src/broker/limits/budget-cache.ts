@@ -1,3 +1,13 @@
+/**
+ * A budget is a rate limit in which each start has a cost, such as 10,000 tokens per minute. The
+ * store has one record of recent costs for each limit and key. Here that pair is named by a string
+ * `semaphore`, of the form `{limit}/{key}`.
+ *
+ * A process caches these records to decide which tasks can start. When it picks a task, it first
+ * reserves the cost in this cache, so that its next decision allows for it. Then it charges the
+ * cost in the store, and ends the reservation.
+ */
+
 import type { Rate } from "../../base/time/rate.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { semaphoreOf } from "../../task/keys/limit-keys.ts";
@@ -9,7 +19,7 @@ import { Budget } from "./budget.ts";
 /** A limit of a task that is a budget. */
 export type BudgetLimit = LimitRecord & { readonly cost: number };
 
-/** Whether a task must pay this limit to start. */
+/** Whether a limit of a task is a budget: a rate limit with a cost. */
 export function isBudget(limit: LimitRecord): limit is BudgetLimit {
   return limit.kind === "starts" && limit.cost !== undefined;
 }
@@ -21,6 +31,7 @@ interface CachedBudget {
 
 /** A local, possibly stale cache of budgets, with the costs that are about to be charged. */
 export class BudgetCache {
+  /** Returns the amount and period that are in force for a limit. */
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
   readonly #budgets = new Map<string, CachedBudget>();
   readonly #reserved = new Map<string, number>();
@@ -29,7 +40,10 @@ export class BudgetCache {
     this.#numberOf = numberOf;
   }
 
-  /** Records a budget as of `revision`, unless a newer one is known. A damaged one is empty. */
+  /**
+   * Records a budget's entry as of `revision`, unless a newer one is known. `undefined` means that
+   * it has no entry. A damaged entry counts as an unused budget.
+   */
   note(
     semaphore: string,
     entry: Pick<Entry, "key" | "value"> | undefined,

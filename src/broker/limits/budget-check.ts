@@ -10,12 +10,18 @@ import { requireLayout } from "../../task/records/meta.ts";
 import { isBudget } from "./budget-cache.ts";
 import { PermitCache } from "./permit-cache.ts";
 
-/** Refuses a task that costs more than its whole budget, or whose budget old versions ignore. */
+/**
+ * Checks an enqueue that uses a budget, which is a rate limit where each start has a cost. It
+ * refuses a task that costs more than the whole budget, because that could never start. It also
+ * refuses budgets in a store whose layout (its data format) is too old for them.
+ */
 export class BudgetCheck {
+  /** Whether the layout has been found to be new enough. */
   #hasLayout = false;
 
   /**
-   * Reads the layout once, and the settings only for a cost above the number in the code.
+   * Checks the budgets among a task's limits. Reads the layout only once. Reads a limit's stored
+   * settings only if the cost exceeds the amount in the code, since an operator may have raised it.
    *
    * @throws SchemaVersionError (`SCHEMA_VERSION`) if older versions may use the store;
    *   compat(data).
@@ -28,6 +34,8 @@ export class BudgetCheck {
       this.#hasLayout = true;
       const { name, key, cost } = limit;
       if (cost <= limit.count) continue;
+      // A throwaway cache, which works out the amount in force from the code and the stored
+      // settings.
       const cache = new PermitCache();
       cache.set(name, await source.get(limitKey(name)));
       if (!cache.isOverBudget(limit)) continue;
@@ -37,12 +45,13 @@ export class BudgetCheck {
           "task could never start. Split the work, or raise the budget: etask limits set " +
           `${name}${keyOption(key)} --starts ${numberText({ ...number, count: cost })}`,
       );
+      // `final`: a handler that makes this call and lets the error through is not retried.
       throw Object.assign(error, { final: true });
     }
   }
 }
 
-/** The option of a command that names a limit's key, with a space before it. */
+/** The option `--key …` for a suggested command, with a space before it; "" without a key. */
 export function keyOption(key: string | undefined): string {
   return key === undefined ? "" : ` ${shellOption("--key", keyText(key))}`;
 }

@@ -1,3 +1,9 @@
+/**
+ * Reads how much of a budget is in use, for display. A budget is a rate limit in which each start
+ * has a cost. It has a record for each of its keys, such as each customer, which lists the recent
+ * costs in time "slices".
+ */
+
 import { PageReader } from "../../store/page-reader.ts";
 import type { Store } from "../../store/store.ts";
 import { budgetRange } from "../../task/keys/limit-keys.ts";
@@ -9,9 +15,10 @@ import { Budget } from "./budget.ts";
 /** The maximum number of keys to read for one budget. */
 const KEYS_MAX = 1_000;
 
-/** The first keys of a budget. */
+/** The usage of a budget, for up to {@link KEYS_MAX} of its keys. */
 export interface BudgetsSeen {
   readonly byKey: ReadonlyMap<string, Budget>;
+  /** The sum of the costs that count now, over these keys. */
   readonly used: number;
   /** False if there are more keys. */
   readonly usedExact: boolean;
@@ -39,7 +46,10 @@ export async function readBudgets(
   return { byKey, used, usedExact: !more };
 }
 
-/** The times at which these budgets next get more capacity. */
+/**
+ * The times at which these budgets next get more capacity: when the oldest slice stops counting,
+ * one period after its last start, and when the capacity kept for a waiting task (`next`) lapses.
+ */
 export function capacityTimes({ byKey }: BudgetsSeen): number[] {
   return [...byKey.values()].flatMap(({ record: { slices, perMs, next } }) => [
     ...slices.slice(0, 1).map(([, last]) => last + perMs),

@@ -1,8 +1,14 @@
 /**
- * Changes budgets by compare-and-swap. Each has one commit under way at a time, and the changes
- * that arrive meanwhile share the next one, so a batch of takes is charged by one write.
+ * Writes changes of budgets to the store. A budget is a rate limit in which each start has a cost;
+ * its record lists the recent costs. There is one for each limit and key, named by a string
+ * `semaphore` (`{limit}/{key}`).
  *
- * If an answer is lost and another process writes before the commit is repeated, nothing tells
+ * A change, such as a charge or a refund, is a function. It is applied to a copy of the cached
+ * budget, which is then stored by compare-and-swap. If another process has written first, the cache
+ * is updated, and the function is applied again. Each budget has one commit under way at a time,
+ * and the changes that arrive meanwhile share the next one, so one write charges many tasks.
+ *
+ * If a response is lost and another process writes before the commit is repeated, nothing tells
  * whether it was applied. Charges are then made again, and refunds are not: a budget may count too
  * much for one period, but never too little.
  */
@@ -18,7 +24,10 @@ import { encodeRecord } from "../../task/records/records.ts";
 import type { Budget } from "./budget.ts";
 import type { BudgetCache } from "./budget-cache.ts";
 
-/** Changes a copy of a budget, once for each try. `mayBeDone`: an earlier try may be stored. */
+/**
+ * Changes a copy of a budget, and is called again for each try. `mayBeDone` is true if an earlier
+ * try may have been stored, because its response was lost.
+ */
 export type BudgetChange<Answer> = (budget: Budget, mayBeDone: boolean) => Answer;
 
 interface Queued {
@@ -39,6 +48,7 @@ export interface BudgetWriterDeps {
 export class BudgetWriter {
   readonly cache: BudgetCache;
   readonly #deps: BudgetWriterDeps;
+  /** The changes that wait for the next commit. A budget is listed while `#drain` runs for it. */
   readonly #queues = new Map<string, Queued[]>();
 
   constructor(deps: BudgetWriterDeps, cache: BudgetCache) {
@@ -51,12 +61,16 @@ export class BudgetWriter {
     return this.#deps.giveUp.aborted;
   }
 
-  /** Stores a change, and returns the answer of its last try. Throws like `commitUntilKnown`. */
+  /**
+   * Stores a change, and resolves to what it returned in its last try. Waits while the store is
+   * unavailable, and rejects if `giveUp` aborts meanwhile, or on a permanent error.
+   */
   change<Answer>(limit: LimitRecord, change: BudgetChange<Answer>): Promise<Answer> {
     const { promise, resolve, reject } = createDeferred<Answer>();
     const semaphore = semaphoreOf(limit);
     const queue = this.#queues.get(semaphore) ?? [];
     queue.push({ change, resolve, reject });
+    // Starts in a microtask, so that changes which are made together share the first commit too.
     if (!this.#queues.has(semaphore)) void Promise.resolve().then(() => this.#drain(limit, queue));
     this.#queues.set(semaphore, queue);
     return promise;
@@ -85,6 +99,8 @@ export class BudgetWriter {
       const before = budget.record;
       const answers = changes.map(({ change }) => change(budget, mayBeDone));
       if (isDeepStrictEqual(budget.record, before)) return answers;
+      // The nonce makes the value unique, so that after a lost response the key (the `witness`)
+      // shows whether this write was applied. A refusal returns the current entry (`otherwise`).
       const value = encodeRecord({ ...budget.record, nonce: runtime.random.hex(8) });
       const guards = [keyUnchanged(key, cachedAt)];
       const part = { guards, writes: [put(key, value)], otherwise: [key], witness: key };

@@ -1,11 +1,19 @@
 /**
- * Stores the limits that tasks declare in code, also while several versions of the code run.
+ * Stores the limits that tasks declare in code. An app calls `declareLimits` when it opens, and
+ * `UsedLimits` does the same for limits that are given with a single enqueue.
  *
- * `declarations/rule.ts` says whose number is stored. A number set by hand holds until the code
- * declares one that the record has never seen, or changes what the limit counts.
+ * A limit has a kind (what it counts, such as `running` or `starts`) and a number. A `starts` limit
+ * whose tasks have costs is a "budget". A limit's stored settings have the kind and number in
+ * force, and under `declared` a history: the digest of the definition in the code (`hash`), and the
+ * digests of the definitions that it has replaced (`superseded`).
+ *
+ * Several versions of the code may run at once. A definition that is new to the history is stored
+ * at once. A superseded one is not; the periodic check of workers and Beats restores it if they all
+ * agree on it (`declarations/rule.ts`). A number that an operator has set by hand holds until the
+ * code declares a new definition, or changes the kind.
  *
  * Tasks that were enqueued with an earlier kind follow the stored one as far as possible
- * (`PermitCache.inForce`). All take their permits from one semaphore, so there are never more than
+ * (`PermitCache.inForce`). Old and new tasks share the same permits, so together they never exceed
  * the higher number.
  */
 
@@ -33,6 +41,7 @@ import { isBudget } from "./budget-cache.ts";
 import { BudgetCheck } from "./budget-check.ts";
 import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts";
 
+/** The fields that define a limit, and of which its digest is made. */
 type Counting = Pick<LimitSettings, "kind" | "count" | "perMs" | "budget">;
 
 /**
@@ -54,7 +63,8 @@ export function limitsOfTasks(tasks: readonly RegisteredTask[]): DeclaredLimit[]
 
 /**
  * Stores an app's limits, unless newer ones are stored. `isNewest` says that this code is known to
- * be the newest, even if it returns to an earlier number. Returns their comparison with the store.
+ * be the newest, as under `--watch`, even if it returns to an earlier number. Returns the function
+ * with which the periodic check compares these limits with the store.
  */
 export async function declareLimits(
   store: Store,
@@ -64,6 +74,7 @@ export async function declareLimits(
   await Promise.all(
     limits.map(async (limit) => {
       const { declared } = (await declareLimit(store, limit, isNewest)) ?? {};
+      // The flag `refused` records that the last app to open could not store its definition.
       const flags = { refused: Number(declared?.hash !== hashOf(limit)) };
       if (!declared || !withFlags(declared, flags)) return;
       await markLimit(store, limit, declared, flags).catch(reportDeclarationFailure);
@@ -89,7 +100,10 @@ export function asIfDeclared(
   };
 }
 
-/** Whether an operator has set the limit's number. */
+/**
+ * Whether an operator has set the limit's number: it differs from the declared definition, or is
+ * marked as `kept`, because it has outlasted the return of a superseded definition.
+ */
 export function isSetByHand(settings: LimitSettings): boolean {
   return settings.kept === true || settings.declared?.hash !== hashOf(settings);
 }
@@ -108,11 +122,12 @@ async function declareLimit(
   return inForce;
 }
 
+/** Why an app that opens must not store its definition of the limit; `undefined` if it may. */
 function obstacleIn({ declared }: LimitSettings, limit: DeclaredLimit, isNewest: boolean) {
   return declared && !isNewest ? obstacleAtOpening({ hash: hashOf(limit) }, declared) : undefined;
 }
 
-/** Changes the flags of the stored definition, unless its history is no longer `judged`. */
+/** Changes the flags of the stored definition, unless its history has changed from `judged`. */
 async function markLimit(
   store: Store,
   { name }: DeclaredLimit,
@@ -125,6 +140,7 @@ async function markLimit(
   });
 }
 
+/** Reads a limit, and describes it to the periodic check (`declaration-check.ts`). */
 async function compareLimit(store: Store, limit: DeclaredLimit): Promise<Comparison> {
   const { settings } = await readLimit(store, limit.name);
   const hash = hashOf(limit);
@@ -137,7 +153,8 @@ async function compareLimit(store: Store, limit: DeclaredLimit): Promise<Compari
     restore: async (judged) => {
       await storeLimit(store, limit, (before) => isSameHistory(judged, before?.declared));
     },
-    // A first definition has replaced nothing that could return.
+    // The flag `ran` says that a worker or Beat has run with the stored definition. It only decides
+    // whether a superseded definition may return, so without one it is not needed.
     markRun: settings?.declared?.superseded.length ? markRun : undefined,
     report: (text) => reportDifference(limit, settings ?? limit, text),
   };
@@ -167,22 +184,24 @@ async function storeLimit(
   return after;
 }
 
+/** The settings after the code's definition has been stored over `before`. */
 function withDefinition(limit: DeclaredLimit, before: LimitSettings | undefined): LimitSettings {
   const hash = hashOf(limit);
   const declared = historyWith(hash, before?.declared);
   if (!before) return { ...countingOf(limit), ...(limit.keyed && { keyed: true }), declared };
   if (before.declared?.hash === hash) return before;
-  // Numbers that were set by hand do not fit another kind.
+  // Numbers that were set by hand, for the limit or for single `keys`, do not fit another kind.
   const isSameKind = kindText(before) === kindText(limit);
-  const returns = before.declared?.superseded.includes(hash);
-  if (isSameKind && returns && isSetByHand(before)) return { ...before, declared, kept: true };
+  const isReturning = before.declared?.superseded.includes(hash);
+  if (isSameKind && isReturning && isSetByHand(before)) return { ...before, declared, kept: true };
   const { count: _count, perMs: _perMs, budget: _budget, kept: _kept, keys, ...rest } = before;
   return { ...rest, ...countingOf(limit), declared, ...(isSameKind && keys && { keys }) };
 }
 
 function reportDifference(limit: DeclaredLimit, inForce: Counting, text: DifferenceText): void {
   const numbers = { declared: numberText(limit), inForce: numberText(inForce) };
-  // Between two budgets, `kind` names the option that sets the number.
+  // If both limits are budgets or neither is, the plain kinds are reported, which name the option
+  // that sets the number. Otherwise the texts must show which one is the budget.
   const kinds =
     inForce.budget === limit.budget
       ? { kind: limit.kind, kindInForce: inForce.kind }
@@ -215,10 +234,14 @@ function requireSame(
   );
 }
 
-/** Stores limits that are given with single enqueues, each once per process and epoch. */
+/**
+ * Stores the limits that are given with single enqueues. Each is stored once per process, and again
+ * in a new "epoch", which begins when the store has lost writes, as in a restore.
+ */
 export class UsedLimits {
   readonly budgets: BudgetCheck = new BudgetCheck();
   readonly #store: Store;
+  /** The limits that this process has stored or is storing. */
   readonly #stored = new Map<string, Promise<void>>();
   #epoch: Epoch | undefined;
 
@@ -261,4 +284,5 @@ async function markKeyed(store: Store, limit: string): Promise<void> {
   await changeLimit(store, limit, (before) => before && { ...before, keyed: true });
 }
 
+/** The most limits that `UsedLimits` remembers before it starts afresh. */
 const NAMES_MAX = 1_000;

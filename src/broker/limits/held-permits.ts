@@ -1,16 +1,21 @@
 /**
- * Keeps permits taken after their task has given them up, because the work that they limit may go
- * on (`docs/guides/agents.md`). A permit is held:
+ * Keeps a limit's permits taken while the work that they limit may still be going on.
  *
- * - while a call that the task or one of its steps made under the permit is open, or has left its
- *   node down, and while a step that was running at the end may still make such a call;
- * - while a map that the task's failure stops has tasks that could start with the permit;
+ * A task under a limit holds a permit, a key that is normally deleted in the commit that stops or
+ * ends the task. But a call that the task made to an agent may continue on the agent's node, and
+ * must still count (`docs/guides/agents.md`). So callers pass that commit's `Part` (its guards and
+ * writes) through {@link holdingPermits}, which turns the deletion into a "hold". A permit is held:
+ *
+ * - while a call that the task or one of its steps made under the permit is open, or has rebooted a
+ *   node that is not back, and while a step that was running at the end may still make such a call;
+ * - while the task's failure is stopping a `ctx.map`, whose other tasks could otherwise start with
+ *   the permit before they are cancelled;
  * - while a manual retry of the task uses the permit (`retry/begin-run.ts`).
  *
- * The commit that would delete such a permit writes a record under `held/` instead. From then on
- * the permit names no worker and no state lists it, so no rescuer, sweeper or removal of any
- * version frees it. Only {@link releaseHolds} does. The Beat calls that regularly, and others call
- * it when they have removed a reason.
+ * A hold is a record under `held/`. The held permit names no worker, and no task's state lists it,
+ * so no cleanup in any version of etask frees it. Only {@link releaseHolds} does. The Beat calls
+ * that regularly, and others call it when they have removed one of the reasons above. An
+ * "acceptance" is an agent's record of a call that it has accepted.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -41,7 +46,7 @@ import { hasClosed } from "../../task/steps/undo.ts";
 /** A task that gives up permits. */
 export interface PermitOwner extends Pick<StoredTask, "state"> {
   readonly spec: Pick<SpecRecord, "id" | "parent">;
-  /** What its attempt knows of its calls to agents: a node has one, or none can be open. */
+  /** If its attempt knows: an agent's node has a call of the task, or no call can be open. */
   readonly calls?: "at node" | "none" | undefined;
 }
 
@@ -49,19 +54,24 @@ export interface PermitOwner extends Pick<StoredTask, "state"> {
 export async function holdingPermits(store: Store, owner: PermitOwner, part: Part): Promise<Part> {
   const freed = part.writes.filter(({ op, key }) => op === "delete" && parsePermitKey(key));
   if (freed.length === 0) return part;
-  const { spec, state: from, calls } = owner;
-  const written = part.writes.find(({ key }) => key === taskKey(spec.id, "state"));
-  const to = written?.op === "put" ? decodeState(written.value) : from;
-  // Another input may give a workflow other keys.
-  const dropsKept = from?.kept !== undefined && to?.kept === undefined;
-  // A permit that a handler has left behind may be freed after its workflow was retried or removed.
-  const steps = !to || (hasSteps(to) && (isFinal(to.state) || !written || dropsKept));
-  const isCertain = calls === "at node" || (await stopsSiblings(store, spec, to));
+  const { spec, state: oldState, calls } = owner;
+  const stateWrite = part.writes.find(({ key }) => key === taskKey(spec.id, "state"));
+  const newState = stateWrite?.op === "put" ? decodeState(stateWrite.value) : oldState;
+  // `kept` lists the permits that a task keeps between attempts. It loses them when it gets another
+  // input, which may give its limits other keys.
+  const dropsKept = oldState?.kept !== undefined && newState?.kept === undefined;
+  // Whether calls of the task's steps count too. Without a state write, the part frees a permit
+  // that a handler has left behind, perhaps after its workflow was retried or removed (no state).
+  const steps =
+    !newState || (hasSteps(newState) && (isFinal(newState.state) || !stateWrite || dropsKept));
+  const isCertain = calls === "at node" || (await stopsSiblings(store, spec, newState));
   const mayBeAtNode = steps || calls !== "none";
+  // In a store that has never had an agent, there are no calls to look for.
   if (!isCertain && !(mayBeAtNode && (await hasNodes(store)))) return part;
   const holds = await mapConcurrent(freed, async ({ key }): Promise<HoldRecord[]> => {
-    // A workflow takes a `running` permit each time it resumes, so its steps are older than that.
-    const isResumed = steps && to?.state !== "succeeded" && from?.permits?.includes(key);
+    // Only calls made after the permit was taken count (`since`). But a workflow takes a new
+    // `running` permit each time it resumes, so its steps are older, and all their calls count.
+    const isResumed = steps && newState?.state !== "succeeded" && oldState?.permits?.includes(key);
     const takenAt = isResumed ? 0 : ((await store.get(key))?.createRevision ?? 0);
     const record = { id: spec.id, permit: key, since: takenAt, ...(steps && { steps: 1 }) };
     const hold = { record, revision: Number.POSITIVE_INFINITY };
@@ -83,38 +93,46 @@ function holdWrites(record: HoldRecord): Write[] {
 
 /**
  * Frees the held permits that nothing needs any more, of the tasks whose ids begin with `prefix`.
- * Returns how many of them no call holds.
+ * Returns the number of holds that it examined further, because no call accounts for them.
  */
 export async function releaseHolds(store: Store, prefix = ""): Promise<number> {
   const holds = await listHolds(store, prefix);
   const calls = holds.length > 0 ? await listAcceptances(store) : [];
-  const others = holds.filter((hold) => !calls.some((call) => callHolds(call, hold)));
-  await readBounded(store, others, async (hold, store) => {
+  const withoutCall = holds.filter((hold) => !calls.some((call) => callHolds(call, hold)));
+  await readBounded(store, withoutCall, async (hold, store) => {
     if (await isNeeded(store, hold)) return;
     const key = heldKey(hold.record);
     const writes = [del(key), del(hold.record.permit)];
     await store.commit([{ guards: [keyUnchanged(key, hold.revision)], writes }]);
   });
-  return others.length;
+  return withoutCall.length;
 }
 
+/** Whether one of the reasons for a hold still applies. It does if the task is unreadable. */
 async function isNeeded(store: Store, hold: PermitHold): Promise<boolean> {
   const read = await readRecords(store, hold.record.id);
   if (mustKeepEntries(read)) return true;
   const { task, state } = read;
   if (task && state && !isFinal(state.state) && inherits(task.spec, hold.record)) return true;
   if (task && (await stopsSiblings(store, task.spec, state))) return true;
-  // No step is taken after the end of its workflow.
+  // No step starts after the end of its workflow, so only a running step can still make a call.
   return isAtNode(store, hold, (step) => step === "running");
 }
 
-/** Whether a retry uses the held permit. If its spec lists the limit again, it takes its own. */
+/**
+ * Whether a manual retry uses the held permit. It does not if its spec lists the limit again,
+ * because it then takes a permit of its own.
+ */
 function inherits({ inherited, limits = [] }: SpecRecord, hold: HoldRecord): boolean {
   const { name } = parsePermitKey(hold.permit) ?? {};
   return Boolean(hold.inherited && inherited) && !limits.some((limit) => limit.name === name);
 }
 
-/** Reads the steps before the calls, because only a running step gets a call accepted. */
+/**
+ * Whether a node has a call under the held permit, or a step may still make one (`mayCall`). The
+ * steps are read before the calls. Only a running step gets a call accepted, so a step that ends
+ * between the two reads has left its call's record by then.
+ */
 async function isAtNode(
   store: Store,
   hold: PermitHold,
@@ -139,7 +157,10 @@ async function hasNodes(store: Store): Promise<boolean> {
   return entries.length > 0;
 }
 
-/** Whether a task's end stops its map, and the workflow has yet to cancel tasks of that map. */
+/**
+ * Whether the task's end stops the `ctx.map` to which it belongs, and its workflow has yet to
+ * cancel tasks of that map which have not started.
+ */
 async function stopsSiblings(
   store: Store,
   { id, parent }: PermitOwner["spec"],
@@ -150,7 +171,9 @@ async function stopsSiblings(
   const workflow = entry && readOr(entry, decodeState);
   if (entry && !workflow) return true;
   if (!workflow || hasClosed(workflow)) return false;
+  // The workflow has been retried manually since it created this task.
   if (generationOf(workflow) !== parent.generation) return false;
+  // The tasks of a map have the ids `{workflow}/{step}.{index}`.
   const mapOf = (task: string) => task.slice(0, task.lastIndexOf("."));
   for await (const { task } of tasksBelow(store, parent.id)) {
     const isSibling = task.id !== id && task.spec.parent?.id === parent.id;

@@ -1,10 +1,12 @@
 /**
- * The settings of limits in a permit cache, each with the revision of its last change.
+ * The stored settings of limits as a `PermitCache` knows them, each with the revision of its last
+ * change. That cache decides which permits (the slots of a limit) a worker may take for its tasks.
  *
- * Any change, even removing the settings, may lower a limit. So the cache issues no permit of a
- * limit until it knows all permits up to that revision. Each change also writes the heartbeat key
- * of the permits (`limit-settings.ts`), so a watch of the permits reaches that revision without
- * waiting for other writes.
+ * The revision matters because any change, even removing the settings, may lower a limit. Permits
+ * above the new number may still be held, so the cache issues no permit of that limit until it has
+ * seen all permits up to that revision. It need not wait long: each change also writes a heartbeat
+ * key among the permits (`limit-settings.ts`), so the watch of the permits reaches the revision at
+ * once.
  */
 
 import { type Guard, keyUnchanged } from "../../store/part.ts";
@@ -20,7 +22,7 @@ export interface SettingsSeen {
   readonly record: LimitSettings | undefined;
   /** They have not changed after this revision; `Infinity` while that is unknown. */
   readonly revision: Revision;
-  /** Holds while the settings are unchanged. */
+  /** The condition for a commit that these settings are still the stored ones. */
   readonly guard: Guard;
 }
 
@@ -28,10 +30,13 @@ export interface SettingsSeen {
 export class KnownSettings {
   readonly #settings = new Map<string, SettingsSeen>();
   #newest: Revision = 0;
-  /** Settings that the last list did not have were removed by this revision, if they existed. */
+  /**
+   * For a limit that the last `reset` did not list: if it ever had settings, they were removed by
+   * this revision.
+   */
   #removedBy: Revision = 0;
 
-  /** Revision of the last change. */
+  /** The revision of the latest known change of any limit. */
   get newest(): Revision {
     return this.#newest;
   }
@@ -50,9 +55,13 @@ export class KnownSettings {
     return seen;
   }
 
-  /** Records that a read found no settings; see `PermitCache.missing`. */
+  /**
+   * Records that a read at revision `readAt` or later found no settings. If some were known from
+   * before that read, they were removed at an unknown revision, which is recorded as `Infinity`.
+   */
   missing(name: string, readAt: Revision): void {
     const { guard, revision } = this.of(name);
+    // The guard is of the kind "unchanged" only if the settings had an entry.
     const wereThere = guard.is === "unchanged" && revision <= readAt;
     if (wereThere) this.set(name, undefined, Number.POSITIVE_INFINITY);
   }

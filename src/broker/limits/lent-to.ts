@@ -1,3 +1,10 @@
+/**
+ * A running task normally holds a permit of each of its limits, and the permit's record names the
+ * task. To save writes, a worker may instead hold permits itself, and lend them to one task after
+ * another. Such a permit names only the worker. This file finds the tasks behind those permits, so
+ * that the view of a limit can show them.
+ */
+
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { parsePermitKey, semaphoreOf } from "../../task/keys/limit-keys.ts";
@@ -13,8 +20,8 @@ export interface LentTask {
 }
 
 /**
- * Finds the tasks that run on permits lent by their workers. Such permits name no task, so the
- * running tasks of each worker are read.
+ * Finds the tasks that run on lent permits of the limit `name`. It reads the running tasks of each
+ * worker that holds such a permit, and keeps those that have the limit but no permit of their own.
  */
 export async function lentTo(
   store: Store,
@@ -34,6 +41,7 @@ export async function lentTo(
   return found.flat(2);
 }
 
+/** Whether one of a task's own permits is for this limit and key (their "semaphore"). */
 function hasOwn(limit: LimitRecord, permits: readonly string[] = []): boolean {
   return permits.some((key) => parsePermitKey(key)?.semaphore === semaphoreOf(limit));
 }

@@ -45,7 +45,8 @@ export async function readLimit(store: Store, name: string): Promise<StoredLimit
 }
 
 /**
- * Changes the settings of a limit: `change` returns the new ones, or `undefined` to remove them.
+ * Changes the settings of a limit: `change` returns the new ones, or `undefined` to remove them. If
+ * another process writes first, `change` is called again with the newer settings.
  *
  * @throws what `change` throws, ChangedSinceError (`CHANGED_SINCE`) when the settings have changed
  *   since they were `seen`.
@@ -66,7 +67,8 @@ export function changeLimit(
       return { limit: name, revision, changed: false };
     }
     const write = next ? put(key, encodeRecord(next)) : del(key);
-    // Tells workers that follow the permits when they have seen all that were issued before.
+    // After a change, a worker issues no permit of the limit until its watch of the permits has
+    // reached this revision. Writing a heartbeat key in that range gets the watch there at once.
     const writes = [write, put(heartbeatKey(PERMITS_RANGE.start), encodeRecord({}))];
     const guards = [keyUnchanged(key, revision)];
     const [result] = await store.commit([{ guards, writes }]);

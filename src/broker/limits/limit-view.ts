@@ -1,4 +1,14 @@
-/** Limits as shown to people: their settings, who holds their permits, and how many tasks wait. */
+/**
+ * Builds the views of limits that `app.limits.list` and `get` return: their settings, who holds
+ * their permits, and how many tasks wait. All reads are bounded, so some numbers are lower bounds.
+ *
+ * A limit may count separately for each "key", such as a customer; internally "" stands for no key.
+ * Each task that counts against a limit has a permit in the store. The permit of a rate limit
+ * (`starts`) has a start time, and counts for one period. A budget, which is a rate limit with
+ * costs, has a record of costs in place of permits. Waiting tasks with the same limits and keys
+ * form a "subqueue", and a `SubqueueKind` is all subqueues of one queue whose limits have the same
+ * names.
+ */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn } from "../../store/range.ts";
@@ -82,7 +92,7 @@ export interface LimitDetail extends LimitView {
   readonly perKey: readonly LimitKeyView[];
   /** Whether there are more keys in use. */
   readonly moreKeys: boolean;
-  /** The first 100 of its permits that have passed to nodes, if there are any. */
+  /** The first 100 permits that stay taken because an agent's node still has their task's call. */
   readonly nodes?: readonly NodePermit[];
 }
 
@@ -129,7 +139,10 @@ export async function viewLimit(
   return settings && viewDetail(store, name, { settings, revision }, now);
 }
 
-/** When the next pause or rate-limit permit expires, among limits with waiting tasks. */
+/**
+ * The next time at which a pause ends or a rate limit gets capacity, among the limits that have
+ * waiting tasks. The test helpers use it to find what is due next.
+ */
 export async function nextCapacityAt(store: Store, now: number): Promise<number | undefined> {
   const times = await mapConcurrent([...(await countWaiting(store)).keys()], async (name) => {
     const { settings } = await readLimit(store, name);
@@ -152,6 +165,7 @@ export async function nextCapacityAt(store: Store, now: number): Promise<number 
   return all.length === 0 ? undefined : Math.min(...all);
 }
 
+/** Reads the usage and the waiting tasks of a limit, in total and for each key. */
 async function viewDetail(
   store: Store,
   name: string,
@@ -171,6 +185,7 @@ async function viewDetail(
   for (const [key, { used }] of budgets?.byKey ?? []) {
     if (used > 0) holders.set(key, { used, tasks: [] });
   }
+  // The total usage. If not all permits were read, `usedOf` counts them.
   const count = budgets
     ? { used: budgets.used, usedExact: budgets.usedExact }
     : complete
@@ -183,8 +198,8 @@ async function viewDetail(
       pause.key ? [[storedLimitKey("key", pause.key), pause] as const] : [],
     ),
   );
-  const known = [holders, subqueues.waiting, paused].flatMap((each) => [...each.keys()]);
-  const perKey = [...new Set([...known, ...Object.keys(keys)])].map((key): LimitKeyView => {
+  const keysToShow = [holders, subqueues.waiting, paused].flatMap((each) => [...each.keys()]);
+  const perKey = [...new Set([...keysToShow, ...Object.keys(keys)])].map((key): LimitKeyView => {
     const { count, perMs } = numberFor(settings, key);
     const { used, tasks } = holders.get(key) ?? { used: 0, tasks: [] };
     return {
@@ -197,14 +212,18 @@ async function viewDetail(
       waiting: subqueues.waiting.get(key) ?? 0,
     };
   });
-  const first = perKey.sort((a, b) => b.waiting - a.waiting || b.used - a.used);
-  const isHeld = !complete || permits.some(({ worker }) => worker === "");
-  const nodes = isHeld ? (await listNodePermits(store)).filter(({ limit }) => limit === name) : [];
+  const busiestFirst = perKey.sort((a, b) => b.waiting - a.waiting || b.used - a.used);
+  // A permit that stays taken for a node has an empty `worker`.
+  const mayBeAtNodes = !complete || permits.some(({ worker }) => worker === "");
+  const nodes = mayBeAtNodes
+    ? (await listNodePermits(store)).filter(({ limit }) => limit === name)
+    : [];
   return {
     ...view,
     ...(nodes.length > 0 && { nodes: nodes.slice(0, KEYS_MAX) }),
-    perKey: first.slice(0, KEYS_MAX),
-    moreKeys: first.length > KEYS_MAX || !complete || !count.usedExact || !subqueues.complete,
+    perKey: busiestFirst.slice(0, KEYS_MAX),
+    moreKeys:
+      busiestFirst.length > KEYS_MAX || !complete || !count.usedExact || !subqueues.complete,
   };
 }
 
@@ -219,6 +238,7 @@ async function waitingByKey(
   await mapConcurrent(subqueues, async ({ range, heads, long }) => {
     const key = limitKeyIn(range.start, name);
     if (key === undefined) return;
+    // `heads` are the tasks that the sample has read; a `long` subqueue may have more.
     const count = long ? await countIn(store, range) : heads.length;
     waiting.set(key, (waiting.get(key) ?? 0) + count);
   });
@@ -251,6 +271,7 @@ function viewOf(
 
 type Used = Pick<LimitView, "used" | "usedExact">;
 
+/** How much of a limit is in use, over all keys. */
 async function usedOf(
   store: Store,
   name: string,
@@ -262,10 +283,13 @@ async function usedOf(
     return { used, usedExact };
   }
   const { permits, complete } = await permitsOf(store, name, settings, now);
+  // The store can count permits without reading them, but not those of a rate limit, some of which
+  // have expired.
   if (complete || settings.kind === "starts") return { used: permits.length, usedExact: complete };
   return { used: await countIn(store, permitRange({ name })), usedExact: true };
 }
 
+/** A permit, with the key of the limit to which it belongs. */
 type PermitSeen = PermitRecord & { readonly key: string };
 
 /** The number of permits in use and the tasks that hold them, by key. */
@@ -275,14 +299,15 @@ async function holdersOf(
   permits: readonly PermitSeen[],
 ): Promise<Map<string, { readonly used: number; readonly tasks: readonly string[] }>> {
   const holders = new Map<string, { used: number; readonly tasks: string[] }>();
-  const of = (key: string) => {
+  const holdersOfKey = (key: string) => {
     const known = holders.get(key) ?? { used: 0, tasks: [] };
     holders.set(key, known);
     return known;
   };
-  for (const { key } of permits) of(key).used += 1;
+  for (const { key } of permits) holdersOfKey(key).used += 1;
+  // A permit that a worker lends to its tasks has no `id`; `lentTo` finds those tasks.
   for (const { key, id } of [...permits, ...(await lentTo(store, name, permits))]) {
-    if (id !== undefined) of(key).tasks.push(id);
+    if (id !== undefined) holdersOfKey(key).tasks.push(id);
   }
   return holders;
 }
@@ -304,9 +329,10 @@ async function permitsOf(
     const permit = readOr(entry, decodePermit);
     if (key === undefined || !permit) return [];
     const { at, perMs = 0 } = permit;
-    const isOver =
+    // A start stops counting after its period, or when the limit is no longer a plain rate limit.
+    const isExpired =
       at !== undefined && (kind !== "starts" || budget || at + (perMsNow ?? perMs) <= now);
-    return isOver ? [] : [{ key, ...permit }];
+    return isExpired ? [] : [{ key, ...permit }];
   });
   return { permits, complete: !more };
 }

@@ -1,6 +1,10 @@
 /**
- * Detects that a task costs more than its whole budget, and so cannot start. The budget can change
- * while the task does not, so a feed that follows an affected task checks again periodically.
+ * Detects that a waiting task can never start, because it costs more than its whole budget. A
+ * budget is a rate limit in which each start has a cost. An enqueue refuses such a task, but the
+ * budget may be lowered afterwards.
+ *
+ * The live feeds that report a task's status to browsers use this. The budget can change while the
+ * task does not, so a feed checks an affected task again periodically.
  */
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -20,12 +24,19 @@ export const RECHECK_MS = 2_000;
 /** Most tasks below a workflow that one check reads. */
 const READS_MAX = 32;
 
-/** `over`: it cannot fit. `maybe later`: that can change without a change of the task. */
+/**
+ * `over`: the task cannot start with its present budget. `maybe later`: it is not over, but may
+ * become so without any change of the task. `unaffected`: no budget matters in its present state.
+ */
 export type BudgetFit = "over" | "maybe later" | "unaffected";
 
+/** The cache of {@link hasBudgets}. */
 const storesWithBudget = new WeakMap<Store, { at: number; has: Promise<boolean> }>();
 
-/** Judges a task. A workflow is `over` if all tasks that it waits for are. */
+/**
+ * Checks one task. A workflow is `over` if all child tasks that it waits for (`steps.on`) are.
+ * `reads` bounds the reads of the whole recursion.
+ */
 export async function budgetFit(
   store: Store,
   task: StoredTask,
@@ -50,7 +61,10 @@ export async function budgetFit(
   return "over";
 }
 
-/** The states of a task with their fits. A state comes again if its fit has changed. */
+/**
+ * Adds the fit to each state of a task that `states` yields. While no new state arrives, it checks
+ * the fit periodically, and yields the same state again if the fit has changed.
+ */
 export async function* withFits(
   store: Store,
   states: AsyncIterable<StoredTask>,
@@ -72,19 +86,23 @@ export async function* withFits(
         await wakeup.waitFor(RECHECK_MS, systemClock);
         if (hasArrived) break;
         const before = fit;
-        // The task's own watch waits out an outage, and so does this.
+        // Errors are ignored: the watch behind `states` waits out an outage, and so does this.
         fit = await budgetFit(store, next.value).catch(() => before);
         if (fit !== before) yield [next.value, fit];
       }
       next = await nextState;
     }
   } finally {
-    // Not awaited: a generator returns only after its pending step.
+    // Not awaited, because a generator's `return` waits for its pending `next`, which may take
+    // long.
     source.return?.().catch(() => {});
   }
 }
 
-/** One read for each period serves all workflows. */
+/**
+ * Whether the store has any budget; true if the read fails. The answer is cached for `RECHECK_MS`,
+ * so that one read serves all workflows.
+ */
 function hasBudgets(store: Store): Promise<boolean> {
   const [cached, at] = [storesWithBudget.get(store), systemClock.monotonic()];
   if (cached && at < cached.at + RECHECK_MS) return cached.has;

@@ -1,6 +1,9 @@
 import type { LimitPause, LimitSettings } from "../../task/records/limit-record.ts";
 
-/** The pause in force for a key of a limit at `now`; of several, the one that ends last. */
+/**
+ * The pause in force at `now` for one key of a limit, such as one customer. Pauses are stored by
+ * key, and that under "" applies to the whole limit. If both apply, returns the one that ends last.
+ */
 export function pauseOf(
   settings: LimitSettings | undefined,
   key = "",
@@ -8,9 +11,9 @@ export function pauseOf(
 ): LimitPause | undefined {
   const { paused } = settings ?? {};
   if (!paused) return undefined;
-  const holds = [paused[""], Object.hasOwn(paused, key) ? paused[key] : undefined].filter(
+  const inForce = [paused[""], Object.hasOwn(paused, key) ? paused[key] : undefined].filter(
     (pause) => pause !== undefined && (pause.until ?? Number.POSITIVE_INFINITY) > now,
   ) as LimitPause[];
   const until = (pause: LimitPause) => pause.until ?? Number.POSITIVE_INFINITY;
-  return holds.sort((a, b) => until(b) - until(a))[0];
+  return inForce.sort((a, b) => until(b) - until(a))[0];
 }

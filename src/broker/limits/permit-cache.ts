@@ -1,23 +1,33 @@
 /**
- * A local, possibly stale cache of limit settings and permits.
+ * Decides whether a task's limits let it start, and which permits it gets. It works on a local,
+ * possibly stale copy of the limits' settings and permits, and does no I/O.
  *
- * A limit of three has the permits 0, 1 and 2 for each key. A task gets one in the commit that
- * takes it, guarded by the permit being free. So there is never a fourth, whatever the cache says:
- * if it is out of date, the take is refused. A permit is deleted in the commit by which its task
- * stops running, or ends. A rate-limit permit stores its task's start time, and is reused when its
- * period is over.
+ * A limit of three has the permits 0, 1 and 2 for each of its keys, such as each customer. The
+ * permits of one limit and key are a "semaphore", named `{limit}/{key}`. A permit is an entry in
+ * the store. A task gets it in the commit by which a worker takes the task (the "take"), on the
+ * condition (a "guard") that the permit is free. So there is never a fourth: if this cache is out
+ * of date, the take is refused. How long a permit counts depends on the limit's kind:
  *
- * A reservation lasts until its take has ended, even if another worker gets the permit and frees it
- * meanwhile. Otherwise the next task would get the permit, and pass the one whose take is refused.
+ * - `running` and `unfinished`: until the commit by which its task stops running, or ends.
+ * - `starts`, a rate limit: for one period from the start time stored in it. Then it is reused.
+ * - `ready` needs no permit. Nor does a budget, a rate limit with costs: its costs are reserved
+ *   here, and charged before the take (`budget.ts`).
  *
- * After a limit was lowered, permits above its number may still be held. Each of them blocks one
- * below, which must be free and is not issued meanwhile.
+ * The owner feeds the cache with what it reads and watches (`set`, `taken`, `freed`, `seen`). For
+ * each take it calls `reserve`, commits, and calls `settle`. A reservation lasts until then, even
+ * if another worker gets the permit and frees it meanwhile. Otherwise the next task would get the
+ * permit, and overtake the one whose take is refused.
  *
- * What a limit counts may change, too. Tasks that wait follow the new kind as far as possible
- * (`inForce`), so that no task waits behind them for an old rate. Past starts then no longer count,
- * and their permits are taken over. Permits of running tasks count for every kind.
+ * There are four special cases:
  *
- * A budget has no permits: its costs are reserved here, and charged before the take (`budget.ts`).
+ * - After a limit was lowered, permits above its new number may still be held. Each of them blocks
+ *   one permit below the number, which must be free and is not issued meanwhile.
+ * - A limit's kind may change. Waiting tasks follow the new kind as far as possible (`inForce`), so
+ *   that no task waits behind them for an old rate. Past starts then no longer count, and their
+ *   permits are taken over. Permits of running tasks count for every kind.
+ * - To save writes, a worker may hold "spare" permits itself, and lend them to successive tasks.
+ * - An "idle" task ranks below all regular ones. If it is preemptible, it gives its permit back
+ *   when a regular task waits for it.
  */
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
@@ -47,8 +57,9 @@ const CROWDED_SHARE = 0.75;
 
 /** The permits with which a task is taken. */
 export interface Permits {
-  /** Check that the limits are unchanged and that blocked permits are still free. */
+  /** The take's guards that the limits are unchanged, and that blocked permits are still free. */
   readonly guards: readonly Guard[];
+  /** The permits that the take must write. */
   readonly wanted: readonly PermitWanted[];
   /** Permits that the worker has already, and lends to the task. */
   readonly lent: readonly LentPermit[];
@@ -86,7 +97,7 @@ export interface GivenBack {
   readonly revision: Revision;
 }
 
-/** The permits of a limit that are available now. */
+/** How many tasks a limit would admit now, and which permits could be preempted. */
 export interface Supply {
   /** Number of tasks that may start; below 0 after the limit was lowered, or while it is paused. */
   readonly free: number;
@@ -109,17 +120,18 @@ export class PermitCache {
   readonly budgets: BudgetCache = new BudgetCache((limit) => this.numberOf(limit));
   readonly #settings = new KnownSettings();
   readonly #semaphores = new Map<string, Semaphore>();
+  /** The names of the semaphores in which a preemptible task holds a permit. */
   readonly #preemptible = new Set<string>();
   /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
-  readonly #from: number;
+  readonly #searchOffset: number;
   /** The cache has all permits up to this revision. */
   #permitsSeen: Revision = 0;
   /** Shared by every semaphore without held permits. */
-  readonly #untouched: Semaphore;
+  readonly #emptySemaphore: Semaphore;
 
   constructor(from = 0) {
-    this.#from = from;
-    this.#untouched = new Semaphore(from);
+    this.#searchOffset = from;
+    this.#emptySemaphore = new Semaphore(from);
   }
 
   /**
@@ -139,9 +151,9 @@ export class PermitCache {
   }
 
   /**
-   * Records that the cache has all permits up to `revision`. Returns whether changed settings have
-   * waited for that: after a limit was lowered, no permit is issued until those above its number
-   * are known.
+   * Records that the cache has all permits up to `revision`. Returns whether a change of settings
+   * was waiting for the permits to catch up. A change may lower a limit, so none of its permits is
+   * issued until those above its new number are known.
    */
   seen(revision: Revision): boolean {
     const before = this.#permitsSeen;
@@ -149,7 +161,10 @@ export class PermitCache {
     return this.#settings.newest > before;
   }
 
-  /** Records that a permit is held, and returns its semaphore; or records a budget. */
+  /**
+   * Records an entry under `permit/` that was read or watched. For a permit, returns its semaphore.
+   * The entry may also be the record of a budget.
+   */
   taken({ key, value, modRevision }: Entry): string | undefined {
     const budget = budgetSemaphore(key);
     if (budget !== undefined) this.budgets.note(budget, { key, value }, modRevision);
@@ -157,11 +172,14 @@ export class PermitCache {
     if (semaphore === undefined) return undefined;
     const before = this.#semaphores.get(semaphore)?.held.get(number);
     const preempt = isGivenBack(value);
-    // After its own take, a worker may know only the revision of the permit.
-    const isNew = before?.revision === modRevision && preempt && !before.preempt;
-    if (before && !before.reserved && before.revision >= modRevision && !isNew) return semaphore;
-    // Permits without a start count until they are given back.
+    // An entry that is no newer than the known one is ignored. The exception: after its own take, a
+    // worker may know the permit's revision, but not yet that it is preemptible.
+    const addsPreempt = before?.revision === modRevision && preempt && !before.preempt;
+    if (before && !before.reserved && before.revision >= modRevision && !addsPreempt)
+      return semaphore;
+    // Only the permit of a rate limit has a start time. Any other counts until it is deleted.
     const { at } = (isForStart(value) && readOr({ key, value }, decodePermit)) || {};
+    // `contested`: the store has issued the permit while it is reserved here.
     const contested = before?.reserved ?? before?.contested;
     const held = {
       revision: modRevision,
@@ -181,18 +199,21 @@ export class PermitCache {
   inForce(limit: LimitRecord): LimitRecord {
     const { record } = this.#settings.of(limit.name);
     const areRates = record?.kind === "starts" && limit.kind === "starts";
+    // A plain rate limit has become a budget, in which the task costs 1, or the other way round.
     if (areRates && Boolean(record.budget) !== isBudget(limit)) {
       const { cost: _uncounted, ...plain } = limit;
       return record.budget ? { ...plain, cost: 1 } : plain;
     }
+    // A task that was not enqueued with a rate limit keeps its own kind if the limit becomes one.
     if (!record || record.kind === limit.kind || record.kind === "starts") return limit;
     if (record.kind === "ready") return { ...limit, kind: "ready" };
+    // The stored kind is `running` or `unfinished`, and the task has another.
     const { perMs: _over, ...own } = limit;
     const { count } = numberFor(record, limit.key);
     return { ...own, kind: limit.kind === "unfinished" ? "unfinished" : "running", count };
   }
 
-  /** The permits of a limit that are available to tasks that are not idle. */
+  /** What a limit has available for regular tasks, which may also preempt idle ones. */
   supply(given: LimitRecord, now: number): Supply {
     const limit = this.inForce(given);
     const { record, revision } = this.#settings.of(limit.name);
@@ -202,9 +223,10 @@ export class PermitCache {
     if (isBudget(limit)) return { free: this.#fitting(limit, now), givenBack: [] };
     const semaphore = semaphoreOf(limit);
     const { count, perMs } = this.numberOf(limit);
-    const permits = this.#semaphores.get(semaphore) ?? this.#untouched;
+    const permits = this.#semaphores.get(semaphore) ?? this.#emptySemaphore;
     const givenBack = permits.preemptible === 0 ? [] : [...permits.held].filter(isPreemptible);
     const free = count - permits.count(0, perMs, now);
+    // After the limit was lowered, the permits from `usable` on are blocked or above the limit.
     const usable = count - permits.count(count, perMs, now);
     const isBlocked = free > 0 && permits.holdsBlocked(count, perMs, now);
     return {
@@ -216,7 +238,7 @@ export class PermitCache {
     };
   }
 
-  /** Records that a permit was given back at `revision`. Returns its semaphore. */
+  /** Records that a permit was deleted from the store at `revision`. Returns its semaphore. */
   freed(key: string, revision: Revision): string | undefined {
     const { semaphore, number = 0 } = parsePermitKey(key) ?? {};
     if (semaphore === undefined) return undefined;
@@ -269,9 +291,13 @@ export class PermitCache {
     return limit.cost === 0 ? rate.count : Math.floor((rate.count - used) / limit.cost);
   }
 
-  /** The first semaphore that blocks a task with these limits; `undefined` if none does. */
+  /**
+   * The first semaphore that keeps a task with these limits from starting; `undefined` if it can
+   * start.
+   */
   obstacle(limits: readonly LimitRecord[], now: number, lender?: Lender): PermitLack | undefined {
-    // Budgets come last: they keep no capacity for a task that could not use it.
+    // A full budget is reported only if no other limit is full. The budget then keeps capacity for
+    // the task, which is pointless if the task could not use it.
     let budget: PermitLack | undefined;
     for (const limit of limits) {
       const found = this.#choose(limit, now, lender);
@@ -295,8 +321,8 @@ export class PermitCache {
   }
 
   /**
-   * Reserves a permit of each limit; `undefined` if one has none. Start times are recorded
-   * `marginMs` in the future, and the handler must begin within that time.
+   * Reserves a permit of each limit for a take; `undefined` if one limit has none. A rate limit
+   * records its start time `marginMs` in the future, and the handler must begin within that time.
    */
   reserve(
     limits: readonly LimitRecord[],
@@ -336,14 +362,16 @@ export class PermitCache {
   }
 
   /**
-   * The only permit of a limit, for the task that gets it from its holder. That one has had `key`
-   * since `revision`. It needs no reservation, because it stays held.
+   * The permits for a take that gets the only permit of a limit of one directly from the task that
+   * is ending. That task has held the permit `key` since `revision`. No reservation is needed,
+   * because the permit stays held. `undefined` if the permit cannot be passed on.
    */
   passed(given: LimitRecord, key: string, revision: Revision, now: number): Permits | undefined {
     const limit = this.inForce(given);
     const semaphore = semaphoreOf(limit);
     const isSingle = limit.kind === "running" && this.numberOf(limit).count === 1;
-    // Less than none is free during a pause, and while permits above a lowered limit are held.
+    // `free` is 0 if just this permit is held. It is negative during a pause, and while permits
+    // above a lowered limit are held.
     if (!isSingle || key !== permitKey(semaphore, 0) || this.supply(limit, now).free !== 0) return;
     const permit = { key, revision, semaphore, number: 0, kind: limit.kind };
     const wanted = [{ ...permit, lentFor: undefined, startRecord: undefined }];
@@ -352,21 +380,24 @@ export class PermitCache {
 
   /** Whether a limit of running tasks is so full that workers must not keep spare permits. */
   isCrowded(limit: LimitRecord): boolean {
-    const permits = this.#semaphores.get(semaphoreOf(limit)) ?? this.#untouched;
+    const permits = this.#semaphores.get(semaphoreOf(limit)) ?? this.#emptySemaphore;
     return permits.running > this.numberOf(limit).count * CROWDED_SHARE;
   }
 
-  /** Whether to take permits for lending: the limit is mostly free, and a take is in flight. */
+  /**
+   * Whether to take spare permits: the limit is large and mostly free, and another take is in
+   * flight.
+   */
   #isQuiet(limit: LimitRecord): boolean {
     const { count } = this.numberOf(limit);
     if (limit.kind !== "running" || count < LENT_COUNT_MIN) return false;
-    const { reserved, running } = this.#semaphores.get(semaphoreOf(limit)) ?? this.#untouched;
+    const { reserved, running } = this.#semaphores.get(semaphoreOf(limit)) ?? this.#emptySemaphore;
     return reserved > 0 && running < count * QUIET_SHARE;
   }
 
   /**
-   * Ends a reservation: the permits were taken at `revision`, or not at all if that is absent.
-   * Returns whether that has made any of them free.
+   * Ends the reservation of a take. Pass the take's `revision` if it was applied, and none if it
+   * was refused. Returns whether that has made any permit free.
    */
   settle({ wanted }: Permits, revision?: Revision): boolean {
     let hasFreed = false;
@@ -382,12 +413,14 @@ export class PermitCache {
         const taken = startRecord ? { revision, at: startRecord.at } : { revision };
         this.#hold(semaphore, number, taken);
       } else if (held.revision === 0) this.#drop(semaphore, number);
-      // Restore the previous start time, in case the rate limit's period has grown.
+      // The reservation was to reuse an expired permit of a rate limit. Restore its start time,
+      // which may count again if the period has grown.
       else this.#hold(semaphore, number, { revision: held.revision, at: held.past ?? 0 });
     }
     return hasFreed;
   }
 
+  /** Chooses a permit of one limit without reserving it, or says until when there is none. */
   #choose(given: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
     const limit = this.inForce(given);
     const semaphore = semaphoreOf(limit);
@@ -399,11 +432,13 @@ export class PermitCache {
       const until = this.budgets.expected(limit, now).fitsAt(limit.cost);
       return until > now ? { semaphore, until, budget: limit } : { limit, revision: 0, above: [] };
     }
+    // The settings have changed, and the permits up to that change are not known yet.
     if (revision > this.#permitsSeen) {
       return { semaphore, until: Number.POSITIVE_INFINITY };
     }
     const { count, perMs } = this.numberOf(limit);
-    const permits = this.#semaphores.get(semaphore) ?? this.#untouched;
+    const permits = this.#semaphores.get(semaphore) ?? this.#emptySemaphore;
+    // The number of permits that are held above the limit, because it was lowered.
     const above = permits.count(count, perMs, now);
     if (above === 0 && limit.kind === "running" && lender?.has(semaphore, count)) {
       return { limit, number: "spare", revision: 0, above: NO_GUARDS };
@@ -412,17 +447,17 @@ export class PermitCache {
       return lackOf(semaphore, permits, perMs);
     if (permits.holdsBlocked(count, perMs, now)) return lackOf(semaphore, permits, perMs);
     const usable = count - above;
-    const keys: Guard[] = above === 0 ? NO_GUARDS : [];
+    const blockedGuards: Guard[] = above === 0 ? NO_GUARDS : [];
     for (let number = usable; number < count; number += 1) {
-      keys.push(keyUnchanged(permitKey(semaphore, number), permits.revisionOf(number)));
+      blockedGuards.push(keyUnchanged(permitKey(semaphore, number), permits.revisionOf(number)));
     }
     const number = permits.choose(usable, perMs, now);
     if (number === undefined) return lackOf(semaphore, permits, perMs);
-    return { limit, number, revision: permits.revisionOf(number), perMs, above: keys };
+    return { limit, number, revision: permits.revisionOf(number), perMs, above: blockedGuards };
   }
 
   #hold(semaphore: string, number: number, held: HeldPermit): void {
-    const permits = this.#semaphores.get(semaphore) ?? new Semaphore(this.#from);
+    const permits = this.#semaphores.get(semaphore) ?? new Semaphore(this.#searchOffset);
     this.#semaphores.set(semaphore, permits);
     permits.hold(number, held);
     this.#notePreemptible(semaphore, permits);
@@ -433,7 +468,10 @@ export class PermitCache {
     else if (this.#preemptible.size > 0) this.#preemptible.delete(semaphore);
   }
 
-  /** A reservation of an absent permit stays, but no longer replaces a past start. */
+  /**
+   * Records that the store has no entry for a permit. A reservation of it stays, also a contested
+   * one, but now expects the entry to be absent (revision 0).
+   */
   #noteAbsent(semaphore: string, number: number, held: HeldPermit): void {
     if (held.reserved) this.#hold(semaphore, number, { ...held, revision: 0 });
     else if (held.contested) this.#hold(semaphore, number, { revision: 0, reserved: true });
@@ -453,9 +491,10 @@ function isPreemptible([, { preempt }]: readonly [number, HeldPermit]): boolean 
   return preempt === true;
 }
 
+/** How a task gets past one of its limits. */
 interface Choice {
   readonly limit: LimitRecord;
-  /** Absent if no permit is needed. */
+  /** The permit to take, or `"spare"` for one that the worker lends. Absent if none is needed. */
   readonly number?: number | "spare";
   readonly revision: Revision;
   readonly perMs?: number | undefined;

@@ -1,3 +1,12 @@
+/**
+ * Answers questions about limits for callers that do not watch them all the time, as a worker does.
+ * Each function reads the current state of a few limits into a new `PermitCache`, and asks that.
+ *
+ * A task needs a permit of each of its limits to start. A limit may count separately for each key,
+ * such as each customer. A budget is a rate limit with costs; it has a record of costs in place of
+ * permits.
+ */
+
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { sampleSize } from "../../store/sampling.ts";
@@ -16,7 +25,10 @@ import { BudgetWriter, type BudgetWriterDeps } from "./budget-writer.ts";
 import { PermitCache, type Permits } from "./permit-cache.ts";
 import { StartCosts } from "./start-costs.ts";
 
-/** Up to this many keys of a limit are read one by one. Beyond that, all its permits are read. */
+/**
+ * Up to this many keys of a limit are read one by one. Beyond that, all its permits are read at
+ * once. `small` applies to the periodic diagnosis, which takes small samples.
+ */
 const KEYS_APART = { full: 16, small: Number.POSITIVE_INFINITY };
 
 /** Reads the current settings and permits of some limits into a cache. */
@@ -32,8 +44,9 @@ export async function readPermitCache(
   await mapConcurrent([...keysOf], async ([name, keys]) => {
     const settings = await store.get(limitKey(name));
     cache.set(name, settings);
-    const apart = keys.size <= sampleSize(store, KEYS_APART) ? [...keys] : [undefined];
-    await mapConcurrent(apart, async (key) => {
+    // The key `undefined` gives the range of all permits of the limit.
+    const keysToRead = keys.size <= sampleSize(store, KEYS_APART) ? [...keys] : [undefined];
+    await mapConcurrent(keysToRead, async (key) => {
       const { entries, revision } = await listAll(store, permitRange({ name, key }));
       cache.seen(revision);
       for (const entry of entries) cache.taken(entry);
@@ -47,14 +60,15 @@ export async function readPermitCache(
 }
 
 /**
- * Reserves the permits to take a single task; `undefined` if the task must wait. For takers that do
- * not follow the permits all the time, such as `app.tasks.take`.
+ * Chooses the permits with which to take a single task, as `app.tasks.take` does; `undefined` if
+ * the task must wait. For rate limits, its start is dated `marginMs` in the future.
  */
 export async function permitsFor(
   deps: BudgetWriterDeps,
   task: ReadyRecord,
   marginMs: number,
 ): Promise<Permits | undefined> {
+  // `openLimits` leaves out the limits whose permits the task has kept from an earlier attempt.
   const [limits, now] = [openLimits(task, task), deps.runtime.clock.now()];
   if (limits.length === 0) return { guards: [], wanted: [], lent: [] };
   const cache = await readPermitCache(deps.store, limits);
@@ -62,7 +76,10 @@ export async function permitsFor(
   return withCosts(permits, new BudgetWriter(deps, cache.budgets), task, cache.budgetsOf(limits));
 }
 
-/** Adds the costs of a task that has budgets to its reserved permits. */
+/**
+ * Adds to a task's permits the object that tracks its payments to budgets. That is needed if it has
+ * budgets to pay (`charges`), or has paid some in an earlier attempt (`paid`).
+ */
 export function withCosts(
   permits: Permits | undefined,
   ...[writer, task, charges]: ConstructorParameters<typeof StartCosts>
@@ -71,10 +88,16 @@ export function withCosts(
   return { ...permits, costs: new StartCosts(writer, task, charges) };
 }
 
-/** Tells for each waiting task whether its limits would let it start, if it were the only one. */
+/**
+ * Gets the limits of each waiting task. Tells for each whether they would let it start, if it were
+ * the only task.
+ */
 export type MayStart = (tasks: readonly (readonly LimitRecord[])[]) => Promise<readonly boolean[]>;
 
-/** Answers for the time `now`. Tasks with the same limits are checked once. */
+/**
+ * Creates a `MayStart` for the time `now`. Tasks with the same limits, keys and costs are checked
+ * once.
+ */
 export function mayStartAt(store: Store, now: number): MayStart {
   const answers = new Map<string, boolean>();
   return async (tasks) => {

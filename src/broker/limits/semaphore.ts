@@ -1,17 +1,28 @@
+/**
+ * The in-memory bookkeeping of the permits of one limit, for one of its keys.
+ *
+ * A limit of three has the permits 0, 1 and 2, and a task needs one to run. A worker first reserves
+ * a permit here, and then has the store issue it in the commit that takes the task (the "take").
+ * Most permits count until they are freed. The permit of a rate limit, called a "start", has a
+ * time, and counts for the limit's period (`perMs`) from then. It stays here afterwards, until it
+ * is reused or deleted.
+ */
+
 import type { Revision } from "../../store/store.ts";
 
 /** A permit that is issued or reserved. */
 export interface HeldPermit {
+  /** The revision that last wrote its entry in the store; 0 if it has no entry yet. */
   readonly revision: Revision;
   /** For a start: the latest time at which the task has started. */
   readonly at?: number;
-  /** Held by an idle task, which gives it back when other tasks wait for it. */
+  /** Held by an idle-priority task, which gives it back when other tasks wait for it. */
   readonly preempt?: boolean;
   /** Reserved for a take that is not committed yet. */
   readonly reserved?: true;
   /** Issued by the store while it was reserved here for a take that has not ended yet. */
   readonly contested?: true;
-  /** Time of the past start that it replaces. */
+  /** For a reservation that reuses an expired start: the time of that start. */
   readonly past?: number;
 }
 
@@ -21,20 +32,20 @@ export class Semaphore {
   /** Highest number held so far. */
   #highest = -1;
   /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
-  #next: number;
+  #searchOffset: number;
   #reserved = 0;
   #preemptible = 0;
   #starts = 0;
 
   constructor(from: number) {
-    this.#next = from;
+    this.#searchOffset = from;
   }
 
   get isEmpty(): boolean {
     return this.#held.size === 0;
   }
 
-  /** All of them, including past starts that no longer count. */
+  /** All permits, including expired starts. */
   get held(): ReadonlyMap<number, HeldPermit> {
     return this.#held;
   }
@@ -56,18 +67,19 @@ export class Semaphore {
 
   /** Records a permit as held. */
   hold(number: number, held: HeldPermit): void {
-    this.#count(number, held);
+    this.#updateCounters(number, held);
     this.#held.set(number, held);
     if (number > this.#highest) this.#highest = number;
   }
 
   /** Records a permit as free. */
   free(number: number): void {
-    this.#count(number, undefined);
+    this.#updateCounters(number, undefined);
     this.#held.delete(number);
   }
 
-  #count(number: number, held: HeldPermit | undefined): void {
+  /** Adjusts the counters for replacing the permit `number` by `held`. */
+  #updateCounters(number: number, held: HeldPermit | undefined): void {
     const before = this.#held.get(number);
     this.#reserved += (held?.reserved ? 1 : 0) - (before?.reserved ? 1 : 0);
     this.#preemptible += (held?.preempt ? 1 : 0) - (before?.preempt ? 1 : 0);
@@ -75,8 +87,8 @@ export class Semaphore {
   }
 
   /**
-   * Number of permits that count, from number `from` on. A start counts for `perMs`; without
-   * `perMs`, as for limits of running tasks, starts do not count.
+   * How many permits with the number `from` or higher count now. A start counts for `perMs`.
+   * Without `perMs`, as for a limit of running tasks, starts do not count.
    */
   count(from: number, perMs: number | undefined, now: number): number {
     if (from > this.#highest) return 0;
@@ -89,8 +101,9 @@ export class Semaphore {
   }
 
   /**
-   * After a limit was lowered to `count`, each permit above it blocks one of the highest below it.
-   * No permit is issued while a blocked one is held.
+   * Whether a blocked permit is held, in which case no permit may be issued. After a limit was
+   * lowered to `count`, each permit that is still held above it blocks one of the highest below it.
+   * For example, if a limit went from 5 to 3 and permit 4 is held, then permit 2 is blocked.
    */
   holdsBlocked(count: number, perMs: number | undefined, now: number): boolean {
     const above = this.count(count, perMs, now);
@@ -112,12 +125,12 @@ export class Semaphore {
     return at + perMs > now;
   }
 
-  /** A free permit below `end`; `undefined` if there is none. */
+  /** The number of a permit below `end` that is free or expired; `undefined` if there is none. */
   choose(end: number, perMs: number | undefined, now: number): number | undefined {
     for (let step = 0; step < end; step += 1) {
-      const number = (this.#next + step) % end;
+      const number = (this.#searchOffset + step) % end;
       if (this.isOut(number, perMs, now)) continue;
-      if (!this.isEmpty) this.#next = number + 1;
+      if (!this.isEmpty) this.#searchOffset = number + 1;
       return number;
     }
     return undefined;

@@ -1,10 +1,15 @@
 /**
- * Samples the subqueues of a queue with their limits. It reads only keys if possible, because the
- * values contain the inputs of tasks.
+ * Samples the tasks of a queue that wait under limits, for views and diagnosis, and works out which
+ * limits each group of them has.
  *
- * The key of a subqueue has the names and keys of its limits, and tasks follow the stored kinds and
- * numbers (`PermitCache.inForce`). Tasks must be read only if a limit is not stored, if it is a
- * budget, or if it has become a rate limit while they wait.
+ * Waiting tasks with the same limits and the same limit keys (such as a customer) form a
+ * "subqueue". Subqueues whose limits have the same names are of one `SubqueueKind`.
+ *
+ * The values of the entries contain the tasks' inputs, so only the store keys are read if possible.
+ * That is usually enough: the store key has the names and keys of the limits, and the limits'
+ * stored settings supply their types and numbers. The values are needed if a limit has no stored
+ * settings, if it is a budget (each task has its own cost), or if it has become a rate limit while
+ * tasks wait (these keep their old type).
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
@@ -44,7 +49,10 @@ export interface LimitedSubqueues extends SubqueueSample {
 
 type SettingsByName = ReadonlyMap<string, LimitSettings>;
 
-/** Reads a queue's subqueues; with `prefersKeys`, only their keys if these tell the limits. */
+/**
+ * Samples a queue's subqueues. With `prefersKeys`, reads no values if the limits can be told
+ * without them.
+ */
 export async function sampleSubqueues(
   store: Store,
   queue: string,
@@ -52,6 +60,7 @@ export async function sampleSubqueues(
 ): Promise<LimitedSubqueues> {
   const kinds = await subqueueKinds(store, queue);
   if (kinds.length === 0) return { subqueues: [], complete: true, keysOnly: false };
+  // The periodic diagnosis reads only a few subqueues, so it can afford their values.
   if (usesSmallSamples(store)) return byValues(await sampleFirstSubqueues(store, kinds));
   const settings = prefersKeys ? await readSettings(store, kinds) : undefined;
   if (settings) {
@@ -68,6 +77,7 @@ export async function sampleSubqueues(
   return byValues(await sampleQueue(store, queue, kinds, false));
 }
 
+/** Takes the limits of each subqueue from the value of its first entry. */
 function byValues({ subqueues, complete }: SubqueueSample): LimitedSubqueues {
   const limited = subqueues.map((subqueue) => ({
     ...subqueue,
@@ -76,6 +86,7 @@ function byValues({ subqueues, complete }: SubqueueSample): LimitedSubqueues {
   return { subqueues: limited, complete, keysOnly: false };
 }
 
+/** The limits for which the task of a queue entry still has to wait. */
 function limitsIn(entry: Entry | undefined): readonly LimitRecord[] | undefined {
   const ready = entry && readOr(entry, decodeReady);
   return ready && openLimits(ready, ready);
@@ -95,6 +106,7 @@ async function readSettings(
   return found.size === names.size ? found : undefined;
 }
 
+/** Takes the limits of a subqueue from its store key, which has their names joined by `+`. */
 function limitsByKey({ range }: SubqueueSeen, stored: SettingsByName): LimitRecord[] | undefined {
   const keys = limitKeysIn(range.start);
   const limits: LimitRecord[] = [];
@@ -107,7 +119,11 @@ function limitsByKey({ range }: SubqueueSeen, stored: SettingsByName): LimitReco
   return limits;
 }
 
-/** Whether the oldest task under a redefined rate limit was enqueued with another kind. */
+/**
+ * Whether some tasks were enqueued before their limit became a rate limit (`starts`). For the rate
+ * limits that have replaced another definition, this reads the oldest task of each kind of
+ * subqueue.
+ */
 async function predatesRate(
   store: Store,
   subqueues: readonly LimitedSubqueue[],
@@ -127,6 +143,7 @@ async function predatesRate(
   return found.includes(true);
 }
 
+/** The key of an entry ends with a ULID, which sorts by time. */
 function olderOf(one: Entry, other: Entry): Entry {
   return one.key.slice(-SEQUENCE_LENGTH) <= other.key.slice(-SEQUENCE_LENGTH) ? one : other;
 }

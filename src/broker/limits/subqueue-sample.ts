@@ -1,14 +1,20 @@
 /**
- * Samples waiting tasks for views and diagnosis, at a bounded cost. Tasks with the same limits and
- * keys wait in one subqueue (`task/keys/limit-keys.ts`), and there may be any number of these.
+ * Samples the tasks that wait under limits, for views and diagnosis, at a bounded cost.
  *
- * If there are few tasks, all are read. Otherwise only the first tasks of each subqueue are read
- * and the rest of the subqueue is skipped, which covers some ten thousand subqueues. If there are
- * more subqueues, some are read from each of the buckets over which subqueues are spread, and most
- * from the fullest buckets, because the long subqueues are there. Numbers that rest on such a
- * sample are lower bounds.
+ * Tasks with the same limits and the same limit keys (such as a customer) wait in one "subqueue",
+ * and there may be any number of these. Subqueues whose limits have the same names are of one
+ * "kind". Within a kind, they are spread over "buckets" by a hash of their limit keys. So the
+ * entries are ordered by queue, kind, bucket and subqueue, and each of these is a range in the
+ * store.
  *
- * A small sample has only the first subqueues of each kind; `further-subqueues.ts` finds others.
+ * If there are few tasks, all are read. Otherwise each bucket is read by itself: only the first
+ * tasks of each subqueue are read, and the rest of the subqueue is skipped. That covers some ten
+ * thousand subqueues. If there are more, some are read from each bucket, and most from the fullest
+ * buckets, because the long subqueues are there. Numbers that rest on such a sample are lower
+ * bounds.
+ *
+ * The periodic diagnosis takes a "small" sample, which has only the first subqueues of each kind;
+ * `further-subqueues.ts` finds others.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -23,15 +29,15 @@ import {
 } from "../../task/keys/limit-keys.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 
-/** Most tasks that are all read: of a queue, and of limits with the same names. */
-const QUEUE_WHOLE = 500;
-const NAMES_WHOLE = 64;
+/** A queue, or a kind, with at most this many tasks is read in full. */
+const READ_WHOLE_QUEUE_MAX = 500;
+const READ_WHOLE_KIND_MAX = 64;
 /** Most buckets that are read. */
 const BUCKETS_MAX = 512;
-/** Most tasks read per bucket: `MUCH` until {@link COST_MAX} is used up, then `SOME`. */
-const SOME = 4;
-const MUCH = 1_000;
-/** Bytes after which only `SOME` tasks are read per bucket, and what each read counts besides. */
+/** Most tasks read per bucket: many until {@link COST_MAX} is used up, and then few. */
+const FEW_TASKS = 4;
+const MANY_TASKS = 1_000;
+/** Bytes after which only few tasks are read per bucket, and what each read counts besides. */
 const COST_MAX = 32 * 1024 * 1024;
 const READ_COST = 1_000;
 /** Tasks per read while subqueues are short. */
@@ -39,7 +45,7 @@ const PAGE = 64;
 /** Tasks of each kind after which a small sample ends, and per read. */
 const SMALL = { most: 32, page: 16 };
 /** Average length from which subqueues count as long. */
-const SHORT = 8;
+const LONG_SUBQUEUE_MIN = 8;
 /** Most kinds of subqueues that are listed. */
 const KINDS_MAX = 1_000;
 /** Most reads to find the kinds of subqueues. */
@@ -68,7 +74,7 @@ export interface SubqueueKind {
   readonly names: string;
 }
 
-/** Reads the subqueues of one queue, which are of these kinds. */
+/** Samples the subqueues of one queue. `kinds` are its kinds, from {@link subqueueKinds}. */
 export async function sampleQueue(
   store: Store,
   queue: string,
@@ -76,23 +82,24 @@ export async function sampleQueue(
   keysOnly: boolean,
 ): Promise<SubqueueSample> {
   const range = subqueuesRange(queue);
-  const keys = await sampleFirst(store, range, QUEUE_WHOLE, true);
+  // A read without values shows cheaply whether the queue is small enough to be read in full.
+  const keys = await sampleFirst(store, range, READ_WHOLE_QUEUE_MAX, true);
   const isFew = keys.complete && !keysOnly;
-  const all = isFew ? await sampleFirst(store, range, QUEUE_WHOLE, false) : keys;
+  const all = isFew ? await sampleFirst(store, range, READ_WHOLE_QUEUE_MAX, false) : keys;
   return all.complete ? all : sampleKinds(store, kinds, keysOnly);
 }
 
-/** Reads the subqueues of these kinds. */
+/** Samples the subqueues of these kinds: small kinds in full, and the others bucket by bucket. */
 export async function sampleKinds(
   store: Store,
   kinds: readonly SubqueueKind[],
   keysOnly: boolean,
 ): Promise<SubqueueSample> {
   const first = await mapConcurrent(kinds, ({ queue, names }) =>
-    sampleFirst(store, subqueuesOf(queue, names), NAMES_WHOLE, keysOnly),
+    sampleFirst(store, subqueuesOf(queue, names), READ_WHOLE_KIND_MAX, keysOnly),
   );
-  const cut = kinds.filter((_, index) => first[index]?.complete === false);
-  const searched = cut.slice(0, BUCKETS_MAX / SUBQUEUE_BUCKETS);
+  const tooLarge = kinds.filter((_, index) => first[index]?.complete === false);
+  const searched = tooLarge.slice(0, BUCKETS_MAX / SUBQUEUE_BUCKETS);
   const buckets = searched.flatMap(({ queue, names }) =>
     Array.from({ length: SUBQUEUE_BUCKETS }, (_, bucket) => subqueuesOf(queue, names, bucket)),
   );
@@ -102,9 +109,10 @@ export async function sampleKinds(
   const found = await mapConcurrent(fullest, ([, bucket]) =>
     sampleBucket(store, bucket, { limit: PAGE, keysOnly }, (entries) => {
       cost += READ_COST + entries.reduce((sum, entry) => sum + costOf(entry), 0);
-      return cost < COST_MAX ? MUCH : SOME;
+      return cost < COST_MAX ? MANY_TASKS : FEW_TASKS;
     }),
   );
+  // For the kinds that were not searched by bucket, the first read has to do.
   const rest = first.filter((_, index) => !searched.includes(kinds[index] as SubqueueKind));
   return joined([...rest, ...found]);
 }
@@ -132,6 +140,7 @@ function joined(samples: readonly SubqueueSample[]): SubqueueSample {
   };
 }
 
+/** Reads the first `limit` entries of a range, and groups them by subqueue. */
 async function sampleFirst(
   store: Store,
   range: KeyRange,
@@ -142,7 +151,10 @@ async function sampleFirst(
   return { subqueues: subqueuesIn(entries, more), complete: !more };
 }
 
-/** `spend` gets the entries of each read, and returns how many tasks may be read of the bucket. */
+/**
+ * Reads the subqueues in a range, and skips the rest of the last subqueue of each page. `spend`
+ * gets the entries of each read, and returns how many tasks may be read from the range in total.
+ */
 async function sampleBucket(
   store: Store,
   { start, end }: KeyRange,
@@ -161,8 +173,9 @@ async function sampleBucket(
     const last = found.at(-1);
     if (!last?.long) return { subqueues, complete: true };
     from = last.range.end;
-    // The first few tasks of a long subqueue are enough.
-    limit = found.length <= Math.max(1, entries.length / SHORT) ? SOME : page;
+    // If this page had few subqueues, they are long, and most of a full page would be wasted on
+    // one.
+    limit = found.length <= Math.max(1, entries.length / LONG_SUBQUEUE_MIN) ? FEW_TASKS : page;
   }
   return { subqueues, complete: false };
 }
@@ -180,7 +193,10 @@ function subqueuesIn(entries: readonly Entry[], more: boolean): SubqueueSeen[] {
   return seen.map((subqueue, index) => ({ ...subqueue, long: more && index === seen.length - 1 }));
 }
 
-/** Lists the kinds of subqueues in one queue or in all, with one read for each. */
+/**
+ * Lists the kinds of subqueues in the queue `only`, or in all queues. Each read fetches one key,
+ * and then skips the whole range to which that key belongs.
+ */
 export async function subqueueKinds(store: Store, only?: string): Promise<SubqueueKind[]> {
   const kinds: SubqueueKind[] = [];
   const { start, end } = only === undefined ? readyRange() : subqueuesRange(only);
@@ -190,6 +206,8 @@ export async function subqueueKinds(store: Store, only?: string): Promise<Subque
     const page = await new PageReader(store).range(rest, { limit: 1, keysOnly: true });
     const key = page.entries[0]?.key;
     if (key === undefined) break;
+    // A key that belongs to no kind is that of a task without limits. If it comes before the
+    // queue's subqueues, skip to them; if after them, skip to the next queue.
     const queue = /^ready\/([^/]+)\//.exec(key)?.[1];
     const subqueues = queue === undefined ? undefined : subqueuesRange(queue);
     const names = limitNamesIn(key);

@@ -1,6 +1,12 @@
 /**
- * Moves a running task to another worker while a node has it (`task/nodes/acceptances.ts`). The
- * attempt continues with a new fence and keeps its permits; the task never waits in between.
+ * Lets a worker "adopt" the running task of a dead worker, if an agent is executing a call for that
+ * task or already has its result. Such a task is "at a node". Normally a dead worker's tasks are
+ * requeued, but this one stays `running`: its attempt continues in the new worker, keeps its
+ * permits of limits, and picks up the call.
+ *
+ * `atNode` decides from the agents' records of accepted calls (`Acceptance`) whether a task
+ * qualifies. `adoption` builds the conditional transaction (`Part`) that moves it. The revision of
+ * that commit is the attempt's new "fence", on which all its further writes are conditional.
  */
 import { type Guard, keyAbsent, keyPresent, type Part, put } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
@@ -39,13 +45,18 @@ export interface Adopter {
   adopt(task: AtNode): Promise<boolean>;
 }
 
-/** The task with its calls if a node has it, or has its result; otherwise `undefined`. */
+/**
+ * The task with its calls, if it can be adopted; otherwise `undefined`. `all` has any tasks' calls.
+ */
 export function atNode(
   task: StoredTask,
   state: StateRecord,
   all: readonly Acceptance[],
 ): AtNode | undefined {
+  // Identifies the attempt: the run of the task, and how many outcomes were counted in that run.
+  // `decides` tells whether a call's record belongs to it.
   const attempt = { edition: editionOf(task.spec, state), outcomes: outcomesOf(state) };
+  // A call whose node is only late from a reboot (`isDown`) may still succeed.
   const isLost = (call: Acceptance) => call.record.end?.is === "lost" && !isDown(call);
   const accepted = all.filter(
     (call) => call.id === task.id && !isLost(call) && decides(call.record, attempt),
@@ -58,18 +69,20 @@ export function atNode(
 /** The worker that adopts a task. */
 export interface AdoptFacts {
   readonly worker: string;
+  /** The condition that the worker is still registered. */
   readonly alive: Guard;
-  /** The number of its next batch. */
+  /** The number for its next in-flight list, the record by which its tasks are found if it dies. */
   readonly hand: number;
   readonly at: number;
 }
 
-/** The part that adopts a task, and the attempt if that is applied at a revision. */
+/** Builds the part that adopts a task. Once that is applied, pass its revision to `attempt`. */
 export function adoption(
   { task, state: before, accepted }: AtNode,
   { worker, alive, hand, at }: AdoptFacts,
 ): { readonly part: Part; attempt(fence: Revision): Attempt } {
   const { id, spec, cancel } = task;
+  // Only adoptions after the end of the remote method count towards `ADOPTIONS_MAX`.
   const adopted = accepted.some(isUnderWay) ? undefined : { adopted: (before.adopted ?? 0) + 1 };
   const agent = accepted[0] && { agent: accepted[0].agent };
   // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
@@ -77,7 +90,8 @@ export function adoption(
   const position = positionOf(spec, state);
   const [stateKey, cancelKey] = [taskKey(id, "state"), taskKey(id, "cancel")];
   const format = formatOf(spec, state);
-  const taken = format.encode({ queues: { [position.queue]: [id] } });
+  const inFlightList = format.encode({ queues: { [position.queue]: [id] } });
+  // A pending request to cancel the task is passed on to the new worker.
   const cancelWrites = cancel && [
     put(cancelKey, encodeRecord(cancel)),
     put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
@@ -86,7 +100,7 @@ export function adoption(
     guards: [alive, stateAsRead(task), cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey)],
     writes: [
       put(stateKey, encodeState(spec, state)),
-      put(inFlightKey(worker, hand), taken),
+      put(inFlightKey(worker, hand), inFlightList),
       ...permitsIn(state).map((key) => put(key, format.encodePermit({ id, worker }))),
       ...(cancelWrites ?? []),
     ],

@@ -1,11 +1,16 @@
 /**
- * Puts a task to sleep while it waits for its steps.
+ * Builds the state of a workflow that goes to sleep. When its handler can only wait for steps
+ * (child tasks, timers or signals), the attempt ends, and the task is `scheduled` until one of them
+ * wakes it. `finish.ts` commits the result.
  *
- * One commit stores the sleep and creates the steps that the task has just requested. It is guarded
- * by the states of the steps as they were read, and by the bell: a key that is written when
- * something happens while the task runs. If it is refused, something has happened meanwhile, and
- * the task resumes at once. Only if the store accepts no new tasks does it sleep for
- * {@link NO_SPACE_MS} first.
+ * One conditional transaction (a "part") stores the sleep, and creates the child tasks that the
+ * handler has just requested. Its conditions ("guards") make sure that no wake-up is missed: the
+ * steps' states must be as they were read, and so must the task's `bell/` key, which is written
+ * when a result or a signal arrives for a running task. If the part is refused, something has
+ * happened meanwhile, and the task resumes at once.
+ *
+ * The part is also refused if it would create tasks while the store is nearly full (`ADMISSION_KEY`
+ * exists). The task then sleeps for {@link NO_SPACE_MS} before it tries again.
  */
 import { type Guard, keyAbsent, type Part, type Write } from "../../store/part.ts";
 import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
@@ -24,7 +29,7 @@ import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf } from "../../task/records/task-format.ts";
 import { acquitted } from "./suspects.ts";
 
-/** Delay of Beat's first check of a sleeping task; see `forgotten.ts`. */
+/** A task without a timer is checked by the Beat after this time, in case a wake-up was lost. */
 const POLL_MS = 60_000;
 
 /** How long a task sleeps when the store had no space for its steps. */
@@ -34,26 +39,33 @@ const NO_SPACE_MS = 10_000;
 export interface StepStart {
   /** The part that creates it; see `broker/enqueue/enqueue.ts`. */
   readonly part: Part;
-  /** The key of its spec. */
+  /** The key of its spec, the record whose presence means that the id is in use. */
   readonly specKey: string;
-  /** Records with the parent's steps that another task has this id. */
+  /** Written instead if the id is in use: it records that fact among the parent's steps. */
   readonly taken: Write;
 }
 
-/** The outcome of an attempt that waits for steps: what wakes the task, and what to write. */
+/**
+ * The outcome of an attempt that waits for steps. From `AsleepRecord` it has what wakes the task,
+ * such as the ids of child tasks (`on`), `signals`, or a time (`until`).
+ */
 export interface Sleep extends Omit<AsleepRecord, "task"> {
   readonly kind: "asleep";
+  /** What the task waits for, in words for people. */
   readonly waitsFor: string;
   /** When the last of the steps that have failed in this attempt is tried again. Not stored. */
   readonly retryAt?: number;
-  /** Hold while nothing has happened that the task has not seen. */
+  /** Conditions that hold as long as nothing has happened that the handler has not seen. */
   readonly guards: readonly Guard[];
   readonly starts: readonly StepStart[];
-  /** Records of its steps. */
+  /** The records of its steps that are stored with the sleep. */
   readonly writes: readonly Write[];
 }
 
-/** The state of a sleeping task, with the guards and writes of the part that stores it. */
+/**
+ * The state of a sleeping task, with the guards and further writes (`also`) of the part that stores
+ * it. `waiting` has the fields that every attempt passes on when its task waits again.
+ */
 export function asleep(
   attempt: Attempt,
   spec: SpecRecord,
@@ -65,6 +77,7 @@ export function asleep(
   const { warnAt, warnMs, stopping } = sleep;
   const state = toScheduled(attempt.state, at, {
     ...waiting,
+    // The attempt has ended by itself, so the task is no longer suspected of crashing workers.
     ...acquitted({ ...countsOf(attempt.state), steps: 1 }),
     ...afterSleep(attempt.state),
     ...startsOf(attempt.state),
@@ -100,8 +113,8 @@ export function asleep(
 }
 
 /**
- * The deadline entries of a task whose first step changes its format: only versions that know steps
- * may touch it then.
+ * A task's keys change their format with its first step, so that only versions of etask that know
+ * steps touch it. This returns its deadline entries in the new format; none if the format stays.
  */
 export function deadlinesWithSteps(
   { state }: Pick<Attempt, "state">,
@@ -112,6 +125,7 @@ export function deadlinesWithSteps(
   return format === formatOf(spec, state) ? [] : deadlineWrites(spec, format);
 }
 
+/** The fields of the spec that are copied into the sleeping state, for the task's index entries. */
 function specSummary(spec: SpecRecord): SpecSummary {
   const { id, name, queue, priority, sequence, when, unique, parent, preempt, limits } = spec;
   return {
@@ -130,7 +144,7 @@ function specSummary(spec: SpecRecord): SpecSummary {
   };
 }
 
-/** The keys that `endRefusal` needs if a sleep is refused. */
+/** The keys to read if a sleep is refused, from which `finish.ts` tells the cause. */
 export function sleepRefusalKeys({ id }: Attempt, { starts }: Sleep): readonly string[] {
   const specs = starts.map(({ specKey }) => specKey);
   return [taskKey(id, "cancel"), ...(starts.length === 0 ? [] : [ADMISSION_KEY]), ...specs];

@@ -1,4 +1,9 @@
-/** How an attempt can end, and what the part that ends it is made from. */
+/**
+ * The types that describe the end of an attempt, which is one run of a task's handler. The process
+ * that ran it decides on an `Outcome`. `finishPart` in `finish.ts` combines that with the
+ * `FinishFacts` into a `Part`: the conditional transaction that ends the task, or lets it wait
+ * again.
+ */
 
 import type { IdSource } from "../../base/time/ids.ts";
 import type { Part, Write } from "../../store/part.ts";
@@ -28,23 +33,24 @@ export type Outcome =
       readonly kind: "failed";
       readonly error: TaskFailure;
       readonly reason: FailReason;
-      /** Set if another attempt would follow, had one been left. Not stored. */
+      /** Set if the error would be retried, but no attempts are left. Not stored. */
       readonly exhausted?: { readonly thrown: unknown };
     })
   | (Undone & {
       readonly kind: "cancelled";
       readonly cancel: CancelFacts;
-      /** How the attempt's program ended. */
+      /** For a task that runs a program: how that program exited. */
       readonly exit?: TaskFailure;
     })
   | {
       readonly kind: "retry";
       readonly error: TaskFailure;
       readonly delayMs: number;
-      /** Whether the pause ends at a date that the handler has given. */
+      /** Whether the handler has given the end of the delay as a date. */
       readonly dated?: boolean;
+      /** How the attempt is listed in the task's history. */
       readonly outcome: AttemptOutcome;
-      /** A step failed: its record. The failure does not count against the task. */
+      /** Set if it was a step that failed: the write of its record. The task uses no attempt. */
       readonly step?: Write;
     }
   /** Put off by the handler: the attempt does not count, and the task waits for a time. */
@@ -52,31 +58,40 @@ export type Outcome =
       readonly kind: "snoozed";
       readonly delayMs: number;
       readonly waitsFor?: string;
-      /** Why this worker cannot go on with the task, though another one might. */
+      /** Set if this worker cannot go on with the task, though another one might: the reason. */
       readonly pausedBy?: TaskFailure;
-      /** What has to change then. It is stored in place of `waitsFor`. */
+      /**
+       * With `pausedBy`: what has to change for the task to go on. Stored in place of `waitsFor`.
+       */
       readonly pause?: PauseCause;
-      /** It starts over with this input. */
+      /** The task starts over with this input, as after `again()`. */
       readonly again?: TakenInput;
-      /** It waits for an agent, and resumes earlier if one has a free slot. */
+      /** The task waits for an agent, and resumes before the delay ends if one has a free slot. */
       readonly calls?: AgentWait;
-      /** Its agent has stopped. */
+      /** The agent that had the task's call has stopped. */
       readonly stopped?: true;
-      /** No agent has accepted it, so this attempt has begun nothing. */
+      /** No agent has accepted the call, so this attempt has begun no work. */
       readonly unbegun?: true;
-      /** The agent has changed since `calls` was read, so the part is not guarded by it. */
+      /**
+       * Normally the part requires that the agent is as `calls` saw it. This drops that condition,
+       * after the agent has changed.
+       */
       readonly unguarded?: true;
     }
-  /** Given back: the attempt does not count, and the task returns to its old position. */
+  /**
+   * Given back: the attempt does not count, and the task returns to its old position in its queue.
+   * With `spec`, it gets that new spec (the record of what was enqueued). With `defers`, it first
+   * waits for other tasks.
+   */
   | { readonly kind: "released"; readonly spec?: SpecRecord; readonly defers?: Deferral }
   | Sleep;
 
-/** A released task waits for other tasks; see `defer.ts`. */
+/** Says that a released task stays scheduled until other tasks have ended, and names them. */
 export interface Deferral {
   readonly waitsFor: string;
 }
 
-/** The facts that {@link finishPart} needs besides the outcome. */
+/** What `finishPart` needs to know besides the outcome. */
 export interface FinishFacts {
   readonly at: number;
   /** Generates the position of the next attempt in the queue; used only for a retry. */
@@ -86,17 +101,20 @@ export interface FinishFacts {
   readonly spec: SpecRecord | undefined;
   /** The size of the spec's record, if it is known already. */
   readonly specBytes?: number | undefined;
-  /** The store has seeds, so a hook gets one; see `task/steps/seeds.ts`. */
+  /**
+   * Whether the store's format has seeds, from which a task that etask creates derives its
+   * idempotency keys. If so, an `onFailed` hook that this end creates gets one.
+   */
   readonly seeds?: boolean;
-  /** This end answers a requested cancellation. */
+  /** This end answers a request to cancel the task, so the request is deleted. */
   readonly acknowledge?: boolean;
-  /** Further writes of the part, such as the last progress, or deleting an in-flight list. */
+  /** Further writes of the part, such as the last progress report. */
   readonly also: readonly Write[];
-  /** Needed for steps: the states of their parents. */
+  /** Needed if the task is a step of a workflow: the cache of its parent's state. */
   readonly parents?: Parents;
   /** All child tasks have ended. */
   readonly stepsEnded?: boolean;
-  /** Its handler still runs, so its permits stay taken. */
+  /** The handler is still running, so the task's permits of limits stay taken. */
   readonly leavesPermits?: boolean;
   /** The next run, for a snooze that starts the task over. */
   readonly startOver?: StartOver;
@@ -109,7 +127,10 @@ export interface StartOver {
   readonly writes: readonly Write[];
 }
 
-/** A part that ends an attempt, and the one that removes its task afterwards, if it is not kept. */
+/**
+ * The part that ends an attempt. If the task ends and has a retention of 0, `sweep` is a second
+ * part that removes it afterwards.
+ */
 export interface FinishPart extends Ending {
   readonly sweep: Part | undefined;
 }

@@ -1,9 +1,13 @@
 /**
- * Postpones the end of a workflow that has steps to undo (rule 11 of the workflow engine).
+ * A workflow can declare an undo for each step. If it fails or is cancelled, its successful steps
+ * are undone in reverse order before it ends (rule 11 in `worker/steps/engine/README.md`). This
+ * file postpones the end for that.
  *
- * Whoever would end it, a worker, a caller of `cancel`, a rescuer or the Beat, makes it wait in its
- * queue instead, with the intended end in its spec. Its steps are closed as after an end
- * (`task/steps/over.ts`). A worker then undoes them, and records that end.
+ * Whoever would end the workflow (a worker, a caller of `cancel`, the Beat, or a process that
+ * cleans up after a dead worker) stores the result of `beginUndo` instead. That puts the task back
+ * in its queue, and saves the intended end as `ending` in its spec, the record of what was
+ * enqueued. It also writes the key `over/{id}`, which stops the workflow's remaining steps, as a
+ * real end would. A worker then takes the task, runs the undos, and records the saved end.
  */
 import { del, type Write } from "../../store/part.ts";
 import { UndoFailedError } from "../../task/define/steps.ts";
@@ -27,12 +31,18 @@ import { isFinal, type TaskState } from "../../task/records/state.ts";
 import type { EndedState, StateRecord } from "../../task/records/state-record.ts";
 import { overWrite } from "../../task/steps/over.ts";
 
-/** Whether a task with these counts undoes its steps before it ends in that state. */
+/**
+ * Whether a task must undo steps before it ends in the state `end`. `Counts` are the fields that
+ * pass from one state of a task to the next.
+ */
 export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {
   return undo === UNDO.declared && (end === "failed" || end === "cancelled");
 }
 
-/** What to store in place of the final state `end`, whose other writes are `also`. */
+/**
+ * The spec, state and further writes to store in place of the final state `end`. `from` is the
+ * present state, and `also` has the further writes that would have gone with the end.
+ */
 export function beginUndo(
   spec: SpecRecord,
   from: StateRecord,
@@ -47,14 +57,20 @@ export function beginUndo(
     generation,
     priority: positionOf(spec, from).priority,
   };
-  // The undo continues the last attempt, with all retries of the task's policy.
+  // The undo continues the last attempt; the next take counts it again. `spent` excludes the
+  // attempts so far from the retry policy, so the undo has all its retries.
   const attempt = from.state === "running" ? end.attempt - 1 : end.attempt;
-  const fresh = { attempt, spent: attempt, lost: 0, accused: 0, undo: UNDO.running };
-  const counts = countsOf({ ...countsOf(end), ...fresh, ...(from.kept && { kept: from.kept }) });
-  const answered = [taskKey(spec.id, "cancel"), signalKey(from.worker ?? "", spec.id)];
-  const open = answered.filter((key) => !also.some((write) => write.key === key));
+  const resetCounts = { attempt, spent: attempt, lost: 0, accused: 0, undo: UNDO.running };
+  const counts = countsOf({
+    ...countsOf(end),
+    ...resetCounts,
+    ...(from.kept && { kept: from.kept }),
+  });
+  // A request to cancel, and its message to the worker, are deleted, because this answers it.
+  const cancelKeys = [taskKey(spec.id, "cancel"), signalKey(from.worker ?? "", spec.id)];
+  const cancelKeysToDelete = cancelKeys.filter((key) => !also.some((write) => write.key === key));
   const position = positionOf(spec, from);
-  // A deferred run keeps waiting for the hook of an earlier failure.
+  // If the task is still waiting for the `onFailed` hook of an earlier failure, it goes on waiting.
   const { hooks, waitsFor = "" } = from;
   const deferral = deferredUntil(undefined, at + DEFERRED_CHECK_MS);
   const state = hooks
@@ -63,13 +79,14 @@ export function beginUndo(
   return {
     spec: { ...withoutDeadlines(spec), round: roundOf(spec), ending },
     state,
-    also: [...also, ...open.map(del), overWrite(spec.id, at)],
+    also: [...also, ...cancelKeysToDelete.map(del), overWrite(spec.id, at)],
   };
 }
 
 /**
- * Puts a task first in its queue when its undo begins or is retried: it gets the highest priority,
- * and the age of its enqueue. At its end it gets its own priority back.
+ * Adjusts the new state `to`, so that a task goes first in its queue when its undo begins or is
+ * retried: it gets the highest priority, and the age of its enqueue. At its end it gets its own
+ * priority back. Any other state is returned unchanged.
  */
 export function boostedForUndo(task: IndexedTask, from: StateRecord, to: StateRecord): StateRecord {
   if (!to.undo || !isWhole(task) || task.ending?.priority === undefined) return to;
@@ -78,19 +95,25 @@ export function boostedForUndo(task: IndexedTask, from: StateRecord, to: StateRe
   return begins ? amended(to, { priority: PRIORITY_MAX, sequence: sequenceOf(task) }) : to;
 }
 
-/** The queue position of an ended task. compat(data): 0.3.0 keeps the priority of an undo. */
+/**
+ * The queue position of an ended task, with the priority that it had before any undo. compat(data):
+ * 0.3.0 leaves the raised priority of an undo in the ended state.
+ */
 export function ownPosition(spec: SpecRecord, ended: StateRecord): ReadyPosition {
   const position = positionOf(spec, ended);
   return { ...position, priority: spec.ending?.priority ?? position.priority };
 }
 
-/** The spec of a task that no deadline ends. */
+/** The spec without its latest start and its total timeout, so that neither ends the task. */
 export function withoutDeadlines(spec: SpecRecord): SpecRecord {
   const { expiresAt: _start, deadlineAt: _end, ...rest } = spec;
   return rest;
 }
 
-/** The end of a task whose undo was not completed, whatever has stopped that. */
+/**
+ * Turns the end of a task whose undo was not completed into a failure with `UNDO_FAILED`. The error
+ * that stopped the undo becomes its cause.
+ */
 export function undoFailed(id: string, end: EndedState): EndedState {
   const { error: cause } = end;
   if (cause?.code === "UNDO_FAILED") return end;

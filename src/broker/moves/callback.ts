@@ -1,6 +1,15 @@
 /**
- * Sends a value to a callback, and takes it back if the callback has closed without it (rule 15 of
- * the workflow engine). Only the worker accepts a value, in the commit that ends the wait.
+ * Delivers a value to a callback. A workflow creates a callback, hands its token to an outside
+ * system, and waits. That system later completes the callback with the token and a value. A token
+ * completes one wait, once (rule 15 in `worker/steps/engine/README.md`).
+ *
+ * `sendToCallback` checks the token, and stores the value as a signal to the workflow. That does
+ * not complete the callback yet: only the workflow's worker accepts a value, in the commit that
+ * ends the wait, and the sender waits for its answer. If the callback closes first, as on a
+ * timeout, the sender takes its value back with `withdrawIfClosed`.
+ *
+ * A token names the workflow (`id`) and the waiting step. `own` is the step's key as it follows
+ * from its name. `wait` is its current key, which differs if the step has been made to run again.
  */
 import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../base/time/clock.ts";
@@ -27,7 +36,7 @@ import { decodeStep, racesIn, readRaces } from "../../task/steps/step-record.ts"
 import { hasClosed } from "../../task/steps/undo.ts";
 import { keyOfSent, signalWrites } from "./signal.ts";
 
-/** Most values that wait for a worker. */
+/** Most values for one callback that may wait for the worker to read them. */
 const UNREAD_MAX = 100;
 
 /** A value for the callback of a token. */
@@ -40,23 +49,30 @@ export interface CallbackValue extends CallbackAddress {
 
 /** A value that is stored. */
 export interface SentValue extends CallbackAddress {
-  /** The key of the wait. */
+  /** The current key of the waiting step. */
   readonly wait: string;
+  /** The store key of the signal that has the value. */
   readonly mailKey: string;
-  /** Where the worker answers. */
+  /** The store key that records that the signal was sent. The worker writes its answer there. */
   readonly sentKey: string;
   readonly revision: Revision;
 }
 
-/** @throws CallbackClosedError (`CALLBACK_CLOSED`), StoreBusyError or DecodeFailedError. */
+/**
+ * Stores a value for an open callback, and wakes the workflow if it waits for that.
+ *
+ * @throws CallbackClosedError (`CALLBACK_CLOSED`), StoreBusyError or DecodeFailedError.
+ */
 export async function sendToCallback(
   store: Store,
   clock: Clock,
   { id, own, token, value, sequence }: CallbackValue,
 ): Promise<SentValue> {
+  // `changeTask` reads the task, commits what `decide` returns, and repeats both after a refusal.
   let tried: Omit<SentValue, "revision"> | undefined;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    // The store's answer may have been lost, and the worker may have accepted the value since.
+    // An earlier try may have been stored although its response was lost. The worker may even have
+    // accepted the value since, so this check must come before that of a closed callback.
     const stored = tried && (await store.get(tried.sentKey));
     if (stored) return { answer: stored.createRevision };
     const wait = currentKey(task.spec, own);
@@ -85,13 +101,17 @@ export async function sendToCallback(
   }
 }
 
-/** Deletes a value that has no answer and will get none. Returns why, if it did. */
+/**
+ * Deletes an unanswered value if its callback has closed, and returns the reason. Returns
+ * `undefined` if the callback is open, or the task or the answer has changed meanwhile.
+ */
 export async function withdrawIfClosed(
   store: Store,
   read: TaskRecords,
   { own, wait, mailKey, sentKey, revision }: SentValue,
 ): Promise<CallbackClosedReason | undefined> {
   const { task } = read;
+  // False if the task was removed, its id was reused, or the step has been made to run again.
   const isSame = task && task.createRevision < revision && currentKey(task.spec, own) === wait;
   const reason = isSame ? await whyClosed(store, task, wait) : "unknown";
   if (!reason) return undefined;
@@ -100,9 +120,14 @@ export async function withdrawIfClosed(
   return result?.applied ? reason : undefined;
 }
 
+/**
+ * Throws unless the token is right. It is derived from a random seed, which is stored as the result
+ * of another step.
+ */
 async function requireToken(store: Store, task: StoredTask, wait: string, token: string) {
   const seed = await readStep(store, task, seedKeyOf(task.spec, wait));
   if (!isCallbackSeed(seed) || seed?.result === undefined) throw new CallbackClosedError("unknown");
+  // Throws if this process lacks the codec's key to decode the seed.
   requireKey({ ...task.spec, input: seed.result }, "complete its callback");
   const given = Buffer.from(token);
   const wanted = Buffer.from(callbackToken(task.id, wait, seed.result));
@@ -112,8 +137,9 @@ async function requireToken(store: Store, task: StoredTask, wait: string, token:
 }
 
 /**
- * Why a wait is recorded as closed. With `now`, also why it is about to close: the worker may still
- * accept an earlier value then, but no new one.
+ * Why the callback is closed according to the store; `undefined` if it is open. With `now`, it also
+ * counts as closed if it is about to be: the task is being cancelled, or the timeout has passed.
+ * The worker may then still accept an earlier value, but no new one is stored.
  */
 async function whyClosed(
   store: Store,
@@ -127,6 +153,8 @@ async function whyClosed(
   ]);
   const { done, result, until = Number.POSITIVE_INFINITY } = record ?? {};
   if (done) return result === undefined ? "timed-out" : "completed";
+  // The wait may have lost a race against other steps. Races whose records are discarded are
+  // ignored.
   const races = new Map(steps);
   takeForgotten(task.spec, races);
   if (racesIn(races).some(({ lost }) => lost.includes(wait))) return "lost-race";
@@ -134,7 +162,7 @@ async function whyClosed(
   if (hasClosed(state)) return "ended";
   if (now === undefined) return undefined;
   if (task.cancel) return "ended";
-  // After a manual retry the timeout counts again.
+  // After a manual retry, which raises the task's generation, the timeout starts again.
   return now > until && generationOf(record) === generationOf(state) ? "timed-out" : undefined;
 }
 

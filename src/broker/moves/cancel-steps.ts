@@ -1,13 +1,16 @@
 /**
- * Cancels the remaining steps of a task that has ended, or whose next run is deferred.
+ * Cancels the child tasks ("steps") that a workflow leaves behind when it ends, or when its next
+ * run has to wait for them.
  *
- * None of them can start any more (`task/steps/over.ts`), so there is no hurry, except for those
- * that run: they are told to stop first. They are found in the in-flight lists (`hand/`), without
- * reading a large tree. Waiting steps are ended many per commit. The steps of a step are found in
- * the same way once it has ended.
+ * The workflow's end has already written a key that keeps these steps from starting
+ * (`task/steps/over.ts`). So only the running ones are urgent. `cancelSteps` walks the tasks below
+ * the workflow. It ends the waiting children in chunks, many per commit, and tells the running
+ * tasks to stop. In a large tree it does not wait for the walk to reach those: it finds them early
+ * in the workers' lists of taken tasks (the "in-flight lists"). A child's own waiting steps are
+ * cancelled in the same way once that child has ended.
  *
- * Each part is guarded by the state of the ended task, so nothing is cancelled once that task runs
- * again.
+ * A step's id is `{parent id}/{name}`. Each write applies only if the state of the step's parent is
+ * unchanged, so nothing is cancelled once the workflow runs again.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -48,31 +51,35 @@ export async function* cancelSteps(
 ): AsyncGenerator<void, readonly string[]> {
   const { id } = ended;
   const running: string[] = [];
-  const left: string[] = [];
+  const notEnded: string[] = [];
   let waiting: StoredTask[] = [];
   let bytes = 0;
-  let seen = 0;
+  let walkedCount = 0;
   for await (const { task, entries } of tasksBelow(store, id)) {
     const { state, undo } = currentState(task.spec, task.state);
-    // A step that has something to undo does not end at once either.
+    // A step that has something to undo cannot end at once, so it is treated like a running one.
     if (state === "running" || (undo && !isFinal(state))) running.push(task.id);
     else if (task.spec.parent?.id === id && !isFinal(state)) waiting.push(task);
-    seen += 1;
-    if (seen === CHUNK) await stopRunning(store, runtime, ended);
+    walkedCount += 1;
+    // The tree is large, so stop the running tasks now.
+    if (walkedCount === CHUNK) await stopRunning(store, runtime, ended);
     if (waiting.at(-1) === task) bytes += sizeOf(entries);
     const isChunk = waiting.length >= CHUNK;
     if (!isChunk && bytes < PAGE_BYTES) continue;
-    left.push(...(await endWaiting(store, runtime, ended, waiting)));
+    notEnded.push(...(await endWaiting(store, runtime, ended, waiting)));
     waiting = [];
     bytes = 0;
-    // A paused generator would keep its page of large tasks.
+    // Yield only after a full chunk. If the batch ended because its tasks are large, a paused
+    // generator would keep its page of them in memory.
     if (isChunk) yield;
   }
   const stillOpen = await cancelBelow(store, runtime, ended, running);
-  left.push(...stillOpen.filter((step) => !step.includes("/", id.length + 1)));
-  left.push(...(await endWaiting(store, runtime, ended, waiting)));
-  if (seen > 0) await releaseHolds(store, id);
-  return left;
+  // Only direct children are returned.
+  notEnded.push(...stillOpen.filter((step) => !step.includes("/", id.length + 1)));
+  notEnded.push(...(await endWaiting(store, runtime, ended, waiting)));
+  // Frees the permits of limits that were kept only because these steps might still use them.
+  if (walkedCount > 0) await releaseHolds(store, id);
+  return notEnded;
 }
 
 /**
@@ -112,7 +119,10 @@ async function stopRunning(store: Store, runtime: Runtime, ended: OverTask): Pro
   await cancelBelow(store, runtime, ended, [...below]);
 }
 
-/** Ends waiting steps; returns those that changed in the meantime and have not ended. */
+/**
+ * Ends waiting steps in bulk. One that has changed meanwhile is cancelled by itself. Returns those
+ * that have still not ended.
+ */
 async function endWaiting(
   store: Store,
   runtime: Pick<Runtime, "clock">,
@@ -121,6 +131,7 @@ async function endWaiting(
 ): Promise<readonly string[]> {
   const parent: ParentSeen = { id, state, revision: stateRevision };
   const facts = orphaned(id, runtime.clock.now());
+  // A task without a retention of its own has that of its queue, which is read once for each queue.
   const retentions = new Map<string, ReturnType<typeof readRetention>>();
   const parts = await mapConcurrent(tasks, async (task) => {
     const { queue } = positionOf(task.spec, task.state);
@@ -132,6 +143,6 @@ async function endWaiting(
     return holdingPermits(store, task, cancelledPart(task, current, facts, { failedMs, parent }));
   });
   const applied = await commitEach(store, parts);
-  const orphans = tasks.filter((_, index) => !applied[index]).map((task) => task.id);
-  return cancelBelow(store, runtime, { id }, orphans);
+  const refusedIds = tasks.filter((_, index) => !applied[index]).map((task) => task.id);
+  return cancelBelow(store, runtime, { id }, refusedIds);
 }

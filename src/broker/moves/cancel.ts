@@ -1,16 +1,21 @@
 /**
- * Cancels tasks; `terminate.ts` does so without their undos.
+ * Cancels tasks. `cancelTask` is the entry point: it reads the task, and commits a `Decision`,
+ * which is a `Part` (a conditional transaction) with the answer for the caller. If the task has
+ * changed meanwhile, it decides again.
  *
- * A waiting task ends at once: its state becomes `cancelled`, and its index entry is deleted. For a
- * running task, a request is written beside its state, in its worker's inbox, and among the
- * deadlines in case the handler does not obey. The state itself stays unchanged, so the attempt
- * keeps its fence, and if the handler finishes first, its outcome counts. Once the request is
- * written, the task never waits again, because every part that would make it wait is guarded by the
- * absence of a request.
+ * A waiting task ends at once: its state becomes `cancelled`, and it leaves its queue. A workflow
+ * with steps to undo first returns to its queue to undo them; with `undo: false`, `terminate.ts`
+ * ends it by force instead.
+ *
+ * A running task is only asked to stop. The commit writes a request beside its state, a message to
+ * its worker, and a deadline for the Beat, in case the handler does not stop within the grace
+ * period. The state itself stays unchanged, so the attempt can still write, and if the handler
+ * finishes first, its outcome counts. Once the request exists, the task never waits again, because
+ * every commit that would make it wait requires that there is no request.
  *
  * If the caller dies before the commit, nothing was requested; after it, the request stands. If the
- * worker dies, its rescuer finds the request and ends the task as cancelled. If Beat dies, the next
- * one finds the deadline.
+ * worker dies, the process that cleans up after it finds the request, and ends the task as
+ * cancelled. If the Beat dies, the next one finds the deadline.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -59,9 +64,12 @@ export const BY_LENGTH_MAX = 100;
 type Answer = Omit<CancelReceipt, "revision">;
 
 /**
- * Cancels a waiting task, or asks the worker of a running one to stop it. If `isMeant` rejects the
- * task, it counts as missing, even if it was created under this id between the read and the commit.
- * With `isAction`, the cancel comes from outside etask and is recorded.
+ * Cancels a waiting task, or asks the worker of a running one to stop it.
+ *
+ * `isMeant` lets the caller check that the task with this id is the intended one. If it returns
+ * false, the task counts as missing, even if it was created between the read and the commit.
+ * `isAction` says that the cancel comes from a user and not from etask itself; its author is then
+ * recorded in the task's audit trail.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) before anything is written.
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when there is no such task.
@@ -89,18 +97,20 @@ export async function cancelTask(
   const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
   if (skipsUndos) await terminateBelow(store, clock, id).catch(leaveToBeat);
   if (skipsUndos && found) {
+    // A task with `unique.replace` may be waiting for this task's handler to stop. End that wait.
     const released = releaseSuccessor(store, found.spec);
-    // For a task that had ended, the release is what the caller has asked for.
+    // If the task had ended already, ending that wait is the only effect, so its error is thrown.
     await (answer.outcome === "ended" ? released : released.catch(leaveToBeat));
   }
   return { ...answer, revision };
 }
 
-/** The cancel is committed, so its caller gets no error for the rest. */
+/** Swallows an error of etask in the cleanup after a committed cancel, which the Beat finishes. */
 function leaveToBeat(error: unknown): void {
   if (!isEtaskError(error)) throw error;
 }
 
+/** Decides a cancel with `undo: false`, which ends the task at once, even if it is running. */
 async function decideTerminate(
   store: Store,
   task: StoredTask,
@@ -115,7 +125,10 @@ async function decideTerminate(
   return part ? { part, answer } : { answer };
 }
 
-/** The part that cancels a task as it was read; none if it has ended or is stopping. */
+/**
+ * Decides an ordinary cancel of a task as it was read. There is no part if the task has ended or is
+ * stopping already.
+ */
 export async function decideCancel(
   store: Store,
   task: StoredTask,
@@ -126,6 +139,8 @@ export async function decideCancel(
   const current = currentState(task.spec, task.state);
   const { state } = current;
   if (isFinal(state)) return { answer: { id, outcome: "ended", state } };
+  // An undo normally cannot be cancelled. But if it is stuck because no worker can decrypt the
+  // task, a cancel without a grace period gives it up.
   if (isUndoing(current) && waitsForKey(current) && graceMs === 0) {
     return failUndos(store, task, current, facts.at);
   }
@@ -136,9 +151,9 @@ export async function decideCancel(
 }
 
 /**
- * Cancels a step whose parent has ended. A running step is also told to stop as soon as its
- * parent is asked to cancel: the parent's attempt will end, whatever its outcome. Returns whether
- * the step has ended.
+ * Cancels a step (a child task) whose parent workflow has ended. A running step is told to stop
+ * even earlier, as soon as its parent is asked to cancel: the parent's attempt will end, whatever
+ * its outcome. Returns whether the step has ended.
  */
 export async function cancelOrphan(
   store: Store,
@@ -152,13 +167,14 @@ export async function cancelOrphan(
     if (!parent || task.cancel || isUndoing(current)) return { answer: false };
     const isRunning = current.state === "running";
     // The parent may have been retried, and then goes on with its steps.
-    const goesOn = parent.state && !cancelsSteps(parent.state);
+    const isParentActive = parent.state && !cancelsSteps(parent.state);
     const cancelRequest = taskKey(parent.id, "cancel");
-    const ends = !goesOn || (isRunning && (await store.get(cancelRequest)) !== undefined);
-    if (!ends) return { answer: false };
+    const shouldCancel =
+      !isParentActive || (isRunning && (await store.get(cancelRequest)) !== undefined);
+    if (!shouldCancel) return { answer: false };
     const guards = [
       keyUnchanged(taskKey(parent.id, "state"), parent.revision),
-      ...(goesOn ? [keyPresent(cancelRequest)] : []),
+      ...(isParentActive ? [keyPresent(cancelRequest)] : []),
     ];
     const facts = orphaned(parent.id, clock.now());
     const { part, answer } = isRunning
@@ -172,7 +188,8 @@ export async function cancelOrphan(
     return (await changeTask(store, id, decide)).answer;
   } catch (error) {
     if (!(error instanceof TaskNotFoundError)) throw error;
-    // Its records may only be unreadable.
+    // A task with unreadable records also counts as not found. It has ended only if it is really
+    // gone.
     return (await store.get(taskKey(id, "spec"))) === undefined;
   }
 }
@@ -233,7 +250,10 @@ export async function cancelWaiting(
   };
 }
 
-/** Ends a workflow whose encryption key may be gone for good. A retry still runs its undos. */
+/**
+ * Gives up the undo of a workflow whose encryption key may be gone for good, and ends it as failed.
+ * A manual retry still runs its undos.
+ */
 async function failUndos(
   store: Store,
   task: StoredTask,
@@ -253,7 +273,9 @@ async function failUndos(
   };
 }
 
-/** Ends a waiting task as cancelled. */
+/**
+ * Builds the part that ends a waiting task as cancelled. `failedMs` is how long it is then kept.
+ */
 export function cancelledPart(
   task: StoredTask,
   current: StateRecord,
@@ -279,6 +301,7 @@ export function cancelRunning(
       put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
       deadlineWrite(cancel.at + cancel.graceMs, id, formatOf(task.spec, task.state)),
     ],
+    // After a lost response, the value of this key shows whether the part was applied.
     witness: cancelKey,
   };
   return { part, answer: { id, outcome: "requested", state: "running" } };

@@ -1,4 +1,15 @@
-/** Updates a task's spec for another input or start time, in an edit or for a new run. */
+/**
+ * Computes a task's new spec (the record of what was enqueued) when the task gets another input or
+ * start time, by an edit or for a new run. These are pure functions.
+ *
+ * The main question is whether the task's earlier work still counts. Recorded steps and idempotency
+ * keys belong to a `round`, a counter in the spec. Raising it discards the steps, and gives the
+ * task new keys.
+ *
+ * Two sorts of task have a special input. A "chunk" is one task that handles a list of inputs. A
+ * "canvas" is a composition of tasks, such as a chain or a group; its stored input is
+ * `{ plan, input }`, where the plan describes the composition.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import { kindOf } from "../../base/values/canvas-names.ts";
@@ -17,11 +28,11 @@ export interface NewInput {
   readonly limits?: readonly LimitRecord[] | undefined;
   /** Tags to add. */
   readonly tagged?: Tagged | undefined;
-  /** Default: unknown until a worker computes it. */
+  /** The agent that the task will call. Default: unknown until a worker computes it. */
   readonly agent?: string | undefined;
-  /** For a chunk, as in the spec. */
+  /** For a chunk: the indexes of the inputs that are `undefined`, which JSON cannot store. */
   readonly absent?: readonly number[] | undefined;
-  /** As in the spec: a worker has to complete the limits. */
+  /** Set if the caller lacks the task's definition, so that a worker has to complete the limits. */
   readonly byName?: readonly string[] | undefined;
 }
 
@@ -34,15 +45,16 @@ export interface SpecChange {
   /** When the run first becomes ready. Its total timeout counts from then. */
   readonly readyAt?: number | undefined;
   /**
-   * The task starts over by itself, with any input. After `again` it keeps its permits, and after
-   * a `restart` for a signal it takes new ones.
+   * Set if the task starts a new round, whether or not its input changes: `again` if its handler
+   * has asked for that, or `restart` for a signal. After `again` it keeps the permits of its
+   * limits; after `restart` it takes new ones.
    */
   readonly startsOver?: "again" | "restart";
 }
 
 /**
- * The spec after a change. Work for another input is other work: once a task has begun, it forgets
- * its steps, and gets new idempotency keys (`task/steps/idempotency-key.ts`). `round` never falls.
+ * The spec after a change. Another input means other work. So if the task has begun, it discards
+ * its steps and gets new idempotency keys (`task/steps/idempotency-key.ts`). `round` never falls.
  */
 export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const { input, readyAt, startsOver } = change;
@@ -53,8 +65,10 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   if (readyAt !== undefined && spec.totalMs !== undefined) {
     spec = { ...spec, deadlineAt: readyAt + spec.totalMs };
   }
+  // A task without a state has never been taken, so there is no earlier work.
   const isOther = state !== undefined && isOtherInput(task.spec, input);
   if (isOther && !keepsPermits && withOwnLimits(task.spec).limits) {
+    // Permits from before this revision were taken for the old input, and must not be inherited.
     spec = { ...spec, inputSince: stateRevision + 1 };
   }
   if (startsOver) return nextRound(spec);
@@ -62,8 +76,10 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const { origin: _input, ...rest } = spec;
   const items = spec.chunk && { newItems: countNewItems(task.spec, spec.input) };
   const counted = { ...rest, ...items, newInputs: (spec.newInputs ?? 0) + 1 };
-  // An interrupted try of a step leaves no record. Its idempotency key includes the input, so only
-  // a second change can repeat that key. Until then, a task without steps needs no new round.
+  // A task without recorded steps can keep its round on its first change of input: its idempotency
+  // keys include the input, so they change anyway. A second change could restore the old input, and
+  // repeat the key of a step that was interrupted before it left a record. So that needs a new
+  // round.
   if (!hasSteps(state) && (spec.newInputs ?? spec.round) === undefined) return counted;
   const next = nextRound(counted);
   return { ...next, firstRound: next.round };
@@ -74,7 +90,10 @@ export function isOtherInput(spec: SpecRecord, input: NewInput | undefined): boo
   return input !== undefined && !isDeepStrictEqual(storedInput(spec, input.value), spec.input);
 }
 
-/** Keeps the counts of inputs that a shorter chunk has dropped, because they may come back. */
+/**
+ * For each input of a chunk, how often it has been changed. If the new list is shorter, the counts
+ * of the dropped inputs are kept, because those inputs may come back.
+ */
 function countNewItems({ input, newItems = [] }: SpecRecord, next: unknown): number[] {
   const before: readonly unknown[] = Array.isArray(input) ? input : [];
   const length = Math.max(before.length, newItems.length);
@@ -84,10 +103,12 @@ function countNewItems({ input, newItems = [] }: SpecRecord, next: unknown): num
   });
 }
 
+/** Raises the round, and drops what manual retries have noted about the old round's steps. */
 function nextRound({ forgot: _steps, retried: _kept, ...spec }: SpecRecord) {
   return { ...spec, round: roundOf(spec) + 1 };
 }
 
+/** The spec with the new input, and with the fields that depend on the input replaced. */
 function withInput(spec: SpecRecord, input: NewInput): SpecRecord {
   const { limits: before = [], requestRevision: _outdated, absent: _old, ...unlimited } = spec;
   const { value, limits = before, agent, byName, tagged, absent } = input;
@@ -109,18 +130,25 @@ export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
   return { id, name, queue, priority, ...(input === undefined ? undefined : { input }), ...rest };
 }
 
-/** The spec of a task that takes all its permits itself; see `retry/begin-run.ts`. */
+/**
+ * A manual retry may use permits that its earlier run left taken; its full list of limits is then
+ * saved in `inherited`. This restores that list, so that the task takes all permits itself.
+ */
 export function withOwnLimits(spec: SpecRecord): SpecRecord {
   const { inherited, ...own } = spec;
   return inherited ? { ...own, limits: inherited } : spec;
 }
 
+/** A plan has one of these fields. */
 const PLANS = ["task", "chain", "group", "each"];
 
 /**
- * The value to store when a task gets another input. A canvas keeps its plan beside its input; a
- * value that contains a plan, as read from the store, replaces both. A task gets the input that a
- * canvas in its place would have got.
+ * The value to store when a task gets the input `given`:
+ *
+ * - An ordinary task stores `given`, and a canvas stores it beside its present plan.
+ * - If `given` contains a plan itself, as when it was read from the store, it is stored whole.
+ * - But if that plan names just this ordinary task, the task gets the input beside the plan, as it
+ *   would in such a canvas.
  */
 function storedInput({ name, input }: SpecRecord, given: unknown): unknown {
   const isCanvas = kindOf(name) !== name;
@@ -136,7 +164,7 @@ interface InputWithPlan {
 }
 
 function hasPlan(given: unknown): given is InputWithPlan {
-  // First, because the rest of a string or a list has a field for each of its items.
+  // Checked first, because destructuring a string or a list would copy each of its items.
   if (Object(given).plan === undefined) return false;
   const { plan, input: _input, ...rest } = given as Record<string, unknown>;
   const parts = Object.keys(Object(plan));

@@ -1,4 +1,16 @@
-/** Finds the task that holds a claim: the key of `unique`, `throttle` or `debounce`. */
+/**
+ * Finds out which task holds a claim. A "claim" is the store's entry for a key of `unique`,
+ * `throttle` or `debounce`; it names the task that took the key. An entry can be obsolete, so
+ * enqueues and manual retries ask here whether that task still holds it:
+ *
+ * - a `unique` task holds its claim until it has ended;
+ * - a `debounce` task holds it until it begins;
+ * - a `throttle` task holds it until the period is over, whatever its state.
+ *
+ * With `unique.replace`, a new task cancels the holder and takes the claim. The entry then also
+ * lists the replaced tasks that have not stopped yet (`earlier`, the "earlier holders"). A call
+ * "joins" the holder if it returns that task and creates none.
+ */
 
 import { RecordMalformedError } from "../../base/errors.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -68,6 +80,7 @@ export async function holderOf(
   return undefined;
 }
 
+/** The task `id` as the holder, if it still holds the claim or cannot be read. */
 async function holderWithId(
   store: Store,
   entry: Entry,
@@ -82,11 +95,12 @@ async function holderWithId(
 }
 
 /**
- * The entry of a key that is used with `replace`.
+ * Reads the entry of a claim that is used with `replace`, and first repairs it if necessary.
  *
- * The end of a task with plain `unique` deletes the entry without a guard, even if that task was
- * replaced while it ran. So the entry is restored from its copy first. If a plain call has taken
- * the key meanwhile, its task becomes one more earlier holder.
+ * The end of a task with plain `unique` deletes the entry unconditionally, even if that task was
+ * replaced while it ran, and the entry belongs to its successor. So a copy is kept while the entry
+ * lists earlier holders, and the entry is restored from that. If a call with plain `unique` has
+ * taken the key meanwhile, its task becomes one more earlier holder.
  */
 export function restoredClaim(
   store: Store,
@@ -96,18 +110,21 @@ export function restoredClaim(
   const restore = async (): Promise<Entry | undefined | typeof AGAIN> => {
     const copy = await store.get(claimCopyKey(claim));
     const entry = await store.get(claim);
-    const lost = copy && readOr(copy, decodeClaim);
-    if (!copy || !lost) return entry;
+    const copied = copy && readOr(copy, decodeClaim);
+    if (!copy || !copied) return entry;
     const plain = entry && readOr(entry, decodeClaim);
+    // Only entries written for `replace` have `checkAt`, so such an entry was never lost.
     if (entry && (!plain || plain.checkAt !== undefined)) return entry;
+    // No task in the copy is active any more, so the plain task has the key rightfully.
     if (entry && !(await holderOf(store, { ...copy, key: claim }, now))) return entry;
-    const earlier = [...new Set([...(lost.earlier ?? []), ...(plain ? [plain.id] : [])])];
+    const earlier = [...new Set([...(copied.earlier ?? []), ...(plain ? [plain.id] : [])])];
+    // Each earlier holder has a marker key under `replaced/`, which tracks how it ends.
     const marker = plain ? [put(replacedKey(claim, plain.id), encodeRecord({}))] : [];
     const guards = [
       keyUnchanged(claim, entry?.modRevision ?? 0),
       keyUnchanged(copy.key, copy.modRevision),
     ];
-    const writes = [...claimWrites(claim, { ...lost, earlier }), ...marker];
+    const writes = [...claimWrites(claim, { ...copied, earlier }), ...marker];
     await store.commit([{ guards, writes }]);
     return AGAIN;
   };
@@ -165,20 +182,23 @@ function holds(kind: Exclude<ClaimKind, "throttle">, { spec, state }: StoredTask
 }
 
 /**
- * The guards for retrying a `unique` task: no other task has its key.
+ * Checks that no other task has the unique key of a task that is about to be retried or started.
+ * Returns the conditions (`Guard`) for that commit, which hold while the claim is unchanged.
  *
  * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) naming the task that has it.
  */
 export async function requireFree(store: Store, spec: SpecRecord, now: number): Promise<Guard[]> {
   const { id, name, replace, unique = replace?.key } = spec;
-  const next = unique === undefined ? limitOnceMore(spec) : undefined;
-  const key = unique ?? next?.key;
+  // `debounce` with `again` is exclusive too: such a task has a limit of one for its key.
+  const oneAtATime = unique === undefined ? limitOnceMore(spec) : undefined;
+  const key = unique ?? oneAtATime?.key;
   if (key === undefined) return [];
-  const claim = claimKey(next ? "debounce" : "unique", name, key);
+  const claim = claimKey(oneAtATime ? "debounce" : "unique", name, key);
   const entry = await (replace ? restoredClaim(store, claim, now) : store.get(claim));
   const waiting = entry && (await holderOf(store, entry, now));
-  // A task that has already started is found here; one that is created later changes the claim.
-  const holders = [waiting?.id, ...(next ? await holdersOf(store, next) : [])];
+  // A debounced task gives up its claim when it starts, so a started one is found by its permit of
+  // that limit. A task that is created after these reads changes the claim, which fails the guard.
+  const holders = [waiting?.id, ...(oneAtATime ? await holdersOf(store, oneAtATime) : [])];
   const holder = holders.find((other) => other !== undefined && other !== id);
   if (holder !== undefined) throw new TaskNotUniqueError(id, keyText(key), holder);
   return [keyUnchanged(claim, entry?.modRevision ?? 0)];

@@ -1,5 +1,7 @@
 /**
- * The writes for claims, added to the parts that create and end tasks.
+ * Builds the writes that take a claim. A "claim" is the store's entry for a key of `unique`,
+ * `throttle` or `debounce`, and names the task that holds the key. Callers add these writes to a
+ * "part", the conditional transaction that creates or changes the task.
  *
  * A `unique` task holds its entry under `unique/` for as long as it waits or runs. The commit that
  * creates or retries the task puts the entry, if no other task holds it, and the commit that ends
@@ -8,9 +10,13 @@
  * outlives its task, whatever happens to its workers.
  *
  * The entries of `throttle` and `debounce` are not deleted with the task: a throttle outlives it,
- * and a debounce is not worth checking at every take. They contain the time at which they expire. A
- * later call replaces them, and Beat removes them (`beat/deadlines.ts`). The same holds for
- * a `unique` task with `replace`; see `enqueue/replace.ts`.
+ * and a debounce is not worth checking each time a task starts. They contain a time (`until`), for
+ * which an entry under `deadline/` is written too. A later call overwrites an obsolete claim, or
+ * the Beat removes it at that time (`beat/deadlines.ts`).
+ *
+ * The same holds for `unique` with `replace`, whose time is `checkAt`. Such a claim also lists the
+ * replaced tasks that have not stopped yet (`earlier`). While there are any, a copy of the claim is
+ * kept, because the end of a replaced task with plain `unique` deletes the claim itself.
  */
 import { del, type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
@@ -45,7 +51,8 @@ export function claimAddition(spec: SpecRecord, seen: Revision): ClaimAddition {
   const key = claimOf(spec);
   if (key === undefined) return NO_CLAIM;
   const guards = [keyUnchanged(key, seen)];
-  // The entry may only seem absent; see `restoredClaim`.
+  // The claim may be absent only because a replaced task has deleted it; its copy then still
+  // exists.
   if (spec.replace && seen === 0) guards.push(keyAbsent(claimCopyKey(key)));
   return { guards, writes: claimWrites(key, firstClaim(spec)), otherwise: [key] };
 }
@@ -69,12 +76,18 @@ export function firstClaim(spec: SpecRecord): ClaimRecord {
   return throttle ? { id, until: throttle.until } : { id };
 }
 
-/** When the Beat checks a claim whose earlier holders were told to stop at `since`. */
+/**
+ * When the Beat next checks a claim whose replaced tasks were told to stop at `since`: after a
+ * tenth of the time that has passed since, but between a second and a minute from now.
+ */
 export function earlyCheck(now: number, since: number = now): number {
   return now + Math.min(Math.max(Math.round((now - since) / 10), CHECK_MS_MIN), DEBOUNCE_POLL_MS);
 }
 
-/** When the Beat checks the claim of a task with `replace`, which may wait for months. */
+/**
+ * When the Beat next checks the claim of a task with `replace`: a minute after the task is due. A
+ * task may wait for months, so the claim is checked about once a day until then.
+ */
 export function nextCheck(now: number, dueAt: number = now): number {
   return Math.min(Math.max(now, dueAt), now + CHECK_MS_MAX) + DEBOUNCE_POLL_MS;
 }

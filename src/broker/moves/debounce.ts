@@ -1,3 +1,10 @@
+/**
+ * With `debounce`, a call creates no task if one with the same key is still waiting. It postpones
+ * that task instead, so that one run serves a whole burst of calls. This file builds the `Part` (a
+ * conditional transaction) for such a further call. It rewrites the task's state and its spec, the
+ * record of what was enqueued.
+ */
+
 import { isDeepStrictEqual } from "node:util";
 import type { Part } from "../../store/part.ts";
 import { requireWaiting } from "../../task/changes/change.ts";
@@ -18,16 +25,19 @@ export interface DebouncedCall {
   /** The limits, which may depend on the input. */
   readonly limits: SpecRecord["limits"];
   readonly priority: number;
+  /** Tags to add to the task. */
   readonly tagged?: Tagged;
+  /** The call's debounce options. `payload` says whether the first or the last input is used. */
   readonly how: ResolvedDebounce;
 }
 
 /**
  * Lets a waiting task serve one more call: it becomes due `waitMs` after this call, but no later
- * than `latestAt`, and takes its input if the options say so. Its start and end deadlines move
- * along. It applies if the task is unchanged since it was read.
+ * than its `latestAt`, and takes the call's input if the options say so. Its expiry and its total
+ * timeout move with it. The part applies if the task is unchanged since it was read.
  *
- * The spec is the witness: two calls that write the same spec want the same.
+ * After a lost response, the stored spec (the `witness`) shows whether the part was applied.
+ * Another call may have written the same spec, but then it had the same effect.
  */
 export function debouncePart(
   task: StoredTask,
@@ -44,7 +54,8 @@ export function debouncePart(
       ? task.spec
       : { ...specWith(rest, input), ...(limits && { limits }), ...tagsAfter(rest, tagged) };
   const spec = dueSpec(given, due);
-  // With another input, permits that the task has kept may belong to another key.
+  // The task may hold permits of its limits while it waits (`kept`). It loses them if the new input
+  // changes its limits, for example to another customer's key.
   const kept = isDeepStrictEqual(spec.limits, task.spec.limits) ? current.kept : undefined;
   const before = positionOf(task.spec, task.state);
   const position = { ...before, priority: Math.max(before.priority, priority) };

@@ -1,8 +1,15 @@
-/** Defers a task: it stays scheduled until other tasks have ended; see `retry/deferral.ts`. */
+/**
+ * Helpers for "deferring" a task: it stays `scheduled` until certain other tasks have ended, and
+ * then the Beat starts it (`retry/deferral.ts`). Its state's `waitsFor` tells people what it is
+ * waiting for.
+ */
 import { DEFERRED_CHECK_MS, deferredUntil } from "../../task/records/next-state.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 
-/** The fields that defer a task at `at`, whose own due time is `dueAt`. */
+/**
+ * The state fields that defer a task at the time `at`. `dueAt` is the time for which the task
+ * itself is scheduled, if any. Its total timeout keeps counting meanwhile.
+ */
 export function deferredFor(waitsFor: string, at: number, dueAt: number | undefined): Deferring {
   return { waitsFor, ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, true) };
 }
@@ -19,7 +26,10 @@ export function untilStopped(id: string): string {
   return `task ${id}, which it replaces, to stop`;
 }
 
-/** The `waitsFor` of a run that has forgotten the failed task `id`. */
+/**
+ * The `waitsFor` of a workflow's new run that has discarded its failed step `id`, and waits for
+ * that step's `onFailed` hook to end.
+ */
 export function untilHookEnded(id: string): string {
   return `the onFailed hook of ${id}`;
 }

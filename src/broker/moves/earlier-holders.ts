@@ -1,12 +1,20 @@
 /**
- * With `unique.replace`, a new task cancels the one that has its key (`enqueue/replace.ts`). The
- * new task must wait until these earlier holders have stopped. If one may have done the work all
- * the same, that is a doubt, and the new task is refused: it fails with `REPLACED_TOO_LATE`.
+ * Decides whether a task with `unique.replace` may start.
  *
- * The key's entry lists the holders that had not stopped, and each has a marker under `replaced/`.
- * The commit that ends one without effect deletes its marker. So a marker whose task has ended or
- * is gone means a doubt. If only its children show the doubt, the marker is written again before
- * retention removes them. A task with plain `unique` deletes no marker, so its end state decides.
+ * Such a task cancels the one that has its unique key (`enqueue/replace.ts`). The store's entry for
+ * that key is the "claim". It names the newest task, and lists the replaced tasks that had not
+ * stopped yet, the "earlier holders". The new task must wait until they have stopped. If one of
+ * them may have done the work despite its cancel, that is a "doubt", and the new task is "refused":
+ * it fails with `REPLACED_TOO_LATE`, so that the work is not done twice.
+ *
+ * An ended task may be removed at any time, so doubts are tracked by markers. Each earlier holder
+ * has a marker key under `replaced/`. The commit that ends the holder deletes the marker if the
+ * work was certainly not done. So a marker whose task has ended or is gone means a doubt. There are
+ * two additions:
+ *
+ * - If only a workflow's child tasks show the doubt, the marker is written again before retention
+ *   removes them (`keepDoubt`).
+ * - A task with plain `unique` never deletes its marker, so its end state decides.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -46,18 +54,21 @@ import { deferredOutcome, untilStopped } from "./defer.ts";
 import { stoppingSteps } from "./stopping-steps.ts";
 import { awaitedZombie, type Zombie } from "./zombie-markers.ts";
 
-/** Most markers that one commit deletes. A key has one or two. */
+/** Most markers that one commit deletes. A claim usually has one or two. */
 const MARKERS_MAX = 16;
 
-/** An earlier holder may have done the work. The fields are those of the key's entry. */
+/** An earlier holder may have done the work. The claim stores these fields. */
 export interface Doubt {
+  /** The id of that holder. */
   readonly inDoubt: string;
+  /** Set once the doubt has refused a task; see {@link endOfDoubt}. */
   readonly doubtUntil?: number;
 }
 
 /**
- * Sorts earlier holders of a claim into those that are active and those that have stopped. A new
- * doubt takes the place of the recorded one, which may be about to end.
+ * Sorts the earlier holders `ids` into those that are still active (`earlier`) and those that have
+ * stopped (`settled`), and returns the doubt, if any. A new doubt takes the place of the one
+ * `recorded` in the claim, which may be about to end.
  */
 export async function standingsOf(
   store: Store,
@@ -77,7 +88,8 @@ export async function standingsOf(
     if (standing === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
   }
   doubt ??= doubtIn(recorded);
-  // A task may be refused just as it is replaced, and is the doubt's first refusal even so.
+  // One of these tasks may have been refused just as it was replaced. That counts as the doubt's
+  // first refusal, unless `doubtUntil` is set already.
   if (doubt && refused) doubt = { doubtUntil: refused.spec.dueAt ?? 0, ...doubt };
   return { earlier, settled, doubt };
 }
@@ -88,16 +100,20 @@ function doubtIn({ inDoubt, doubtUntil }: Partial<Doubt>): Doubt | undefined {
 }
 
 /**
- * Until when further calls inherit a doubt: until the first task that it has refused would have
- * been due. `undefined` if it has refused none, or is settled. The key's entry names `newest`.
+ * Until when further tasks with the key inherit a doubt: until the first task that it has refused
+ * would have been due. `undefined` if it has refused none, or is resolved. `newest` is the task
+ * that the claim names.
  */
 export function endOfDoubt(doubt: Doubt, newest: StoredTask | undefined): number | undefined {
-  // A person has resolved it, or it has run with `"always"`.
+  // The newest task has succeeded: a person has resolved the doubt, or it has `replace: "always"`.
   if (newest?.state?.state === "succeeded") return undefined;
   return doubt.doubtUntil ?? (newest && isRefused(newest) ? (newest.spec.dueAt ?? 0) : undefined);
 }
 
-/** Whether an earlier holder or a task below it is active, or else may have done the work. */
+/**
+ * The standing of an earlier holder: `active` if it or a task below it has not ended, `in-doubt` if
+ * it may have done the work, and otherwise `stopped`. An unreadable task counts as active.
+ */
 async function standingOf(
   store: Store,
   claim: string,
@@ -105,6 +121,7 @@ async function standingOf(
 ): Promise<"active" | "in-doubt" | "stopped"> {
   if (mustKeepEntries(read)) return "active";
   const { id, task } = read;
+  // The task's state; falsy if the task is gone, or its id now belongs to a run without this key.
   const end = task && claimOf(task.spec) === claim && currentState(task.spec, task.state);
   if (end && !isFinal(end.state)) return "active";
   // `signalOrStart` may have restarted it without the key, while its old children are stopping.
@@ -114,8 +131,8 @@ async function standingOf(
     for await (const { task: child } of tasksBelow(store, id)) {
       const step = currentState(child.spec, child.state);
       if (!isFinal(step.state)) return "active";
-      // A child that ended before the cancel was handled by its workflow. Revisions decide where
-      // clocks disagree.
+      // A child that ended before the cancel was handled by its workflow, so only later ones count.
+      // Clocks may disagree, so a later revision counts as well.
       const isLate =
         step.at >= (end.cancel?.at ?? end.at) || child.stateRevision > task.stateRevision;
       hasDoubt ||= isLate && (isInDoubt(step) || (await hasLastingEffect(store, child, id)));
@@ -128,8 +145,9 @@ async function standingOf(
 }
 
 /**
- * Writes the marker of an ended workflow if its children say that the work may have been done, and
- * a successor may ask. Returns whether retention may remove them now.
+ * Called before retention removes the children of the ended workflow `id`. If they show that the
+ * work may have been done, and a claim still names the workflow, writes its marker so that the
+ * doubt survives. Returns whether the children may be removed now.
  */
 export async function keepDoubt(store: Store, id: string): Promise<boolean> {
   const read = await readRecords(store, id);
@@ -166,13 +184,17 @@ async function hasLastingEffect(store: Store, child: StoredTask, root: string): 
   return true;
 }
 
-/** The outcome of an attempt that must not begin, because of the tasks that its task replaces. */
+/**
+ * Checks a task with `replace` that was just taken. Returns `undefined` if its handler may begin.
+ * Otherwise returns how to end the attempt: the task waits again, or is refused. While the store is
+ * unavailable, the check is repeated until `giveUp` aborts.
+ */
 export async function heldByReplaced(
   { state, accepted }: Attempt,
   spec: SpecRecord,
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
 ): Promise<Outcome | undefined> {
-  // An earlier attempt has passed this check.
+  // If the task has steps, or an agent has accepted its call, it has passed this check before.
   if (hasSteps(state) || accepted) return undefined;
   const check = () => checkEarlier(store, spec, runtime.clock.now());
   return untilAnswered(check, runtime, giveUp);
@@ -183,29 +205,37 @@ async function checkEarlier(store: Store, spec: SpecRecord, now: number) {
   const entry = await restoredClaim(store, claim, now);
   const record = entry && readOr(entry, decodeClaim);
   if (record?.id !== spec.id) {
-    // This task has been replaced too. A snooze is enough: its cancel request then ends it.
+    // This task has been replaced too. If it tries to wait again, its cancel request ends it.
     const request = await store.get(taskKey(spec.id, "cancel"));
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
   const { awaited, doubt } = await readOldWork(store, spec, claim, record);
-  // Usually the task was deferred until they had stopped; see `wait-for-replaced.ts`.
+  // This is rare: usually the task stays scheduled until they have stopped
+  // (`wait-for-replaced.ts`).
   if (awaited) return deferredOutcome(untilStopped(awaited.id));
   if (!refuses(doubt, spec)) return undefined;
   return { kind: "failed", ...tooLate(spec.id, doubt.inDoubt) } as const;
 }
 
-/** What a task with `replace` waits for: an active holder, or a handler that outlives its task. */
+/**
+ * What a task with `replace` waits for: an earlier holder that is active, or a "zombie", a handler
+ * of a replaced task that still runs although its attempt has ended.
+ */
 export type OldWork =
   { readonly is: "replaced"; readonly id: string } | ({ readonly is: "zombie" } & Zombie);
 
-/** What keeps the task that `record` names from starting. One that must fail awaits no zombie. */
+/**
+ * What keeps the claim's newest task from starting. A task that the doubt refuses does not wait for
+ * a zombie, because it fails anyway.
+ */
 export async function readOldWork(
   store: Store,
   spec: SpecRecord,
   claim: string,
   record: ClaimRecord,
 ): Promise<{ awaited: OldWork | undefined; doubt: Doubt | undefined }> {
-  // The commit that ends a task writes the marker of its zombie, so the markers are read last.
+  // The commit that ends a task also records its zombie. So the tasks are read first and the
+  // zombies afterwards; the other way round, an end between the reads would hide both.
   const { earlier, doubt } = await standingsOf(store, claim, record.earlier ?? [], record);
   if (earlier[0] !== undefined) return { awaited: { is: "replaced", id: earlier[0] }, doubt };
   const zombie = refuses(doubt, spec) ? undefined : await awaitedZombie(store, spec);
@@ -233,7 +263,11 @@ function isRefused({ spec, state }: StoredTask): boolean {
   return hasFailed && spec.replace !== undefined;
 }
 
-/** Deletes what a claim has under `replaced/`, except what `record` still needs. */
+/**
+ * The writes that delete a claim's keys under `replaced/`, except those that the given record still
+ * needs. These keys are the markers and a backup copy of the claim, whose key is their common
+ * prefix.
+ */
 export async function staleMarkerDeletes(
   store: Store,
   claim: string,
@@ -241,7 +275,8 @@ export async function staleMarkerDeletes(
 ): Promise<Write[]> {
   const copy = claimCopyKey(claim);
   const { entries } = await store.range(prefixRange(copy), { limit: MARKERS_MAX });
-  // A worker may have read the record before the doubt was written into it.
+  // The marker of the holder in doubt stays too: a worker may have read the claim before the doubt
+  // was written into it, and then relies on the marker.
   const needed = [...earlier, ...(inDoubt ? [inDoubt] : [])].map((id) => replacedKey(claim, id));
   if (earlier.length > 0) needed.push(copy);
   return entries.flatMap(({ key }) => (needed.includes(key) ? [] : del(key)));

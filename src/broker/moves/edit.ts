@@ -1,3 +1,13 @@
+/**
+ * Edits a waiting task: its input, queue, priority or start time. `resolveEdit` validates the
+ * user's options, and `editPart` builds the `Part` (a conditional transaction) that applies them. A
+ * manual retry takes the same options and a few more, so `Edit` describes both.
+ *
+ * A task has two records: its "spec", which is what was enqueued, and its state. A task that has
+ * not changed since its enqueue has no state record yet. `move` builds the part that writes a new
+ * state and updates the task's index entries.
+ */
+
 import { isDeepStrictEqual } from "node:util";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shortened } from "../../base/text/printable.ts";
@@ -30,7 +40,7 @@ export interface MoveOptions {
   readonly priority?: number;
 }
 
-/** Changes to a waiting task. */
+/** Changes to a waiting task. `from`, `rerun`, `acceptCode` and `ifDivergence` are for retries. */
 export interface Edit
   extends MoveOptions,
     IfRevision,
@@ -93,12 +103,13 @@ export function editText(edit: Edit): string | undefined {
 }
 
 /**
- * Edits a pending or scheduled task, if it is unchanged since it was read.
+ * Builds the part that edits a pending or scheduled task, if it is unchanged since it was read.
+ * `hasSteps` says whether the task's present run has recorded steps.
  *
- * The task keeps its sequence, so among tasks of the new priority the older one still goes first.
- * It gets a state if it had none, so that commits based on earlier reads are refused. Its expiry
- * stays. So does its total timeout, unless the task has never been ready. `hasSteps`: its present
- * run has recorded steps.
+ * The task keeps its age, so among tasks of the new priority the older one still goes first. It
+ * gets a state record if it had none, so that commits based on earlier reads are refused. Its
+ * expiry stays. So does the end of its total timeout, unless the task has never been ready; then
+ * that moves with the start time.
  *
  * @throws TaskRunningError, TaskEndedError when it does not wait, or has done some steps with its
  *   present input.
@@ -113,27 +124,32 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
         "steps are repeated; nothing was changed.",
     );
   }
-  const moves = edit.dueAt !== undefined && wasNeverReady(task.spec, current);
-  const readyAt = moves ? Math.max(edit.dueAt, at) : undefined;
+  const movesDeadline = edit.dueAt !== undefined && wasNeverReady(task.spec, current);
+  const readyAt = movesDeadline ? Math.max(edit.dueAt, at) : undefined;
   const spec = changedSpec(task, { input: edit.input, readyAt });
   const position = { ...positionOf(spec, task.state), ...movedTo(edit) };
   const { calls, kept } = current;
-  // Permits that the task has kept may belong to another key now, or to the node of its old input.
+  // `kept` are the permits of limits that the task holds between attempts. It loses them if its
+  // limits have changed, or if it gets another input after an agent has accepted a call for the old
+  // one: the permits then belong to that agent's node.
   const leavesNode = current.accepted && spec.inputSince !== task.spec.inputSince;
-  const keeps = kept && !leavesNode && isDeepStrictEqual(spec.limits, task.spec.limits);
+  const keepsPermits = kept && !leavesNode && isDeepStrictEqual(spec.limits, task.spec.limits);
+  // The task waits for an agent (`calls`). If only its queue or priority changes, it goes on
+  // waiting.
   if (calls && edit.dueAt === undefined && edit.input === undefined) {
     const due = { dueAt: current.dueAt, dated: true };
     return move(task, waitingState(current, at, due, position), { spec });
   }
-  // Another input may need another agent.
-  const waits = calls ? toPending(current, at, { waitsFor: undefined }) : current;
-  const dueAt = requireInTime(spec, current, dueAfter(waits, edit.dueAt, at));
+  // Otherwise it stops waiting for that agent, because another input may need another one.
+  const baseState = calls ? toPending(current, at, { waitsFor: undefined }) : current;
+  const dueAt = requireInTime(spec, current, dueAfter(baseState, edit.dueAt, at));
   const dated = edit.dueAt === undefined || edit.dated;
+  // What the task has paid to budgets (rate limits with costs) was for its old input.
   const paid = isOtherInput(task.spec, edit.input) ? undefined : current.paid;
-  const changes = { ...position, paid, kept: keeps ? kept : undefined };
-  const state = waitingState(waits, at, { dueAt, dated }, changes);
-  const isSame = !moves && spec.round === task.spec.round;
-  const also = isSame ? [] : deadlinesMoved([task.spec, current], [spec, state]);
+  const changes = { ...position, paid, kept: keepsPermits ? kept : undefined };
+  const state = waitingState(baseState, at, { dueAt, dated }, changes);
+  const keepsDeadlines = !movesDeadline && spec.round === task.spec.round;
+  const also = keepsDeadlines ? [] : deadlinesMoved([task.spec, current], [spec, state]);
   return move(task, state, { spec, also });
 }
 
@@ -143,8 +159,9 @@ function wasNeverReady({ deadlineAt, totalMs }: SpecRecord, state: StateRecord):
 }
 
 /**
- * Raises the priority of a waiting task to that of a more urgent call that joins it. `undefined` if
- * the call is not more urgent, or the task runs already.
+ * Builds the part that raises a waiting task's priority, when a more urgent enqueue has found this
+ * task in place of creating one, as with `unique`. `undefined` if the call is not more urgent, or
+ * the task runs already.
  */
 export function raisedPart(task: StoredTask, priority: number, at: number): Part | undefined {
   const current = currentState(task.spec, task.state);
@@ -176,7 +193,7 @@ export function resolveReschedule(
   now: number,
 ): Required<Pick<Edit, "dueAt" | "dated">> {
   if (given === "now") return { dueAt: now, dated: false };
-  // Strings have a method `at`.
+  // A string has a method `at`, which must not be mistaken for the option.
   const times = typeof given === "object" && given !== null ? given : {};
   const { in: delay, at } = times as { in?: Duration; at?: Instant };
   if ((delay === undefined) === (at === undefined)) {
@@ -196,13 +213,16 @@ export function resolveReschedule(
   );
 }
 
+/**
+ * The task's due time after an edit: the `wanted` one, or its present one. `undefined` means now.
+ */
 function dueAfter(waits: StateRecord, wanted: number | undefined, now: number): number | undefined {
   if (wanted !== undefined) return wanted > now ? wanted : undefined;
   if (waits.state !== "scheduled") return undefined;
   return waits.asleep ? waits.dueAt : ownDueAt(waits);
 }
 
-/** Checks that a task becomes ready before its deadlines; otherwise it could never run. */
+/** Returns `dueAt`, or throws if it is not before the task's deadlines, so it could never run. */
 function requireInTime(
   spec: SpecRecord,
   state: StateRecord,

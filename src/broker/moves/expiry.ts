@@ -1,15 +1,19 @@
 /**
- * Adds ended tasks to the sweeper's index, `expire/`.
+ * Lists ended tasks in the index `expire/`, from which the Beat removes them when their retention
+ * is over. A `Part` is one conditional transaction; a commit can have several, and each applies or
+ * is refused by itself.
  *
- * The part that ends a task writes an entry for it, or the task shares an entry with others that
- * end in the same commit, which saves a write for each. An entry of its own proves that the task
- * has ended, and is deleted if the task is retried. A shared entry only lists the tasks that were
- * to end at its revision. Those whose state was written at that revision did end. For a task whose
- * end was refused, or that was retried or removed since, the entry means nothing.
+ * Normally the part that ends a task also writes an entry for it. That entry proves that the task
+ * has ended, and is deleted if the task is retried.
  *
- * This also holds if answers are lost. A late copy of a commit finds the entry, or writes it again
- * after all its tasks are gone. In both cases the ends in that commit are refused, because an
- * attempt that has lost its task never holds it again.
+ * To save writes, tasks that end in the same commit can share one entry, which is written by a part
+ * of its own. Some of those ends may be refused, so a shared entry only lists candidates. It
+ * applies to a listed task only if the task's state was last written at the entry's revision. So it
+ * means nothing for a task whose end was refused, or that was retried or removed since.
+ *
+ * This also holds if a commit is sent twice after a lost response. The late request either finds
+ * that the entry exists, or writes it again after all its tasks are gone. In both cases the ends in
+ * that request are refused, because an attempt that has lost its task never holds it again.
  */
 import { keyAbsent, type Part, put, type Write } from "../../store/part.ts";
 import { expireKey } from "../../task/keys/keyspace.ts";
@@ -18,7 +22,7 @@ import { type ExpireRecord, encodeRecord } from "../../task/records/records.ts";
 /** The index entry of a task that ends. */
 export interface Expiry {
   readonly id: string;
-  /** In milliseconds since the epoch. */
+  /** When the task may be removed, in milliseconds since the epoch. */
   readonly expireAt: number;
   readonly record: ExpireRecord;
 }
@@ -42,8 +46,8 @@ export function withOwnExpiry({ part, expiry }: Ending): Part {
 
 /**
  * The parts that write the shared entries of some endings, to be committed together with them.
- * Tasks share an entry if their records differ only in size. Each entry gets a name that must never
- * have been used before.
+ * Tasks share an entry if they expire in the same minute, have the same queue, and either all or
+ * none have a log. `nextName` must return a name that has never been used before.
  */
 export function sharedExpiryParts(endings: readonly Ending[], nextName: () => string): Part[] {
   const shared = new Map<string, Expiry[]>();

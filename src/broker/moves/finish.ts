@@ -1,11 +1,19 @@
 /**
- * Ends attempts: each outcome becomes one part, guarded by the attempt's fence.
+ * Records the outcome of an attempt, which is one run of a task's handler. The task either ends
+ * (succeeded, failed, cancelled) or waits again (for a retry, a time, its steps, or a worker).
  *
- * The task either ends or waits again. A part that makes it wait is also guarded by the absence of
- * `task/{id}#cancel`, because a request to cancel a running task does not change the task's state.
- * So a request wins over every wait, and loses to every end. If it caused the refusal, its record
- * is read with it, and {@link endAttempt} ends the task as cancelled. The end of a step is also
- * guarded by the state of its parent; see `parent-update.ts`.
+ * `finishPart` turns the outcome into one `Part`: writes that apply only if the part's conditions,
+ * its "guards", hold. `endAttempt` commits the part. If that is refused, it finds the cause, adapts
+ * the outcome, and commits again. The guards are:
+ *
+ * - The attempt still holds the task: its state has the revision at which it was taken (the
+ *   "fence").
+ * - If the task is to wait again, nobody has asked to cancel it. Such a request is a separate key,
+ *   `task/{id}#cancel`, and does not change the state. If it exists, the task ends as cancelled
+ *   instead. So a request wins over every wait, and loses to every end.
+ * - If the task is a step (a child task of a workflow) and ends, its parent's state is as it was
+ *   read. The same part may wake the parent, or create the parent's next steps
+ *   (`parent-update.ts`).
  */
 
 import { del, type Part, put, type Write } from "../../store/part.ts";
@@ -55,13 +63,19 @@ export interface Ended {
   readonly kind: Outcome["kind"];
   /** For a step: its parent's state just before the commit. */
   readonly parent: ParentSeen | undefined;
-  /** Removes an ended task that is not kept, once those who wait for it have seen its end. */
+  /**
+   * If the task has a retention of 0: the part that removes it. Commit that once those who wait for
+   * the task have seen its end.
+   */
   readonly sweep: Part | undefined;
   /** For a step: the state that was stored. */
   readonly stored: StateSeen | undefined;
 }
 
-/** Commits a part with its entry under `expire/`; retries while the store is unavailable. */
+/**
+ * Commits an ending's part, together with the entry that tells the Beat when to remove the task.
+ * Retries while the store is unavailable.
+ */
 export type EndingCommit = (ending: Ending, parent?: ParentSeen) => Promise<PartResult>;
 
 /**
@@ -79,6 +93,7 @@ export async function endAttempt(
   let attempt = running;
   let outcome = decided;
   let facts = given;
+  // Set if this step's end cannot create the parent's next steps, and must wake the parent instead.
   let mustWake = false;
   const { id } = attempt;
   const { parents, spec, at } = facts;
@@ -91,6 +106,7 @@ export async function endAttempt(
     const result = await commit(finish, parent);
     if (result.applied) {
       if (outcome.kind === "asleep") parents?.wrote(id, finish.part, result.revision);
+      // A workflow with steps to undo has not ended yet: it has returned to its queue to undo them.
       const kind = undoesFirst(attempt.state, outcome.kind) ? "released" : outcome.kind;
       const stored = parent && writtenState(id, finish.part, result.revision);
       return { kind, parent, sweep: finish.sweep, stored };
@@ -100,7 +116,7 @@ export async function endAttempt(
       case "task-lost":
         return undefined;
       case "cancel-requested":
-        outcome = { kind: "cancelled", cancel: factsIn(refusal.request, at) };
+        outcome = { kind: "cancelled", cancel: cancelFactsIn(refusal.request, at) };
         break;
       case "parent-changed":
         parents?.saw(refusal.id, refusal.state);
@@ -121,7 +137,8 @@ export async function endAttempt(
         const records = [...refusal.sleep.writes, ...refusal.existing.map(({ taken }) => taken)];
         const also = [...facts.also, ...records, ...deadlinesWithSteps(attempt, spec)];
         facts = { ...facts, also };
-        // The next attempt must know that the task has steps.
+        // The task returns to its queue at once, with the records of its steps. The next attempt
+        // must know that it has steps.
         attempt = attemptWith(attempt, { steps: 1 });
         outcome = { kind: "released" };
         break;
@@ -135,9 +152,8 @@ export async function endAttempt(
 const ENDS: ReadonlySet<Outcome["kind"]> = new Set(["succeeded", "failed", "cancelled"]);
 
 /**
- * Builds the part that ends an attempt: it writes the new state and its index entries. It applies
- * if the attempt still holds its task and, for a task that waits again, no cancellation was
- * requested. If the part is refused, the result has the entries that `endRefusal` needs.
+ * Builds the part that ends an attempt: it writes the new state and its index entries. If the part
+ * is refused, the result has the entries from which `endRefusal` tells the cause.
  */
 export function finishPart(
   attempt: Attempt,
@@ -145,21 +161,21 @@ export function finishPart(
   facts: FinishFacts,
   parent?: ParentSeen,
 ): FinishPart {
-  const final = (end: AttemptEnd, to: FinalState, more: Partial<FinishFacts> = {}) => {
+  const endAs = (end: AttemptEnd, to: FinalState, more: Partial<FinishFacts> = {}) => {
     const fields = "undone" in outcome ? { ...end, undo: UNDO.done } : end;
     return ended(attempt, fields, to, { ...facts, ...more }, parent);
   };
   switch (outcome.kind) {
     case "succeeded": {
       const { result } = outcome;
-      const whole = hasFamily(attempt.ready, attempt.state);
-      return whole ? final({ result }, "succeeded") : succeeded(attempt, result, facts);
+      const hasOrIsStep = hasFamily(attempt.ready, attempt.state);
+      return hasOrIsStep ? endAs({ result }, "succeeded") : succeeded(attempt, result, facts);
     }
     case "failed":
-      return final({ error: outcome.error, reason: outcome.reason }, "failed");
+      return endAs({ error: outcome.error, reason: outcome.reason }, "failed");
     case "cancelled": {
       const { cancel, exit } = outcome;
-      return final({ cancel, ...(exit && { error: exit }) }, "cancelled", { acknowledge: true });
+      return endAs({ cancel, ...(exit && { error: exit }) }, "cancelled", { acknowledge: true });
     }
     case "retry":
       return retried(attempt, outcome, facts);
@@ -175,8 +191,8 @@ export function finishPart(
   }
 }
 
-/** The facts in a `#cancel` entry; for a damaged one, only the time. */
-function factsIn(entry: Entry, now: number): CancelFacts {
+/** Who has asked to cancel, why and when. For a damaged request, only the time `now`. */
+function cancelFactsIn(entry: Entry, now: number): CancelFacts {
   const cancelRequest = readOr(entry, decodeCancel);
   return cancelRequest ? cancelFacts(cancelRequest) : { at: now };
 }
@@ -184,6 +200,7 @@ function factsIn(entry: Entry, now: number): CancelFacts {
 /** The fields of a state that describe how the last attempt ended. */
 type AttemptEnd = Pick<EndedState, "result" | "error" | "reason" | "cancel" | "undo">;
 
+/** Builds the part that puts a task in the end state `to`. */
 function ended(
   attempt: Attempt,
   outcome: AttemptEnd,
@@ -204,15 +221,17 @@ function ended(
     leavesPermits,
     seeds,
   });
-  // Removing a workflow takes reads (`sweepUnkept`), and steps are removed with their parent.
+  // A task that is not kept is removed right away, except for two sorts. Removing a workflow needs
+  // reads (`sweepUnkept`), and a step is removed with its parent.
   if (keepMs > 0 || hasFamily(task, state)) return { part, sweep: undefined };
   const record = expireRecord(task, final, state.attempt - 1);
   return { part, sweep: sweepPart(expireKey(final.expireAt, id), id, record) };
 }
 
 /**
- * Like {@link ended}, for a success: a cheaper part, because most attempts succeed. The sweeper's
- * entry may be shared with other tasks. Not for tasks that have steps or are steps.
+ * Like {@link ended}, for a success: a cheaper part, because most attempts succeed. To save a
+ * write, the task's entry under `expire/`, which says when to remove it, may be left to the caller,
+ * who can share one among several tasks. Not for tasks that have steps or are steps.
  */
 function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): FinishPart {
   const { at, retention, spec, acknowledge, also } = facts;
@@ -221,28 +240,30 @@ function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): Finis
   const keepMs = retention.succeededMs;
   const final = toEnded(state, "succeeded", at, keepMs, { result });
   const encoded = encodeRecord(final);
-  const earlier = state.attempt - 1;
+  const earlierAttempts = state.attempt - 1;
   const bytes = facts.specBytes === undefined ? undefined : facts.specBytes + encoded.byteLength;
-  const record = expireRecord(task, final, earlier, bytes);
+  const record = expireRecord(task, final, earlierAttempts, bytes);
   const expiry = { id, expireAt: final.expireAt, record };
   const holds = attemptHolds(attempt);
   const stateKey = holds.key;
   const writes = [put(stateKey, encoded)];
   writes.push(...uniqueDeletes(task), ...permitDeletes(state), ...missingHookDeletes(task));
   // A task that needed several attempts may be retried by hand, which must delete its entry.
-  const shares = earlier === 0 && keepMs > 0;
-  if (!shares) writes.push(expiryWrite(expiry));
+  const sharesExpiry = earlierAttempts === 0 && keepMs > 0;
+  if (!sharesExpiry) writes.push(expiryWrite(expiry));
+  // Deletes the entry by which an agent keeps a slot for this task.
   if (task.agent !== undefined || state.reserved !== undefined)
     writes.push(...expectedEntry(task, state).map(({ key }) => del(key)));
   if (acknowledge) writes.push(...acknowledgeWrites(id, state.worker));
   writes.push(...also);
+  // After a lost response, the value of the `witness` key shows whether the part was applied.
   const part: Part = { guards: [holds], writes, witness: stateKey };
-  if (shares) return { part, expiry, sweep: undefined };
+  if (sharesExpiry) return { part, expiry, sweep: undefined };
   const key = expireKey(final.expireAt, id);
   return { part, sweep: keepMs > 0 ? undefined : sweepPart(key, id, record) };
 }
 
-/** Deletes an answered cancellation and its signal. */
+/** Deletes a request to cancel the task, and the message that told its worker of it. */
 export function acknowledgeWrites(id: string, worker: string | undefined): Write[] {
   const cancel = del(taskKey(id, "cancel"));
   return worker === undefined ? [cancel] : [cancel, del(signalKey(worker, id))];
@@ -254,7 +275,7 @@ type EndRefusal =
   | { readonly is: "task-lost" }
   | { readonly is: "cancel-requested"; readonly request: Entry }
   | { readonly is: "parent-changed"; readonly id: string; readonly state: Entry | undefined }
-  /** Another step of the same join has changed. */
+  /** Another step has changed whose result the parent's next step needs too. */
   | { readonly is: "sibling-changed" }
   /** The next step cannot be created, because its id is in use or the store is full. */
   | { readonly is: "next-step-blocked" }

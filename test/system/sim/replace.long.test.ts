@@ -30,8 +30,8 @@ test.each([
   {
     name: "a replaced task leaves no mark",
     file: REPLACE,
-    find: "last && !cancel?.hasEnded ? [put(",
-    replace: "false ? [put(",
+    find: "...(toCancel && !cancel?.hasEnded",
+    replace: "...(false",
     caughtBy: "U2",
   },
   {
@@ -72,7 +72,7 @@ test.each([
   {
     name: "a handler replaces its own task",
     file: REPLACE,
-    find: "last.id === caller",
+    find: "toCancel.id === caller",
     replace: "false",
     caughtBy: "U6",
   },
