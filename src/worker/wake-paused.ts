@@ -1,6 +1,10 @@
 /**
- * A worker that starts may bring the code for which paused workflows wait, so it ends their
- * backoff. It passes over `paused/` once, which is one empty read if nothing is paused.
+ * Retries paused workflows when a worker starts.
+ *
+ * A workflow is *paused* when its code cannot continue it, for example because the code no longer
+ * matches the recorded steps. It is then tried again with a growing backoff, until a deploy fixes
+ * it. A worker that starts may bring that fix, so it ends the backoff. It goes once through the
+ * index of paused workflows (`paused/`), which is one empty read if there are none.
  */
 
 import { pause, type Runtime } from "../base/async/loop.ts";
@@ -31,15 +35,17 @@ interface WakeDeps {
 /** Makes the paused workflows that this worker can run ready, each at most once. */
 export async function wakePaused(deps: WakeDeps, signal: AbortSignal): Promise<void> {
   const { store, runtime } = deps;
-  // Only an operator can have set a later time.
+  // The index is sorted by the time of the next try. A time beyond the longest backoff was set by
+  // an operator, and is respected.
   const range = troubleRange("paused", 0, runtime.clock.now() + REPLAY_BACKOFF_MS_MAX);
   let startRevision: Revision | undefined;
   for await (const page of pagesOf(store, range, { limit: WAKES_PER_SECOND })) {
     const since = startRevision ?? page.revision;
     startRevision = since;
+    // A newer entry belongs to a workflow that has paused again since this pass began.
     const entries = page.entries.filter(({ modRevision }) => modRevision <= since);
     const found = await readBounded(store, entries, (entry, store) =>
-      wakeParts({ ...deps, store }, entry),
+      transactionsToWake({ ...deps, store }, entry),
     );
     const parts = found.flat();
     if (parts.length > 0) await commitEach(store, parts);
@@ -48,7 +54,11 @@ export async function wakePaused(deps: WakeDeps, signal: AbortSignal): Promise<v
   }
 }
 
-async function wakeParts(deps: WakeDeps, entry: Entry): Promise<Part[]> {
+/**
+ * The conditional transaction (`Part`) that queues the workflow of an index entry. The list is
+ * empty if the workflow is no longer paused, or if this worker does not serve its type or queue.
+ */
+async function transactionsToWake(deps: WakeDeps, entry: Entry): Promise<Part[]> {
   const { store, runtime, registry, options } = deps;
   const listed = readOr(entry, decodeDue);
   if (!listed || !registry.find(listed.name)) return [];

@@ -68,7 +68,7 @@ export interface WorkerOptions {
 
 /** {@link WorkerOptions}, validated and with all defaults. */
 export interface ResolvedWorkerOptions {
-  /** `undefined`: people know it by its host. */
+  /** `undefined`: the worker is shown under the name of its host. */
   readonly name: string | undefined;
   readonly release: string | undefined;
   /** The initial number of slots. */
@@ -79,7 +79,7 @@ export interface ResolvedWorkerOptions {
   readonly leaseTtlMs: number;
   readonly drainMs: number;
   readonly awakeMs: number;
-  /** Set by `testApp`. */
+  /** The hooks by which `testApp` controls workflows; `undefined` outside of tests. */
   readonly rehearsal: Rehearsal | undefined;
   readonly isolation: ResolvedIsolationOptions;
   /** `undefined`: no idle tasks are taken. */

@@ -1,3 +1,13 @@
+/**
+ * The public `Worker` class: its start, its stop, and its registration in the store.
+ *
+ * A worker registers under a fresh id, with a *session*: a key on a lease that exists while the
+ * worker counts as alive. The time from one registration to the end of its session is a *life*, and
+ * the `Incarnation` of `life.ts` takes and runs the tasks during it. A life also ends with its
+ * *epoch*, that is, when the store has lost writes, as in a restore. The worker then registers
+ * again and begins a new life, until it is stopped. The slots, and the threads and processes for
+ * isolated tasks (*runners*), last through all lives.
+ */
 import { hostname } from "node:os";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -45,6 +55,7 @@ import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./work
 /** Dependencies of a worker, provided by `app/app.ts`. */
 export interface WorkerServices {
   readonly store: Store;
+  /** Encodes and decodes user data with the app's codec. */
   readonly coder?: Coder;
   readonly runtime: Runtime;
   readonly registry: RunnableTasks;
@@ -59,14 +70,17 @@ export interface WorkerServices {
   readonly streamBytesMax?: number;
   /** The revision at which the app last put a task into a queue. */
   readonly enqueuedAt?: () => Revision;
-  /** Called before the worker first registers. Returns the check of what its code declares. */
+  /**
+   * Called before the worker first registers. Returns an object that compares the schedules, limits
+   * and task types in the app's code with the stored ones.
+   */
   readonly starting?: () => Promise<DeclarationCheck | undefined>;
   /**
-   * Called when the worker has stopped and can be forgotten. With `departure`, it needs the store
-   * until that resolves.
+   * Called when the worker has stopped. `departure` is set if handlers with permits outlast the
+   * stop: the worker then needs the store until that promise resolves.
    */
   readonly stopped?: (departure: Promise<void> | undefined) => void;
-  /** Called at the end of `run()`, which waits for it: the program may have nothing else to do. */
+  /** Called and awaited at the end of `run()`, after which the program may exit. */
   readonly ran?: () => Promise<void>;
   /** Called with a task that this worker does not take, to check whether another one does. */
   readonly neglected?: (id: string) => void;
@@ -86,39 +100,46 @@ export interface WorkerServices {
  */
 export class Worker implements AsyncDisposable {
   readonly #deps: Omit<WorkerDeps, "isolation" | "headroom">;
+  /** Aborts when the worker is told to stop. */
   readonly #stop = new AbortController();
+  /** Aborts once it has stopped, which ends all retries of calls to the store. */
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
-  readonly #parts: Pick<WorkerServices, "starting" | "stopped" | "ran" | "layout">;
-  /** Created at the start, so that a producer does not load its code. */
+  readonly #services: Pick<WorkerServices, "starting" | "stopped" | "ran" | "layout">;
+  /** Manages the runners. Created at the start, so that a producer does not load its code. */
   #isolation: Isolation | undefined;
+  /** Samples the load of the host, for idle tasks and for autoscaling. */
   #headroom: HeadroomWatch | undefined;
+  /** The latest life. */
   #current: Incarnation | undefined;
-  /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
+  /** Lives that have lost their lease, and still finish their tasks with `atMostOnce`. */
   readonly #reclaiming = new Set<Incarnation>();
   #declarations: DeclarationCheck | undefined;
   #started: Promise<void> | undefined;
+  /** Resolves when the last life has ended. */
   #lives: Promise<void> | undefined;
   /** The error for which the worker stopped by itself. */
-  #refused: StoreRefusedError | PackageReplacedError | undefined;
+  #fatalError: StoreRefusedError | PackageReplacedError | undefined;
 
   /**
    * @internal Use `app.createWorker()`.
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    * @throws NotInRunnerError (`NOT_IN_RUNNER`) in a runner of isolated tasks.
    */
-  constructor(parts: WorkerServices, given?: WorkerOptions) {
+  constructor(services: WorkerServices, given?: WorkerOptions) {
     refuseInRunner();
     const options = resolveWorkerOptions(given);
-    const slots = new Slots(options.concurrency, parts.runtime.clock, () => this.#current?.wake());
-    this.#parts = parts;
-    const { clock } = parts.runtime;
+    const slots = new Slots(options.concurrency, services.runtime.clock, () =>
+      this.#current?.wake(),
+    );
+    this.#services = services;
+    const { clock } = services.runtime;
     this.#scaler = options.scale && new Autoscaler(slots, options.scale, clock);
     const giveUp = this.#giveUp.signal;
-    const { middleware = [] } = parts;
-    const { coder = new Coder(undefined, clock) } = parts;
+    const { middleware = [] } = services;
+    const { coder = new Coder(undefined, clock) } = services;
     this.#deps = {
-      ...parts,
+      ...services,
       coder,
       middleware,
       options,
@@ -154,8 +175,9 @@ export class Worker implements AsyncDisposable {
   }
 
   /**
-   * Commits a new task and begins it at once. `undefined` if this worker has no slot for it, or
-   * other tasks wait; then nothing was committed.
+   * Commits a new task and takes it in the same transaction, so that it begins at once. Returns
+   * `undefined` if this worker has no slot for it, or other tasks wait; then nothing was committed.
+   *
    * @internal
    */
   enqueue(part: Part, commit: Commit): Promise<PartResult> | undefined {
@@ -163,7 +185,8 @@ export class Worker implements AsyncDisposable {
   }
 
   /**
-   * Stands for a stop signal in a simulated process.
+   * Tells a worker in a simulated process that it has received a stop signal.
+   *
    * @internal
    */
   noteStopSignal(): void {
@@ -224,7 +247,7 @@ export class Worker implements AsyncDisposable {
     this.#giveUp.abort();
     this.#deps.interruption.close();
     await this.#isolation?.close();
-    this.#parts.stopped?.(this.#current?.departure.pending);
+    this.#services.stopped?.(this.#current?.departure.pending);
   }
 
   /**
@@ -244,8 +267,8 @@ export class Worker implements AsyncDisposable {
       if (!this.#stop.signal.aborted) await this.start();
       await this.#lives;
       await this.stop();
-      await this.#parts.ran?.();
-      const error = this.#refused ?? this.#parts.layout?.error;
+      await this.#services.ran?.();
+      const error = this.#fatalError ?? this.#services.layout?.error;
       if (error) throw error;
     });
   }
@@ -258,16 +281,23 @@ export class Worker implements AsyncDisposable {
     return this.#current ? [...new Set(this.#reclaiming).add(this.#current)] : [];
   }
 
-  /** The lease thread opens its store meanwhile. If it fails, so does the session that needs it. */
+  /**
+   * Registers the worker. The thread that renews leases is started first, so that it connects to
+   * the store in parallel. Its error is ignored here, because opening the session fails with it
+   * too.
+   */
   async #begin(): Promise<void> {
-    const early = startLeaseKeeper(this.#deps.store, this.#deps.runtime).catch(() => undefined);
+    const leaseThread = startLeaseKeeper(this.#deps.store, this.#deps.runtime).catch(
+      () => undefined,
+    );
     try {
       await this.#register();
     } finally {
-      await (await early)?.stop();
+      await (await leaseThread)?.stop();
     }
   }
 
+  /** Loads the worker's code, checks the tasks and the store, and begins the first life. */
   async #register(): Promise<void> {
     const { registry, options, idleWork } = this.#deps;
     const { Isolation, HeadroomWatch } = LIFE.loaded ?? (await LIFE.load());
@@ -286,19 +316,21 @@ export class Worker implements AsyncDisposable {
     });
     const deps = { ...this.#deps, isolation: this.#isolation, headroom: this.#headroom };
     if (!options.rehearsal?.loadsLazily) await deps.isolation.warmUp(registry.tasks);
-    const { layout } = this.#parts;
+    // The layout is the version of the store's format. This release must be able to read it.
+    const { layout } = this.#services;
     if (layout?.isStale) await layout.refresh();
     if (layout?.error) throw layout.error;
-    this.#declarations = await this.#parts.starting?.();
+    this.#declarations = await this.#services.starting?.();
     const first = await beginIncarnation(deps, this.#declarations);
     this.#current = first;
     deps.interruption.open();
-    this.#lives = this.#live(first, deps);
+    this.#lives = this.#runUntilStopped(first, deps);
+    // The process runs without an init process, as it often does in a container.
     if (process.pid === 1) publish("etask:worker:no-init", { pid: 1 });
     if (this.#declarations) await this.#declarations.first(this.#stop.signal);
   }
 
-  /** Handles a new sample of the host. */
+  /** Passes a new sample of the host's load to the autoscaler and to the current life. */
   #sampled(): void {
     const sample = this.#headroom?.sample;
     const current = this.#current;
@@ -307,24 +339,26 @@ export class Worker implements AsyncDisposable {
     current.sampled();
   }
 
-  async #live(first: Incarnation, deps: WorkerDeps): Promise<void> {
-    const watching = this.#watch(deps);
+  /** Runs the lives and the background checks, until all of them have ended. */
+  async #runUntilStopped(first: Incarnation, deps: WorkerDeps): Promise<void> {
+    const watching = this.#watchHost(deps);
     const checking = this.#declarations?.repeat(this.#stop.signal);
-    const stopWatching = this.#parts.layout?.onNewer(() => this.#stop.abort());
-    await this.#liveOn(first, deps);
+    const stopWatching = this.#services.layout?.onNewer(() => this.#stop.abort());
+    await this.#runLives(first, deps);
     stopWatching?.();
     await Promise.all(Array.from(this.#reclaiming, ({ reclaiming }) => reclaiming));
     await watching;
     if (checking) await checking;
   }
 
-  /** Samples the host if any option depends on it. */
-  async #watch({ runtime, headroom, options }: WorkerDeps): Promise<void> {
+  /** Samples the load of the host, if idle tasks or autoscaling depend on it. */
+  async #watchHost({ runtime, headroom, options }: WorkerDeps): Promise<void> {
     if (!options.idle && !options.scale) return;
     await runLoop("room", runtime, this.#stop.signal, (signal) => headroom.run(signal));
   }
 
-  async #liveOn(first: Incarnation, deps: WorkerDeps): Promise<void> {
+  /** Runs the first life, and begins a new one whenever a life ends before the worker stops. */
+  async #runLives(first: Incarnation, deps: WorkerDeps): Promise<void> {
     const { runtime } = deps;
     await this.#runLife(first);
     await runLoop("worker", runtime, this.#stop.signal, async (signal) => {
@@ -340,6 +374,7 @@ export class Worker implements AsyncDisposable {
     });
   }
 
+  /** Runs one life to its end, and keeps track of it while it finishes `atMostOnce` tasks. */
   async #runLife(life: Incarnation): Promise<void> {
     await life.live(this.#stop.signal);
     if (!life.reclaiming) return;
@@ -347,18 +382,23 @@ export class Worker implements AsyncDisposable {
     void life.reclaiming.then(() => this.#reclaiming.delete(life));
   }
 
-  /** @throws `error`, unless a retry cannot help: then the worker stops and reports why. */
+  /**
+   * Handles a failed registration. If a retry cannot help, the worker stops and reports why.
+   *
+   * @throws `error` otherwise, so that the loop tries again.
+   */
   #endIfRefused(error: unknown): undefined {
     if (error instanceof PackageReplacedError) return this.#endAsReplaced(error);
     if (!(error instanceof StoreRefusedError)) throw error;
-    this.#refused = error;
+    this.#fatalError = error;
     this.#stop.abort();
     publish("etask:worker:refused", { error });
   }
 
+  /** Stops the worker, because a deploy has removed files of etask that it still has to load. */
   #endAsReplaced(error: PackageReplacedError): undefined {
-    if (this.#refused) return;
-    this.#refused = error;
+    if (this.#fatalError) return;
+    this.#fatalError = error;
     this.#stop.abort();
     publish("etask:package:replaced", { error });
   }
@@ -383,6 +423,7 @@ async function beginIncarnation(
     ...(options.release && { release: options.release }),
     ...(declarations && { declares: declarations.declares }),
     layout: LAYOUT_MAX,
+    // Set if the worker allows results that are larger than an ordinary message.
     ...(allowedBytes(deps.resultBytesMax) > MESSAGE_PAYLOAD_BYTES_MAX && { large: 1 }),
     ...(options.scale && { scale: options.scale }),
     ...(headroom.record && { room: headroom.record }),
@@ -398,7 +439,8 @@ async function beginIncarnation(
     });
     return new Incarnation({ ...deps, store, lastingStore: deps.store }, worker, session, record);
   } catch (error) {
-    // The registration may be the first write after a failover, whose proof ends the epoch.
+    // After a failover, the registration may be the write that reveals the lost writes, and so ends
+    // the epoch. Then it is repeated in the new epoch.
     if (!store.ended.aborted) throw error;
     return beginIncarnation(deps, declarations);
   }

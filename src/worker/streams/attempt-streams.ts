@@ -1,27 +1,36 @@
 /**
- * Keeps the streams of a task free of duplicates when work is repeated
- * (`docs/guides/streams.md`).
+ * Implements `ctx.stream` for one attempt, and keeps a task's streams free of duplicates when work
+ * is repeated (`docs/guides/streams.md`). For example, a step streams half an answer, fails and is
+ * tried again: readers must drop the first half before they get the second answer.
  *
- * Every chunk belongs to a *part*: what one piece of work has written to one stream. If that work
- * is repeated or discarded, its part is *reset*, which tells readers to drop the part's chunks. A
- * part is in one of three states:
+ * So every chunk belongs to a *part*, which here means all that one piece of work has written to
+ * one stream. If that work is repeated or discarded, its part is *reset*, which tells readers to
+ * drop the part's chunks. A part is in one of three states:
  *
- * - `counts`: readers get its chunks.
- * - `kept`: it is reset, but its chunks stay stored, because its step may count again.
+ * - `counts`: it is valid, and readers get its chunks.
+ * - `kept`: it is reset, but its chunks stay stored, because its step may become valid again.
  * - `reset`: it is reset for good.
  *
- * There are three kinds of parts:
+ * A part's record has one of three fields, which tells who wrote it:
  *
- * - With `step`: written by one try of a step. The step's record says whether that try counts.
- * - With `place`: written by the handler outside of steps, one part for each position in the
- *   workflow's history. A replay makes these writes again, so as many are skipped as the part has
- *   already. If the replay passes the position without writing, the part is reset. Until a handler
- *   requests a step it counts as a plain task: its part has `once`, and the next call resets it
- *   instead of continuing it.
- * - With `child`: a link that shows the streams of a child task among those of this task.
+ * - `step`: one *try* of a step, that is, one call of the step's function. The step's stored record
+ *   decides whether that try is valid.
+ * - `place`: the handler, outside of steps. There is one part for each position in the workflow's
+ *   history. A *replay* (a later call of the handler, which gets the recorded results) makes these
+ *   writes again, so as many are skipped as the part has already. If the replay passes the position
+ *   without writing, the part is reset. Until a handler requests a step it is treated as a plain
+ *   task: its part has `once`, and the next call resets it instead of continuing it.
+ * - `child`: the part is a link, which shows the streams of a child task among those of this task.
  *
- * The engine reports what the handler does through {@link HostStreams}, and `#judge` then resets
- * the parts that no longer count. `stream-log.ts` stores the result.
+ * The workflow engine reports what the handler does through {@link HostStreams}, and
+ * `#resetObsoleteParts` then resets the parts that are no longer valid. `stream-log.ts` stores the
+ * result.
+ *
+ * Other terms: a task's *generation* counts its manual retries, and its *round* the times that it
+ * has started over, as after `again()`. The *fence* is the revision that identifies an attempt. A
+ * step is *forgotten* when its record is discarded, so that it runs again. A *scope* is a branch of
+ * the handler, and `isLost` means that it has lost a race. The *head* is the one record that
+ * describes all streams of the task.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -65,7 +74,8 @@ import { type LoggedPart, StreamLog, type StreamLogDeps, type StreamLogRun } fro
 import { trimStreams } from "./stream-tail.ts";
 import { createStreamWriter, refuseLateWrite } from "./stream-writer.ts";
 
-const NAMES_MAX = 100;
+/** The most streams that one task may have. */
+const STREAMS_MAX = 100;
 
 /** Dependencies of {@link AttemptStreams}. */
 export interface StreamsDeps extends StreamLogDeps {
@@ -77,22 +87,28 @@ export interface StreamsRun extends StreamLogRun {
   readonly spec: SpecRecord | undefined;
   readonly signal: AbortSignal;
   readonly workflow: Workflow | undefined;
+  /** The stored records of the workflow's steps. */
   readonly journal: Journal | undefined;
-  /** The signal that a try sees, if that is not its own. */
+  /** Maps a try's own abort signal to the one that ends its pipes. Default: the try's own. */
   signalOfTry?(own: AbortSignal): AbortSignal;
 }
 
 /** The piece of work that writes, which identifies its part. */
 type PartWork = Pick<StreamPartRecord, "name" | "step" | "place" | "once">;
 
-/** One call of the handler. */
+/** What one call of the handler has done so far. */
 class HandlerCall {
-  /** In a chunk of a map, the prefix of the input that this call handles; otherwise "". */
+  /**
+   * A task of `ctx.map` may call its handler for several inputs in a row. Then this is the key
+   * prefix of the input that this call handles; otherwise it is "".
+   */
   readonly input: string;
+  /** Whether the task is known to be a workflow, because this or an earlier call had a step. */
   hasSteps = false;
+  /** Whether the handler has called `pipe()` outside of a step, which a workflow must not do. */
   hasPiped = false;
   hasEnded = false;
-  /** The parts that a write continues, by {@link identityOf}. */
+  /** The parts to which further writes are appended, by {@link identityOf}. */
   readonly parts = new Map<string, LoggedPart>();
   /** The parts of earlier calls, with the number of writes that are still to be skipped. */
   readonly skips = new Map<LoggedPart, number>();
@@ -100,7 +116,7 @@ class HandlerCall {
   readonly reached = new Map<LoggedPart, Scope | undefined>();
   /** The steps whose result or error the handler has received, and after which it has gone on. */
   readonly handled = new Set<string>();
-  /** The names of the steps whose streams the handler shows, by their keys. */
+  /** The names of the child tasks whose streams the handler shows, by the keys of their steps. */
   readonly shown = new Map<string, string>();
   /** The key of the last step whose result or error the handler has received. */
   delivered: string | undefined;
@@ -120,10 +136,10 @@ export class AttemptStreams implements HostStreams {
   readonly #log: StreamLog;
   readonly #clock: StreamsDeps["runtime"]["clock"];
   #call = new HandlerCall("");
-  /** At least the size of this round's chunks that count; `Infinity` until it is measured. */
+  /** An upper bound of the size of this round's valid chunks; `Infinity` until it is measured. */
   #bytes = Number.POSITIVE_INFINITY;
   #isClosed = false;
-  /** The refused writes of each try; under `undefined`, those outside of steps. */
+  /** The rejected writes of each try; under `undefined`, those made outside of steps. */
   readonly #refusals = new Map<RunningTry | undefined, Refusals>();
 
   constructor(deps: StreamsDeps, run: StreamsRun) {
@@ -136,7 +152,7 @@ export class AttemptStreams implements HostStreams {
     this.#log = new StreamLog(deps, run);
   }
 
-  /** See {@link StreamLog.hasGap}. */
+  /** Whether the store has lost the last write to the streams, as in a failover. */
   hasGap(): Promise<boolean> {
     return this.#log.hasGap();
   }
@@ -147,25 +163,32 @@ export class AttemptStreams implements HostStreams {
     return shows === 1 || Object.keys(floors).length > 0;
   }
 
-  /** Reads the parts of earlier attempts. Returns whether the task has streams. */
+  /**
+   * Reads the parts of earlier attempts, and resets those that a manual retry or a restart of the
+   * task has made obsolete. Returns whether the task has streams.
+   */
   async load(): Promise<boolean> {
     const [log, round] = [this.#log, this.#round];
     if (!(await log.load())) return false;
     const { state } = this.#run.attempt;
     const generation = generationOf(state);
+    // The round in which the task last got a new input. Earlier output belongs to another input.
     const firstRound = round - loopRound(this.#spec) + 1;
-    // A manual retry that keeps neither steps nor rounds begins at the start.
+    // A manual retry that keeps neither steps nor rounds repeats all the work.
     const keepsNothing = generation > 1 && !hasSteps(state) && round === firstRound;
-    const isVoid = ({ record }: { readonly record: { round: number; generation: number } }) =>
+    const isDiscarded = ({ record }: { readonly record: { round: number; generation: number } }) =>
       record.round < firstRound || (keepsNothing && record.generation < generation);
-    if (keepsNothing || [...log.parts].some(isVoid)) {
-      for (const part of log.parts) if (isVoid(part)) log.reset(part);
+    if (keepsNothing || [...log.parts].some(isDiscarded)) {
+      for (const part of log.parts) if (isDiscarded(part)) log.reset(part);
       await log.flush();
       log.head = { ...log.head, firstRound: 1 };
     }
     this.#trim();
-    // A kept part of an earlier round cannot count again. A copy whose original is still kept is
-    // incomplete, and a link to a forgotten child shows work that will be repeated.
+    // Three more kinds of parts are obsolete:
+    //
+    // - a kept part of an earlier round, which cannot become valid again;
+    // - a copy whose original is still kept, which means that the copying was interrupted;
+    // - a link to a forgotten child, whose work will be repeated.
     const kept = new Set([...log.parts].flatMap(({ id, state }) => (state === "kept" ? id : [])));
     for (const part of log.parts) {
       const isOld = part.record.round < round && part.state === "kept";
@@ -175,19 +198,23 @@ export class AttemptStreams implements HostStreams {
     return true;
   }
 
-  /** Called after {@link load}, before the tasks of these forgotten steps are removed. */
-  forget(isMeant: (step: string) => boolean): Promise<void> {
-    return listPartsBelow(this.#deps, this.#run, this.#log, isMeant);
+  /**
+   * Called after {@link load}, before the child tasks of forgotten steps are removed. Records in
+   * their links which parts they had, so that readers can still drop those parts.
+   */
+  forget(matchesStep: (step: string) => boolean): Promise<void> {
+    return listPartsBelow(this.#deps, this.#run, this.#log, matchesStep);
   }
 
   /**
-   * Called before each call of the handler, with the prefix of its input. Of what earlier calls
-   * wrote outside of steps, resets what this call writes anew, and prepares to skip the rest.
+   * Called before each call of the handler, with the key prefix of its input. Goes through what
+   * earlier calls wrote outside of steps: resets the parts that this call writes anew, and prepares
+   * to skip the writes that it only replays.
    */
   begin(input: string): void {
     const call = new HandlerCall(input);
     this.#call = call;
-    this.#forgetRefusals();
+    this.#discardRefusals();
     call.hasSteps = [...this.#records.keys()].some((key) => !isRaceKey(key));
     call.hasSteps ||= Boolean(this.#run.workflow?.steps.size);
     for (const part of this.#isUndoing ? [] : this.#parts) {
@@ -200,15 +227,16 @@ export class AttemptStreams implements HostStreams {
         call.hasSteps = true;
       }
     }
-    this.#judge();
+    this.#resetObsoleteParts();
   }
 
-  /** The writer of a stream. It works during the current call of the handler. */
+  /** Returns the writer of a stream, which is valid during the current call of the handler. */
   writer<Value>(name: string): StreamWriter<Value> {
     const ownCall = this.#call;
     // A callback may run outside the async context of the step that set it up. Its writes then
     // belong to the step in which the writer was created.
     const creator = this.#context;
+    // `call` in a context is the running try, so it is set only inside a step.
     const context = () => {
       const now = this.#context;
       return now?.call || !creator?.call ? now : creator;
@@ -227,14 +255,20 @@ export class AttemptStreams implements HostStreams {
     });
   }
 
+  /** Whether a write outside of steps was rejected since the last {@link requireHandled}. */
   get hasNewRefusal(): boolean {
     return this.#refusals.get(undefined)?.hasNewRefusal === true && !this.#isUndoing;
   }
 
+  /** Rejects if this try, or without one the handler, has ignored the rejection of a write. */
   requireHandled(call?: RunningTry): Promise<void> | undefined {
     return this.#refusals.get(call)?.requireHandled(this.#clock);
   }
 
+  /**
+   * Called when the handler requests a step or a race. This proves that the task is a workflow, and
+   * that the handler has gone on after the last result or error that it received.
+   */
   requests(): void {
     const call = this.#call;
     if (call.hasEnded) return;
@@ -242,9 +276,13 @@ export class AttemptStreams implements HostStreams {
     if (!call.hasSteps) for (const part of call.reached.keys()) this.#log.update(part, { once: 0 });
     call.hasSteps = true;
     if (call.delivered) call.handled.add(call.delivered);
-    this.#judge();
+    this.#resetObsoleteParts();
   }
 
+  /**
+   * Called before the handler receives the result or error of this step or race. If the step has
+   * succeeded and its parts were `kept`, they become valid again.
+   */
   delivers(key: string): void {
     const call = this.#call;
     if (!isRaceKey(key) && !this.#isUndoing) {
@@ -252,33 +290,39 @@ export class AttemptStreams implements HostStreams {
       call.delivered = key;
       this.#restore((step) => step === key, "succeeded");
     }
-    this.#judge();
+    this.#resetObsoleteParts();
   }
 
+  /** Shows the streams of this step's child task among those of this task, under the name `as`. */
   shows(step: string, as: string): void {
     this.#call.shown.set(step, as);
-    // A replay gets to a failed child before it learns whether the failure was caught.
+    // A replay reaches a failed child before it knows whether the handler catches the failure. So a
+    // link that an earlier call has reset is not added again here; see `end`.
     const hasFailed = Boolean(this.#run.journal?.tasks.get(step)?.failed);
     if (!hasFailed || !this.#linksTo(step).length) this.#link(step, as);
   }
 
+  /** Stops showing the streams of this step's child task, in case an earlier call showed them. */
   hides(step: string): void {
     if (this.#call.hasEnded || !this.#log.head.shows) return;
     for (const link of this.#linksTo(step)) this.#log.reset(link);
   }
 
+  /** Called when a step's function is tried again, now or later. Resets what its tries wrote. */
   repeats(step: string): void {
     if (this.#call.hasEnded) return;
     for (const part of this.#parts) if (part.record.step === step) this.#log.reset(part);
     this.#trim();
   }
 
+  /** Resolves when all chunks so far are stored. Rejects if the attempt has lost its task. */
   flush(): Promise<void> {
     return this.#log.flush();
   }
 
+  /** Ends the current call of the handler: resets what is obsolete by its outcome, and flushes. */
   end(end: HandlerEnd): Promise<void> {
-    if (!this.#call.hasEnded) this.#judge(end);
+    if (!this.#call.hasEnded) this.#resetObsoleteParts(end);
     if (!this.#call.hasEnded && end === "failed" && !this.#isUndoing) {
       // A failure that seemed to be caught has ended the workflow after all, so its chunks count
       // again.
@@ -295,7 +339,7 @@ export class AttemptStreams implements HostStreams {
   async close(end: HandlerEnd): Promise<void> {
     const log = this.#log;
     this.#isClosed = true;
-    this.#forgetRefusals();
+    this.#discardRefusals();
     if (!this.exist) return;
     const { takenAt: settledBy = 0 } = this.#run.attempt.state;
     if (end === "succeeded") log.head = { ...log.head, settledBy };
@@ -303,20 +347,24 @@ export class AttemptStreams implements HostStreams {
       await this.end(end);
       await log.finish();
     } catch (error) {
-      // The store refuses the outcome as well.
+      // The attempt has lost its task. That needs no error here, because the store will refuse the
+      // attempt's outcome as well.
       if (!(error instanceof AttemptStaleError)) throw error;
     }
   }
 
+  /** The branch and try in which the calling code runs; `undefined` outside of this workflow. */
   get #context(): Context | undefined {
     const context = currentContext();
     return context?.scope.root === this.#run.workflow?.scope.root ? context : undefined;
   }
 
+  /** The stored records of the steps of the current call, by step key. */
   get #records(): ReadonlyMap<string, StoredStep> {
     return this.#run.journal?.recordsOf(this.#call.input) ?? new Map();
   }
 
+  /** Whether this attempt only runs the undo functions of the task's steps. */
   get #isUndoing(): boolean {
     return isUndoing(this.#run.attempt.state);
   }
@@ -329,22 +377,27 @@ export class AttemptStreams implements HostStreams {
     );
   }
 
+  /** The tracker of rejected writes for the calling code; `undefined` if its work has ended. */
   #refusalsIn(context: Context | undefined): Refusals | undefined {
     const { call: runningTry, scope } = context ?? {};
     if (this.#isClosed || this.#call.hasEnded || runningTry?.hasEnded || scope?.isLost)
       return undefined;
+    // The source of a `ctx.map` is no step, so its rejected writes count as the handler's.
     const work = runningTry?.isSource ? undefined : runningTry;
     const refusals = this.#refusals.get(work) ?? new Refusals(this.#run.attempt);
     this.#refusals.set(work, refusals);
     return refusals;
   }
 
-  #forgetRefusals(): void {
+  #discardRefusals(): void {
     for (const refusals of this.#refusals.values()) refusals.close();
     this.#refusals.clear();
   }
 
-  /** Adds a chunk to the part of its writer. Returns a promise if the writer must wait. */
+  /**
+   * Adds a chunk to the part of the try or position that writes it. Returns a promise if the writer
+   * must wait for the buffer, or a rejected one if the writing work has ended.
+   */
   #add(name: string, json: string, context: Context | undefined): Promise<void> | undefined {
     const { call: runningTry, scope } = context ?? {};
     const call = this.#call;
@@ -364,8 +417,10 @@ export class AttemptStreams implements HostStreams {
     return call.hasSteps ? undefined : writable;
   }
 
+  /** Where the handler is now: its branch, and the last event that it has received. */
   #positionIn(scope: Scope | undefined): HandlerPosition {
     const { history, steps, lastDelivered: event = "" } = this.#run.workflow ?? {};
+    // Late: the handler has awaited something other than a step since that event.
     const isLate = Boolean(steps?.size) && !history?.isReacting;
     return { scope: scope?.path ?? "", event, position: history?.last ?? START, isLate };
   }
@@ -381,9 +436,11 @@ export class AttemptStreams implements HostStreams {
       place.scope === work.place?.scope &&
       name === work.name &&
       generation === generationOf(this.#run.attempt.state);
-    const same = parts.get(identityOf(work));
+    const exactMatch = parts.get(identityOf(work));
     const part =
-      same && skips.has(same) ? same : work.place?.isLate && [...skips.keys()].find(hasMoved);
+      exactMatch && skips.has(exactMatch)
+        ? exactMatch
+        : work.place?.isLate && [...skips.keys()].find(hasMoved);
     if (!part) return false;
     const left = (skips.get(part) ?? 0) - 1;
     if (left > 0) skips.set(part, left);
@@ -392,6 +449,7 @@ export class AttemptStreams implements HostStreams {
     return true;
   }
 
+  /** Queues a chunk in the part of this work, and begins a new part if there is no valid one. */
   #append(work: PartWork, json: string, scope?: Scope): Promise<void> | undefined {
     const { parts, reached, input } = this.#call;
     const bytes = Buffer.byteLength(json);
@@ -423,23 +481,25 @@ export class AttemptStreams implements HostStreams {
       );
     }
     this.#bytes += bytes;
+    // The head has a floor for each stream, so a name without one is a new stream.
     if (streamFloor(head, name) !== undefined) return;
-    if (Object.keys(head.floors).length >= NAMES_MAX) {
+    if (Object.keys(head.floors).length >= STREAMS_MAX) {
       throw new InvalidOptionsError(
-        `A task can have at most ${NAMES_MAX} streams, and ${name} is one more. Use one stream, ` +
+        `A task can have at most ${STREAMS_MAX} streams, and ${name} is one more. Use one stream, ` +
           "and tell its chunks apart by a field.",
       );
     }
     this.#log.head = { ...head, floors: { ...head.floors, [name]: "" } };
   }
 
-  /** Resets the parts that no longer count. `end`: how the call has ended, if it has. */
-  #judge(end?: HandlerEnd): void {
+  /** Resets the parts that are no longer valid. `end` is set once the handler's call has ended. */
+  #resetObsoleteParts(end?: HandlerEnd): void {
+    // A try's fate is what the step's record tells of it: succeeded, failed, unrecorded or void.
     const fateOf = fateOfTries(this.#spec, this.#records);
     for (const part of this.#parts) {
       const { step, fence, place, child } = part.record;
       if (child && !this.#childCounts(child, fateOf(child, fence), end)) this.#log.reset(part);
-      if (place && !this.#isUndoing) this.#judgeOutsideSteps(part, place, end);
+      if (place && !this.#isUndoing) this.#resetIfObsoleteOutsideSteps(part, place, end);
       if (step === undefined) continue;
       const state = this.#stateOfTry(step, fence, fateOf(step, fence), end);
       if (state !== "counts") this.#log.reset(part, state);
@@ -450,36 +510,44 @@ export class AttemptStreams implements HostStreams {
     return [...this.#log.parts].filter(({ record }) => record.child === step);
   }
 
+  /** Adds a link to a child task, unless there is a valid one or the child's work is discarded. */
   #link(child: string, as: string): void {
     const { input, hasEnded } = this.#call;
     if (this.#linksTo(child).some(({ state }) => state === "counts")) return;
     const { fence, state } = this.#run.attempt;
     const fate = fateOfTries(this.#spec, this.#records)(child, fence);
-    if (hasEnded || this.#isVoid(child, fate)) return;
+    if (hasEnded || this.#isChildDiscarded(child, fate)) return;
     const generation = generationOf(state);
     addLink(this.#log, { child, as, input, fence, generation, round: this.#round });
   }
 
-  /** Whether nothing that a child has written counts, whatever the handler does next. */
-  #isVoid(child: string, { is, hasLost }: TryFate): boolean {
+  /**
+   * Whether a child's output is invalid whatever the handler does next: its step was undone or
+   * forgotten, it has lost a race, or a person has supplied its result.
+   */
+  #isChildDiscarded(child: string, { is, hasLost }: TryFate): boolean {
     const isResolved = Boolean(this.#run.journal?.tasks.get(child)?.state?.resolved);
     return is === "void" || hasLost || isResolved;
   }
 
-  /** A child resets its own tries. Its parent decides whether the child counts at all. */
+  /**
+   * Whether the link to a child stays valid. It does unless the child's work is discarded or the
+   * handler has gone on without its success. The child resets the parts of its own tries.
+   */
   #childCounts(child: string, fate: TryFate, end?: HandlerEnd): boolean {
-    if (this.#isVoid(child, fate)) return false;
+    if (this.#isChildDiscarded(child, fate)) return false;
     const hasSucceeded = this.#run.journal?.tasks.get(child)?.state?.state === "succeeded";
     if (end === "succeeded") return hasSucceeded && !this.#wasOutrun(child);
     return hasSucceeded || !this.#call.handled.has(child);
   }
 
   /**
-   * The state that the part of a try should have. `fence` is that of the attempt that made the try.
+   * The state that the part of a try should have now. `fence` identifies the attempt that made the
+   * try.
    */
   #stateOfTry(step: string, fence: number, fate: TryFate, end?: HandlerEnd): LoggedPart["state"] {
     const { is, hasLost } = fate;
-    // The step was undone, resolved or forgotten.
+    // The step was undone or forgotten, or a person has supplied its result.
     if (is === "void") return "reset";
     if (is === "succeeded") {
       // The loser of a race is kept, because a manual retry may reopen the race.
@@ -490,7 +558,8 @@ export class AttemptStreams implements HostStreams {
       // The handler has caught the failure, but may still throw it later.
       return this.#call.handled.has(step) ? "kept" : "counts";
     }
-    // The try has no record. If it is of this attempt and the handler has not ended, it still runs.
+    // The try has no record. If it belongs to this attempt and the handler has not ended, it is
+    // still running.
     if (!end && fence === this.#run.attempt.fence) return hasLost ? "kept" : "counts";
     // Otherwise the try was cut off. Its chunks stay only if nothing will repeat it.
     const isLastWork = this.#isUndoing ? !isUndoKey(step) : end === "stopped";
@@ -501,7 +570,7 @@ export class AttemptStreams implements HostStreams {
    * Resets a part that was written outside of steps, if its writes are obsolete or will be
    * repeated.
    */
-  #judgeOutsideSteps(part: LoggedPart, place: HandlerPosition, end?: HandlerEnd): void {
+  #resetIfObsoleteOutsideSteps(part: LoggedPart, place: HandlerPosition, end?: HandlerEnd): void {
     const { reached, skips, hasSteps } = this.#call;
     const now = this.#positionIn(undefined);
     const ahead = compare(now.position, place.position);
@@ -526,17 +595,20 @@ export class AttemptStreams implements HostStreams {
     return Boolean(record?.error && this.#run.journal?.retry?.forgets(step, generationOf(record)));
   }
 
-  /** Whether a step has lost a race in the list form, and the handler has not awaited it since. */
+  /**
+   * Whether a step has lost a race between a list of steps, which lets the losers run on, and the
+   * handler has not awaited it since.
+   */
   #wasOutrun(step: string): boolean {
     if (this.#run.workflow?.steps.get(step)?.interest !== "no longer") return false;
     return racesIn(this.#records).some(({ spared }) => spared?.includes(step));
   }
 
   /** Makes the kept parts of these steps count again, if their try ended as `wanted`. */
-  #restore(isMeant: (step: string) => boolean, wanted: TryFate["is"]): void {
+  #restore(matchesStep: (step: string) => boolean, wanted: TryFate["is"]): void {
     for (const part of this.#parts) {
       const { step = "", fence } = part.record;
-      if (part.state !== "kept" || !isMeant(step)) continue;
+      if (part.state !== "kept" || !matchesStep(step)) continue;
       const { is, hasLost } = fateOfTries(this.#spec, this.#records)(step, fence);
       if (is !== wanted || hasLost) continue;
       this.#log.restore(part);
@@ -544,10 +616,12 @@ export class AttemptStreams implements HostStreams {
     }
   }
 
+  /** Removes old output. Earlier rounds may use a quarter of the limit on bytes. */
   #trim(): void {
     trimStreams(this.#log, this.#round, this.#bytesMax / 4);
   }
 
+  /** Creates the error for a wrong use of streams, and records it on the workflow too. */
   #misuse(text: string): StepMisusedError {
     const error = new StepMisusedError(text);
     if (this.#run.workflow) this.#run.workflow.misuse ??= error;

@@ -1,10 +1,13 @@
 /**
- * Detects writes to a stream that were rejected, and whose rejection the handler has ignored. Such
- * a write must fail its step or attempt (`docs/guides/streams.md`), and not crash the process.
+ * Detects a *refusal* that the handler has ignored: a write to a stream whose promise was rejected,
+ * for example because the chunk is too large. Handlers often do not await `write()`. An ignored
+ * refusal must fail its step or attempt (`docs/guides/streams.md`), and must not crash the process
+ * as an unhandled rejection.
  *
- * So the write's promise, and each promise derived from it, gets a `then` that notes its use. Any
- * other promise that rejects with the error, such as that of an async listener, is recognized once
- * Node reports it (`loose-failures.ts`).
+ * To learn whether a handler has looked at the write's promise, that promise and each one derived
+ * from it get a prototype whose `then` records the call. Any other promise that rejects with the
+ * same error, such as that of an async listener, is recognized once Node reports it as unhandled.
+ * `LooseFailures` does that, and keeps the list of rejections that nobody has handled.
  */
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -13,37 +16,44 @@ import { givenTo, LooseFailures } from "../steps/engine/loose-failures.ts";
 /** For each tracked promise, the function to call with the result of its `then`. */
 const onDerived = new WeakMap<object, (derived: Promise<unknown>) => Promise<unknown>>();
 
-/** The prototype of tracked promises. With another `constructor`, `await` calls `then`, too. */
-const FOLLOWED: object = Object.create(Promise.prototype, {
+/**
+ * The prototype of tracked promises. `await` bypasses the `then` of a promise whose `constructor`
+ * is `Promise`, so this prototype has another one.
+ */
+const TRACKED_PROTOTYPE: object = Object.create(Promise.prototype, {
   constructor: { value: Object },
   // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
-  then: { value: thenOfFollowed },
+  then: { value: trackedThen },
 });
 
-function thenOfFollowed(this: Promise<unknown>, ...handlers: []): Promise<unknown> | undefined {
+function trackedThen(this: Promise<unknown>, ...handlers: []): Promise<unknown> | undefined {
   return onDerived.get(this)?.(Promise.prototype.then.apply(this, handlers));
 }
 
 /** The refused writes of one try of a step, or of one call of a handler. */
 export class Refusals {
-  /** Whether a write was refused since the last check. */
+  /** Whether a write was refused since the last {@link requireHandled}. */
   hasNewRefusal = false;
-  readonly #loose: LooseFailures;
+  readonly #unhandled: LooseFailures;
 
   constructor(attempt?: Attempt) {
-    this.#loose = new LooseFailures(attempt);
+    this.#unhandled = new LooseFailures(attempt);
   }
 
-  /** The promise for a write that may be refused. */
+  /** Returns a tracked version of a write's promise, to give to the handler. */
   follow(write: Promise<void>): Promise<void> {
     this.hasNewRefusal = true;
     let refusal: unknown;
-    const given = write.catch((error) => {
+    const rejecting = write.catch((error) => {
       refusal = error;
-      this.#loose.gives(error);
+      // Registers the error, so that it is recognized in any other promise that rejects with it.
+      this.#unhandled.gives(error);
       throw error;
     });
-    return this.#follow(given, (error) => error === refusal || givenTo(error) === this.#loose);
+    return this.#track(
+      rejecting,
+      (error) => error === refusal || givenTo(error) === this.#unhandled,
+    );
   }
 
   /** @throws the first refusal that nobody has handled, as a final error. */
@@ -52,44 +62,45 @@ export class Refusals {
     // Node reports unhandled rejections only when no code is running.
     await nextTurn(clock);
     try {
-      this.#loose.requireNone();
+      this.#unhandled.requireNone();
     } catch (error) {
       throw asFinal(error);
     }
   }
 
-  /** The work has ended, so its refusals no longer have an effect. */
+  /** Called when the try or call has ended. From then on, ignored refusals have no effect. */
   close(): this {
-    this.#loose.close(true);
+    this.#unhandled.close(true);
     return this;
   }
 
-  #follow<Value>(promise: Promise<Value>, isRefusal: (error: unknown) => boolean): Promise<Value> {
+  /** Lists the promise as unhandled if it rejects with a refusal before its `then` is called. */
+  #track<Value>(promise: Promise<Value>, isRefusal: (error: unknown) => boolean): Promise<Value> {
     let hasHandler = false;
     promise.catch((error) => {
       if (hasHandler) return;
-      // An error of the user's own callback stays an unhandled one.
+      // Any other error was thrown by the user's own callback, and stays an unhandled rejection.
       if (!isRefusal(error)) throw error;
-      this.#loose.forgotten(promise, error);
+      this.#unhandled.forgotten(promise, error);
     });
     onDerived.set(promise, (derived) => {
       hasHandler = true;
-      this.#loose.markHandled(promise);
-      return this.#follow(derived, isRefusal);
+      this.#unhandled.markHandled(promise);
+      return this.#track(derived, isRefusal);
     });
-    return Object.setPrototypeOf(promise, FOLLOWED);
+    return Object.setPrototypeOf(promise, TRACKED_PROTOTYPE);
   }
 }
 
-let ended: Refusals | undefined;
+let closedRefusals: Refusals | undefined;
 
-/** The promise for a write whose refusal must have no effect unless it is awaited. */
+/** Wraps a write's promise, so that its rejection has no effect unless the handler awaits it. */
 export function harmless(write: Promise<void>): Promise<void> {
-  ended ??= new Refusals().close();
-  return ended.follow(write);
+  closedRefusals ??= new Refusals().close();
+  return closedRefusals.follow(write);
 }
 
-/** Marks a refusal as final, because a retry would write the same chunk. */
+/** Marks a refusal as final, which prevents retries: they would write the same chunk again. */
 export function asFinal(error: unknown): unknown {
   Reflect.set(Object(error), "final", true);
   return error;

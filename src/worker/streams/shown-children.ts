@@ -1,6 +1,10 @@
 /**
  * A workflow can show the streams of a child task among its own (`task/steps/shown-tasks.ts`). It
- * stores no copy of the chunks, only a *link*: a part of its streams that names the child.
+ * stores no copy of the child's chunks, only a *link*, which tells readers to read the child too.
+ *
+ * The chunks of a stream are grouped into *parts*, one for each piece of work, and a part is
+ * *reset* to make readers drop its chunks. A link is stored as a part whose record names the child,
+ * so resetting the link makes readers drop all of the child's output.
  */
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { LINKS } from "../../task/keys/stream-keys.ts";
@@ -9,7 +13,10 @@ import { type RetryingRead, ShownTask } from "../../task/steps/shown-tasks.ts";
 import type { StreamPartRecord } from "../../task/steps/stream-records.ts";
 import type { StreamLog, StreamLogDeps, StreamLogRun } from "./stream-log.ts";
 
-/** The largest list of a removed child's parts. A reader that needs more gets `HISTORY_LOST`. */
+/**
+ * The maximum size of `below`, the list of a removed child's parts. A larger list is not stored,
+ * and a reader that would need it gets `HISTORY_LOST`.
+ */
 const BELOW_BYTES_MAX = 65_536;
 
 type LinkFields = Pick<
@@ -17,34 +24,35 @@ type LinkFields = Pick<
   "child" | "as" | "input" | "fence" | "generation" | "round"
 >;
 
-/** Shows a child from here on. The link has one chunk, whose entry tells live readers of it. */
+/** Adds a link to a child. It gets one dummy chunk, so that live readers notice the link. */
 export function addLink(log: StreamLog, fields: LinkFields): void {
   if (!log.head.shows) log.head = { ...log.head, shows: 1 };
   void log.append(log.begin({ ...fields, name: LINKS }), "1", 1);
 }
 
 /**
- * Lists the parts of these children in their links, which must have been reset. A reader that
- * resumes after the children are removed still has to drop those parts.
+ * Called before the child tasks of the matching steps are removed; their links must have been
+ * reset. Stores the list of each child's parts in its link, as `below`. A reader that resumes after
+ * the removal has to drop those parts, and could no longer find them in the child.
  */
 export async function listPartsBelow(
   { store, runtime, giveUp }: StreamLogDeps,
   { attempt }: StreamLogRun,
   log: StreamLog,
-  isMeant: (step: string) => boolean,
+  matchesStep: (step: string) => boolean,
 ): Promise<void> {
   const links = [...log.parts].filter(
-    ({ record: { child, below } }) => child && !below && isMeant(child),
+    ({ record: { child, below } }) => child && !below && matchesStep(child),
   );
   if (links.length === 0) return;
   await log.flush();
   const withRetry: RetryingRead = (read) => untilAnswered(() => read(store), runtime, giveUp);
   const { task } = await withRetry(() => readRecords(store, attempt.id));
   if (!task) return;
-  const own = new ShownTask(attempt.id, task);
-  await own.refresh(withRetry);
+  const shownWorkflow = new ShownTask(attempt.id, task);
+  await shownWorkflow.refresh(withRetry);
   for (const link of links) {
-    const child = own.children.get(link.id);
+    const child = shownWorkflow.children.get(link.id);
     const below = child?.task && child.parts;
     if (below && JSON.stringify(below).length <= BELOW_BYTES_MAX) log.update(link, { below });
   }

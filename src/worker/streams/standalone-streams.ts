@@ -1,4 +1,8 @@
-/** The streams of `runHandler`: those of a worker, in a store of their own. */
+/**
+ * Implements `ctx.stream` for `runHandler`, which runs a handler without a worker. The chunks are
+ * written by the same code as in a worker, but to the workflow's private store. When the handler
+ * has ended, they are read back and passed to a listener.
+ */
 import { listAll } from "../../coordination/follower.ts";
 import { requireStreamName, type StreamWriter } from "../../task/define/stream.ts";
 import { parseStreamEntryKey, streamsPrefix, streamsRange } from "../../task/keys/stream-keys.ts";
@@ -9,7 +13,7 @@ import { AttemptStreams } from "./attempt-streams.ts";
 
 type ChunkListener = (name: string, value: unknown) => void;
 
-/** The streams of a workflow that has no worker. */
+/** The streams of a workflow that has no worker. They are set up on first use. */
 export class StandaloneStreams {
   readonly #workflow: Workflow;
   readonly #signal: AbortSignal;
@@ -27,7 +31,10 @@ export class StandaloneStreams {
     return this.#streams.writer(requireStreamName(stream));
   }
 
-  /** Reports each chunk that counts, stream by stream. */
+  /**
+   * Ends the streams, and reports their chunks stream by stream. Chunks of work that was repeated
+   * or discarded are left out: their group (`part`) is marked as `reset`.
+   */
   async close(end: HandlerEnd): Promise<void> {
     if (!this.#streams) return;
     await this.#streams.close(end);
@@ -44,10 +51,12 @@ export class StandaloneStreams {
   #open(): AttemptStreams {
     const [workflow, signal] = [this.#workflow, this.#signal];
     const { host, journal } = workflow;
+    // No other worker can take this attempt's task, so there is no loss to react to.
     const held = { attempt: host.attempt, lostBy: host.commits.lostBy, lose: () => {} };
     const signalOfTry = (own: AbortSignal) => AbortSignal.any([signal, own]);
     const run = { ...held, signalOfTry, spec: host.spec, signal, workflow, journal };
     const streams = new AttemptStreams(host, run);
+    // The workflow engine reports its steps to `host.streams` from now on.
     Object.assign(host, { streams });
     streams.begin("");
     return streams;

@@ -1,16 +1,18 @@
 /**
  * Writes the streams of one attempt to the store, through a write-behind queue.
+ * `attempt-streams.ts` decides what to write and what to reset, and calls the methods here.
  *
  * Each stream is an append-only log of entries, ordered by offset. An entry is a batch of chunks,
- * or a *reset*, which tells readers to drop earlier chunks. Each chunk belongs to a *part*: what
- * one piece of work, such as a try of a step, has written to one stream. Each part has a record,
- * and the task has one *head* record for all its streams (`task/steps/stream-records.ts`).
- * `attempt-streams.ts` decides what to write and to reset.
+ * or a *reset*, which tells readers to drop the chunks of one part. A *part* is what one piece of
+ * work, such as a try of a step, has written to one stream. Each part has a record, and the task
+ * has one *head* record for all its streams (`task/steps/stream-records.ts`). For example, a step
+ * that is tried twice leaves this log: batch of part A, reset of A, batch of part B. The batches of
+ * A are deleted afterwards.
  *
- * Changes are stored in order, one commit at a time, so a crash loses only the end of the queue.
- * Each commit is guarded by the attempt's fence and by the head's revision. It either creates a
- * batch or rewrites the head, so its guards fail if it arrives twice. Deletions need no guard,
- * because no key is ever used again.
+ * Changes are stored in order, one commit at a time, so a crash loses only the end of the queue. A
+ * commit applies only if the attempt still holds its task and the head is unchanged. It either
+ * creates a batch or rewrites the head, so a duplicate of the commit fails its conditions.
+ * Deletions need no condition, because no key is ever used again.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -59,11 +61,13 @@ const WRITES_MAX = PART_OPS_MAX - 4;
 export interface StreamLogDeps {
   readonly store: Store;
   readonly runtime: Runtime;
+  /** Aborts when the worker stops retrying calls to an unavailable store. */
   readonly giveUp: AbortSignal;
 }
 
 /** The attempt that writes. */
 export interface StreamLogRun extends HeldAttempt {
+  /** Tells the attempt that it has lost its task. `what` names the write that found out. */
   lose(what: string): void;
 }
 
@@ -71,8 +75,12 @@ export interface StreamLogRun extends HeldAttempt {
 export interface LoggedPart {
   readonly id: string;
   record: StreamPartRecord;
-  /** `counts`: readers get its chunks. `kept`: it is reset, but its batches stay stored. */
+  /**
+   * `counts`: readers get its chunks. `kept`: it is reset, but its batches stay stored, so that it
+   * can be restored. `reset`: it is reset for good.
+   */
   state: "counts" | "kept" | "reset";
+  /** The number of its chunks. */
   count: number;
   bytes: number;
 }
@@ -85,8 +93,13 @@ interface Batch {
 }
 
 /**
- * An item of the queue. A `copy` is replaced by one `copied` for each batch of `from`, once those
- * are read. `record` and `reset` change a part's record; `reset` also appends a reset entry.
+ * An item of the queue:
+ *
+ * - `batch`: new chunks.
+ * - `copy`: the chunks of the part `from` are to be appended again. Once they are read, the item is
+ *   replaced by one `copied` for each batch.
+ * - `record`: a change of a part's record. `reset` also appends a reset entry.
+ * - `flush`: writes nothing, and resolves when everything before it is stored.
  */
 type Change =
   | Batch
@@ -103,12 +116,13 @@ export class StreamLog {
   readonly parts: Set<LoggedPart> = new Set();
   /** Assign a new object to have it stored with the next commit. */
   head: StreamHead;
-  /** Set once nothing more can be stored. */
+  /** The error that has ended the queue. Once it is set, nothing more is stored. */
   failure: unknown;
   readonly #deps: StreamLogDeps;
   readonly #run: StreamLogRun;
+  /** The first half of each offset: the revision at which this attempt got its task. */
   readonly #offsetRevision: Revision;
-  /** An offset consists of the revision at which the attempt holds its task, and this counter. */
+  /** The second half of each offset: a counter within the attempt. */
   #offsetCount: number | undefined;
   /** The revision at which the task was created, which is part of the keys of its streams. */
   #taskCreatedAt: Revision | undefined;
@@ -118,13 +132,15 @@ export class StreamLog {
   #queue: Change[] = [];
   #queuedBytes = 0;
   /** The queued batch of each part to which chunks can still be added. */
-  readonly #filling = new Map<LoggedPart, Batch>();
+  readonly #openBatches = new Map<LoggedPart, Batch>();
   /** Parts whose stored records do not count their latest chunks; a flush updates them. */
-  readonly #lagging = new Set<LoggedPart>();
-  /** Parts of earlier attempts whose reset is queued, and needs {@link #findEnds} first. */
+  readonly #staleRecords = new Set<LoggedPart>();
+  /** Parts of earlier attempts whose reset is queued. {@link #findEnds} must run for them first. */
   readonly #lackingEnds: LoggedPart[] = [];
   #isWriting = false;
+  /** While the queue is full, the promise that writers wait for. */
   #writable: Promise<void> | undefined;
+  /** The chain of background deletions, which run one after another. */
   #deleting: Promise<void> = Promise.resolve();
 
   constructor(deps: StreamLogDeps, run: StreamLogRun) {
@@ -140,7 +156,7 @@ export class StreamLog {
     const range = streamsRange(this.#run.attempt.id);
     const { entries } = await this.#read((store) => store.range(range, { limit: 1 }));
     if (entries.length === 0) return false;
-    await this.#readCreated();
+    await this.#readTaskCreatedAt();
     const stored = await this.#read((store) => readStreams(store, this.#prefix));
     if (!stored.head) return false;
     this.head = stored.head;
@@ -155,7 +171,7 @@ export class StreamLog {
     return true;
   }
 
-  /** Begins a part. Its id is an offset below those of its chunks. */
+  /** Begins a part. Its id is a fresh offset, so it sorts before the offsets of its chunks. */
   begin(fields: Omit<StreamPartRecord, "count" | "bytes">): LoggedPart {
     const size = { count: 0, bytes: 0 };
     const record = { ...fields, ...size };
@@ -166,26 +182,27 @@ export class StreamLog {
 
   /** Queues a chunk. Returns a promise if the writer should wait. */
   append(part: LoggedPart, json: string, bytes: number): Promise<void> | undefined {
-    let batch = this.#filling.get(part);
+    let batch = this.#openBatches.get(part);
     if (!batch || batch.bytes >= BATCH_BYTES) {
       batch = { is: "batch", part, chunks: [], bytes: 0 };
-      this.#filling.set(part, batch);
+      this.#openBatches.set(part, batch);
       this.#enqueue(batch);
     }
     batch.chunks.push(json);
     batch.bytes += bytes;
     part.count += 1;
     part.bytes += bytes;
-    if (!isContinued(part)) this.#lagging.add(part);
+    if (!isContinued(part)) this.#staleRecords.add(part);
     this.#queuedBytes += bytes;
     if (this.#queuedBytes < COMMIT_BYTES) return undefined;
-    const free = () => {
+    const clearWait = () => {
       this.#writable = undefined;
     };
-    this.#writable ??= this.#whenStored().then(free, free);
+    this.#writable ??= this.#whenStored().then(clearWait, clearWait);
     return this.#writable;
   }
 
+  /** Queues a change of a part's record. */
   update(part: LoggedPart, fields: Fields): void {
     this.#enqueue({ is: "record", part, fields });
   }
@@ -193,15 +210,16 @@ export class StreamLog {
   /** Resets a part. With `"kept"` its batches stay, for {@link restore}. */
   reset(part: LoggedPart, state: "kept" | "reset" = "reset"): void {
     if (part.state === state || part.state === "reset") return;
+    // Readers need one reset entry. A kept part has had it, so only its record changes.
     const is = part.state === "counts" ? "reset" : "record";
     part.state = state;
-    this.#lagging.delete(part);
+    this.#staleRecords.delete(part);
     if (isContinued(part) && part.record.count === 0) {
       // Nothing of the part is stored yet, so it is dropped from the queue. This is common: each
       // replay writes the start of a branch before it learns that the branch has lost its race.
       this.#queue = this.#queue.filter((change) => !("part" in change) || change.part !== part);
       this.#queuedBytes -= part.bytes;
-      this.#filling.delete(part);
+      this.#openBatches.delete(part);
       this.parts.delete(part);
       return;
     }
@@ -221,10 +239,10 @@ export class StreamLog {
     this.reset(from);
   }
 
-  /** Deletes all of a part. The head must already tell readers that it is gone. */
+  /** Deletes a part's entries and record. The head must already tell readers that it is gone. */
   remove(part: LoggedPart): void {
     this.parts.delete(part);
-    this.#afterStored(async () => {
+    this.#deleteAfterStored(async () => {
       await this.#delete((await this.#entriesOf(part)).map(({ key }) => key));
       await this.#delete([streamHeadKey(this.#prefix) + part.id]);
     });
@@ -232,8 +250,8 @@ export class StreamLog {
 
   /** Resolves when all changes so far are stored. Rejects if the attempt has lost its task. */
   flush(): Promise<void> {
-    for (const part of this.#lagging) this.update(part, {});
-    this.#lagging.clear();
+    for (const part of this.#staleRecords) this.update(part, {});
+    this.#staleRecords.clear();
     return this.#whenStored();
   }
 
@@ -243,7 +261,7 @@ export class StreamLog {
     await this.flush();
   }
 
-  /** Whether the store has lost its last commit, as in a failover. @throws StoreError */
+  /** Whether the store has lost this log's last commit, as in a failover. @throws StoreError */
   async hasGap(): Promise<boolean> {
     const last = this.#lastWrite;
     if (!last) return false;
@@ -270,11 +288,13 @@ export class StreamLog {
     void outside(() => this.#writeQueue());
   }
 
+  /** Commits the queue until it is empty. An error ends the log, and rejects all flushes. */
   async #writeQueue(): Promise<void> {
     const taken: Change[] = [];
     try {
+      // Chunks that are written in the same turn of the event loop share a commit.
       await nextTurn(this.#deps.runtime.clock);
-      if (this.#taskCreatedAt === undefined) await this.#readCreated();
+      if (this.#taskCreatedAt === undefined) await this.#readTaskCreatedAt();
       for (let [first] = this.#queue; first; [first] = this.#queue) {
         if (first.is === "copy") await this.#readCopy(first.part, first.from);
         while (this.#lackingEnds.length > 0) {
@@ -292,7 +312,9 @@ export class StreamLog {
     this.#isWriting = false;
   }
 
+  /** Replaces the `copy` at the front of the queue by the stored batches of `from`. */
   async #readCopy(part: LoggedPart, from: LoggedPart): Promise<void> {
+    // The last entry of `from` is its reset, which is not copied.
     const batches = (await this.#entriesOf(from)).slice(0, -1);
     const copied = batches.map(({ value }): Change => ({ is: "copied", part, value }));
     this.#queue = [...copied, ...this.#queue.slice(1)];
@@ -304,8 +326,9 @@ export class StreamLog {
    */
   async #findEnds(part: LoggedPart): Promise<void> {
     const { last = part.id } = part.record;
-    // A part that replays continue may span several attempts, and its `last` is exact. Any other
-    // part has one attempt, but may have batches after the `last` of its record.
+    // A part that replays continue may span several attempts, and the `last` offset in its record
+    // is exact. Any other part was written by one attempt, but its record may lag, so there may be
+    // batches between `last` and the end of that attempt's offsets.
     const [after, until] = isContinued(part)
       ? [part.id, last]
       : [last, revisionText(revisionOfOffset(last) + 1)];
@@ -335,6 +358,7 @@ export class StreamLog {
         const reset = change.is === "reset" && this.#nextOffset(1);
         part.record = { ...record, ...change.fields, ...(reset && { reset }) };
         if (reset) add(part, reset, encodeRecord({ count: 0 }));
+        // `below` lists the parts of a removed child task, and is the only large field.
         if ("below" in change.fields) bytes += JSON.stringify(change.fields).length;
         changed.add(part);
         continue;
@@ -346,6 +370,8 @@ export class StreamLog {
       const last = this.#nextOffset(count);
       part.record = { ...record, count: record.count + count, bytes: record.bytes + size, last };
       add(part, last, value);
+      // A record is stored with the part's first batch. After that it may lag until a flush, unless
+      // a replay depends on its count.
       if (record.count === 0 || isContinued(part)) changed.add(part);
     }
     this.#queue.splice(0, taken.length);
@@ -354,24 +380,29 @@ export class StreamLog {
     return { entries, records };
   }
 
+  /** Closes a batch to further chunks, and encodes it. The chunks are JSON already. */
   #encode(batch: Batch): Uint8Array {
     const { part, chunks, bytes } = batch;
-    if (this.#filling.get(part) === batch) this.#filling.delete(part);
+    if (this.#openBatches.get(part) === batch) this.#openBatches.delete(part);
     this.#queuedBytes -= bytes;
     return Buffer.from(`{"v":${RECORD_VERSION},"count":${chunks.length},"values":[${chunks}]}`);
   }
 
+  /** Commits the writes, and the head if it or a record has changed. @throws AttemptStaleError */
   async #commit({ entries, records }: { entries: Write[]; records: Write[] }): Promise<void> {
     const { store, runtime, giveUp } = this.#deps;
     const { id } = this.#run.attempt;
     const [head, prefix] = [this.head, this.#prefix];
     const headKey = streamHeadKey(prefix);
+    // The witness is the key whose value shows, after a lost response, whether the commit was
+    // applied. The head gets a nonce for this purpose.
     const witness = records.length > 0 || head !== this.#storedHead ? headKey : entries[0]?.key;
     if (witness === undefined) return;
     const guards = [keyUnchanged(headKey, this.#headRevision)];
     const writes = [...entries, ...records];
     if (witness !== headKey) guards.push(keyAbsent(witness));
     else writes.push(put(headKey, encodeRecord({ ...head, nonce: this.#nextOffset(1) })));
+    // The first commit also registers the streams for deletion after the task's removal.
     if (!this.#headRevision)
       writes.push(cleanupWrite(id, `streams${this.#taskCreatedAt}`, { prefix }));
     for (;;) {
@@ -384,21 +415,27 @@ export class StreamLog {
         if (witness === headKey) this.#headRevision = revision;
         return;
       }
+      // The attempt's own state may have changed meanwhile. Then it still holds the task, and the
+      // commit is repeated with the new state.
       if (await this.#run.lostBy(attempt)) break;
     }
     this.#run.lose("stream");
     throw new AttemptStaleError(`This attempt no longer holds task ${id}.`);
   }
 
+  /** Deletes the batches of a part that was reset. Its last entry, the reset, stays. */
   #deleteBatches(part: LoggedPart): void {
-    this.#afterStored(async () => {
+    this.#deleteAfterStored(async () => {
       await this.#delete((await this.#entriesOf(part)).slice(0, -1).map(({ key }) => key));
       if (this.parts.has(part)) this.update(part, { count: 0 });
     });
   }
 
-  /** Runs a deletion after the queued changes. The next attempt or the task's removal redoes it. */
-  #afterStored(action: () => Promise<void>): void {
+  /**
+   * Runs a deletion once the queued changes are stored. Errors are ignored, because the next
+   * attempt or the task's removal makes up for the deletion.
+   */
+  #deleteAfterStored(action: () => Promise<void>): void {
     const ready = Promise.all([this.#deleting, this.#whenStored()]);
     this.#deleting = outside(() => ready.then(action).catch(() => {}));
   }
@@ -427,8 +464,11 @@ export class StreamLog {
     });
   }
 
-  /** If the spec is missing or belongs to a later task, the fence refuses every commit. */
-  async #readCreated(): Promise<void> {
+  /**
+   * Reads the revision at which the task was created. If the task was removed or its id reused, the
+   * value is wrong but harmless: the attempt has lost its task, so no commit applies.
+   */
+  async #readTaskCreatedAt(): Promise<void> {
     const key = taskKey(this.#run.attempt.id, "spec");
     this.#taskCreatedAt = (await this.#read((store) => store.get(key)))?.createRevision ?? 0;
   }
@@ -446,7 +486,10 @@ export class StreamLog {
   }
 }
 
-/** Whether a replay continues the part, by skipping as many chunks as its stored `count` says. */
+/**
+ * Whether a later call of the handler continues the part, by skipping as many writes as its stored
+ * `count`. That holds for what a workflow writes outside of steps.
+ */
 function isContinued({ record }: LoggedPart): boolean {
   return record.step === undefined && !record.once;
 }

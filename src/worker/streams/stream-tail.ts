@@ -1,21 +1,32 @@
 /**
- * Bounds what a task keeps of its streams: the parts that were reset, and the output of earlier
- * rounds. A task begins a new round when it starts over, as with `again()`.
+ * Bounds how much old stream output a task keeps in the store.
+ *
+ * The chunks of a stream are grouped into *parts*, one for each piece of work. Two kinds of parts
+ * pile up in a task that runs for long: those that were *reset* (withdrawn, because their work was
+ * repeated), and those of earlier *rounds*. A task begins a new round when it starts over, as with
+ * `again()`. A valid part has the state `counts`.
  */
 import { shiftedOffset } from "../../task/keys/stream-keys.ts";
 import { streamFloor } from "../../task/steps/stream-records.ts";
 import type { LoggedPart, StreamLog } from "./stream-log.ts";
 
+/** The most parts of earlier rounds that stay. */
 const TAIL_PARTS_MAX = 200;
+/** The most reset parts that stay. */
 const RESETS_MAX = 1_000;
 
-/** Removes the oldest rounds and resets. The last earlier round with any output always stays. */
+/**
+ * Removes the oldest rounds as a whole, until the earlier rounds fit `tailBytesMax` and
+ * {@link TAIL_PARTS_MAX}. The last earlier round with any output always stays. Also removes the
+ * oldest reset parts beyond {@link RESETS_MAX}.
+ */
 export function trimStreams(log: StreamLog, round: number, tailBytesMax: number): void {
   const newestFirst = [...log.parts].reverse();
   const earlier = newestFirst.filter(
     ({ record, state }) => record.round < round && state === "counts" && !record.child,
   );
   let bytes = 0;
+  // The newest part that exceeds a bound. Its round and all before it are removed.
   const excess = earlier.find((part, index) => {
     bytes += part.bytes;
     const isTooMuch = bytes > tailBytesMax || index >= TAIL_PARTS_MAX;
@@ -30,13 +41,17 @@ export function trimStreams(log: StreamLog, round: number, tailBytesMax: number)
   for (const part of gone) log.remove(part);
 }
 
-/** A stream's floor is the offset below which entries may be gone. Every removal raises it. */
+/**
+ * Returns the floors of all streams after these parts are removed. A stream's floor is the offset
+ * below which entries may be gone. It rises to the end of the last removed part, and by at least 1.
+ */
 function raisedFloors({ head }: StreamLog, gone: Iterable<LoggedPart>): Record<string, string> {
   const raised = new Map<string, string>();
   for (const { id, record } of gone) {
     const floor = streamFloor(head, record.name);
     const least = raised.get(record.name) ?? (floor ? shiftedOffset(floor, 1) : "");
     const end = record.reset ?? record.last ?? id;
+    // The greater of the two offsets, which sort as text.
     raised.set(record.name, [least, end].sort()[1] as string);
   }
   return { ...head.floors, ...Object.fromEntries(raised) };

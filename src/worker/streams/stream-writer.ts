@@ -1,4 +1,12 @@
-/** What `ctx.stream` returns, the same in a worker and in a runner. */
+/**
+ * The writer that `ctx.stream` returns. It validates each chunk, encodes it as JSON and passes it
+ * to a {@link ChunkSink}. Workers use it, and so do *runners*, the threads and processes that run
+ * isolated tasks.
+ *
+ * Handlers often do not await `write()`, so a rejected write (a *refusal*) must never crash the
+ * process. Its promise is either tracked by `Refusals`, which fails the step or attempt if the
+ * handler ignores it, or wrapped by `harmless`, so that it matters only if it is awaited.
+ */
 import { onAbort } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { checkGetters } from "../../base/events/lost-getters.ts";
@@ -16,7 +24,7 @@ export interface ChunkSink {
   add(json: string): Promise<void> | undefined;
   /** Called when a pipe begins. Returns the signal that ends it. */
   pipes(): AbortSignal;
-  /** The refusals of the work that is writing; `undefined` if that has ended. */
+  /** The tracker of the step or handler that is writing; `undefined` if that has ended. */
   refusals?(): Refusals | undefined;
 }
 
@@ -29,7 +37,8 @@ export function createStreamWriter<Value>(name: string, sink: ChunkSink): Stream
   };
   const write = (value: unknown) => {
     try {
-      // A wait fails only if the work has ended, or has lost its task.
+      // The wait for the buffer rejects only if the step or attempt has ended or has lost its task.
+      // Then nothing is left to fail.
       const writable = add(value);
       return writable && harmless(writable);
     } catch (error) {
@@ -47,12 +56,13 @@ export function createStreamWriter<Value>(name: string, sink: ChunkSink): Stream
   };
 }
 
-/** Rejects a write whose work has ended. */
+/** Rejects a write that comes after its step or attempt has ended. */
 export function refuseLateWrite(name: string, signal?: AbortSignal): Promise<never> {
   const text = `The stream ${name} was written after its step or attempt had ended.`;
   return Promise.reject(signal?.reason ?? new AttemptStaleError(text));
 }
 
+/** An iterator over the source of a pipe, whose `return` stops the source even during a read. */
 function iteratorOf<Value>(given: unknown): AsyncIterator<Value> {
   const source = Object(given);
   // The iterator of a ReadableStream cannot cancel it while a read is pending.
@@ -66,13 +76,14 @@ function iteratorOf<Value>(given: unknown): AsyncIterator<Value> {
   }
   const iterator = source[Symbol.asyncIterator]();
   const stop = () => {
-    // The same holds for a stream of Node.js.
+    // The iterator of a Node.js stream cannot stop it during a read either, so destroy it.
     if (typeof source.pipe === "function") source.destroy?.();
     return iterator.return?.();
   };
   return { next: () => iterator.next(), return: stop };
 }
 
+/** Writes all values of `source` and returns them. An abort or an error stops the source. */
 async function drain<Value>(
   source: AsyncIterator<Value>,
   add: (value: Value) => Promise<void> | undefined,
@@ -88,10 +99,10 @@ async function drain<Value>(
     }
     return values;
   };
-  let forget = () => {};
+  let removeListener = () => {};
   try {
     return await new Promise((resolve, reject) => {
-      forget = onAbort(signal, (reason) => {
+      removeListener = onAbort(signal, (reason) => {
         // As with a late write, this error has no effect unless the pipe is awaited.
         void harmless(Promise.reject(reason));
         reject(reason);
@@ -99,10 +110,10 @@ async function drain<Value>(
       copy().then(resolve, reject);
     });
   } catch (error) {
-    // Not awaited: a generator returns only after its pending step.
+    // Not awaited: a generator's `return` waits for its pending `next`, which may never end.
     (async () => source.return?.(error))().catch(() => {});
     throw error;
   } finally {
-    forget();
+    removeListener();
   }
 }

@@ -1,9 +1,13 @@
 /**
- * Saves a worker from watching key ranges that most queues never use: the rare shards
- * (`task/apart.ts`) and the subqueues of tasks with limits. One read and one watch per queue detect
- * the first task in either range. From then on the range is *open*, and the worker follows it.
+ * Saves a worker from watching key ranges that most queues never use.
  *
- * The first read covers the whole queue. If that is empty, its shards need no reads of their own.
+ * A queue's waiting tasks are stored in *shards*. Ordinary tasks use eight of them. Two more ranges
+ * hold tasks that are kept apart: the *rare shards*, for tasks with features such as steps
+ * (`task/apart.ts`), and the *subqueues*, for tasks with limits. Both ranges begin as *closed*: the
+ * worker does not follow them, and one watch per queue waits for their first task. When one
+ * appears, its range becomes *open*, and the worker begins to follow it.
+ *
+ * The first read covers the whole queue. If that is empty, the worker need not read each shard.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
@@ -19,14 +23,14 @@ const FIRST_KEY = { limit: 1, keysOnly: true };
 interface ApartGateDeps {
   readonly store: Store;
   readonly runtime: Runtime;
-  /** Called when a queue turns out to have such tasks or subqueues. */
+  /** Called when a range has become open. */
   changed(): void;
 }
 
 /** Knows the queues with tasks in rare shards, and those with subqueues. */
 export class ApartGate {
   readonly #deps: ApartGateDeps;
-  /** Starts of the ranges in which something was found. */
+  /** The start keys of the open ranges. */
   readonly #open = new Set<string>();
   readonly #firstReads = new Map<string, Deferred<Revision | undefined>>();
 
@@ -47,8 +51,8 @@ export class ApartGate {
   }
 
   /**
-   * Resolves once it is known whether a queue has rare shards or subqueues: with the revision at
-   * which the whole queue was empty, if it was.
+   * Resolves once it is known whether a queue has rare shards or subqueues. If the whole queue was
+   * empty, the result is the revision of that read.
    */
   firstRead(queue: string): Promise<Revision | undefined> {
     return this.#firstReadOf(queue).promise;
@@ -60,7 +64,7 @@ export class ApartGate {
     this.#firstReads.delete(queue);
   }
 
-  /** Watches the queues until `signal` aborts, or until everything was found in all of them. */
+  /** Watches the queues until `signal` aborts, or until all their ranges are open. */
   async run(queues: readonly string[], signal: AbortSignal): Promise<void> {
     const { runtime } = this.#deps;
     const loops = queues.map((queue) =>
@@ -75,52 +79,56 @@ export class ApartGate {
     return read;
   }
 
+  /** Reads and watches the closed ranges of one queue, until none is left. */
   async #follow(queue: string, signal: AbortSignal): Promise<void> {
     const { store } = this.#deps;
     const firstRead = this.#firstReadOf(queue);
     const { entries, revision } = await store.range(readyRange(queue), FIRST_KEY);
     const emptyAt = entries.length === 0 ? revision : undefined;
-    let readAt: Revision | undefined = emptyAt ?? (await this.#read(queue));
+    let readAt: Revision | undefined = emptyAt ?? (await this.#readClosedRanges(queue));
     firstRead.resolve(emptyAt);
     const done = new AbortController();
-    const forget = onAbort(signal, () => done.abort());
+    const removeListener = onAbort(signal, () => done.abort());
     const readAndWatch = async (ends: AbortSignal) => {
-      const after = readAt ?? (await this.#read(queue));
+      // The first pass watches from the read above. Later passes must read again.
+      const after = readAt ?? (await this.#readClosedRanges(queue));
       readAt = undefined;
-      await this.#watch(this.#closed(queue), after, ends);
-      if (this.#closed(queue).length === 0) done.abort();
+      await this.#watch(this.#closedRanges(queue), after, ends);
+      if (this.#closedRanges(queue).length === 0) done.abort();
     };
-    await new RangeFollower().run(rareRange(queue), done.signal, readAndWatch).finally(forget);
+    await new RangeFollower()
+      .run(rareRange(queue), done.signal, readAndWatch)
+      .finally(removeListener);
   }
 
   /** The ranges of a queue in which nothing was found yet. */
-  #closed(queue: string): KeyRange[] {
+  #closedRanges(queue: string): KeyRange[] {
     return [rareRange(queue), subqueuesRange(queue)].filter(({ start }) => !this.#open.has(start));
   }
 
-  #see(range: KeyRange): void {
+  #markOpen(range: KeyRange): void {
     this.#open.add(range.start);
     this.#deps.changed();
   }
 
-  /** Looks into the closed ranges, and returns the revision from which to watch them. */
-  async #read(queue: string): Promise<Revision> {
-    const reads = this.#closed(queue).map(async (range) => {
+  /** Opens the closed ranges that have a task. Returns the revision from which to watch. */
+  async #readClosedRanges(queue: string): Promise<Revision> {
+    const reads = this.#closedRanges(queue).map(async (range) => {
       const { entries, revision } = await this.#deps.store.range(range, FIRST_KEY);
-      if (entries.length > 0) this.#see(range);
+      if (entries.length > 0) this.#markOpen(range);
       return revision;
     });
     return Math.min(...(await Promise.all(reads)));
   }
 
-  /** Watches until one of the ranges has an entry. */
+  /** Watches until one of the ranges changes, and opens that range. */
   async #watch(ranges: readonly KeyRange[], after: Revision, signal: AbortSignal): Promise<void> {
     const [first, last] = [ranges[0], ranges.at(-1)];
     if (!first || !last) return;
     const all = { start: first.start, end: last.end };
     for await (const { events } of this.#deps.store.watch(all, { after, signal })) {
       const seen = ranges.filter((range) => events.some(({ key }) => inRange(range, key)));
-      for (const range of seen) this.#see(range);
+      for (const range of seen) this.#markOpen(range);
       if (seen.length > 0) return;
     }
   }

@@ -1,11 +1,15 @@
 /**
- * Remembers workflows that have ended or are being cancelled, so that their remaining steps do not
- * delay other tasks.
+ * Keeps the leftover steps of an ended workflow from delaying other tasks.
  *
- * The store refuses to take such a step, and the Beat will cancel it soon. Thousands of them may be
- * ahead of the next task, so after one refusal this worker skips the steps of the same tree that
- * were waiting by then. Later ones may belong to a new run. A *tree* is a workflow with all tasks
- * below it. This file watches the keys that say whether it is still ended or cancelled.
+ * When a workflow ends or is being cancelled, the child tasks of its steps may still wait in their
+ * queues. The store refuses every *take* of them (the commit that would start one on this worker),
+ * and the Beat will cancel them soon. Thousands may be ahead of the next useful task. So after one
+ * refusal, this worker skips all tasks of that *tree*, which is a workflow with all tasks below it.
+ * It skips only tasks that were waiting by then, because later ones may belong to a new run.
+ *
+ * A stopped tree is marked in the store by the workflow's cancel request or by its `over/` key.
+ * This file watches those keys. When they are gone, it drops the tree and has the queues read
+ * again.
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -21,6 +25,7 @@ import { AwaitedKeys, awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { isDeferred } from "../../task/records/current.ts";
 import { idOfStopKey, stoppedBy } from "../../task/steps/above.ts";
 
+/** The pause between two rounds of checks. */
 const PAUSE_MS = 250;
 
 interface EndedTreesDeps {
@@ -28,28 +33,29 @@ interface EndedTreesDeps {
   readonly runtime: Runtime;
   /** Called when skipped steps may start again: everything that waits must be read afresh. */
   rescan(): void;
+  /** Is told of a workflow that is *deferred*: its new run waits for its old tasks to end. */
   readonly deferredRuns: { note(id: string): void };
 }
 
 /** The ended trees that this worker knows. */
 export class EndedTrees {
   readonly #deps: EndedTreesDeps;
-  /** By the id of the task at its top, the last revision at which each tree was over. */
+  /** By the id of its workflow, the last revision at which each tree was found stopped. */
   readonly #endedAt = new Map<string, Revision>();
-  readonly #due = new Set<string>();
+  readonly #toCheck = new Set<string>();
   readonly #wakeup = new Wakeup();
 
   constructor(deps: EndedTreesDeps) {
     this.#deps = deps;
   }
 
-  /** Whether a task above this one was over while it was waiting. */
+  /** Whether to skip a waiting task: it was queued before an ancestor was found stopped. */
   has({ record, modRevision }: Pick<ReadyEntry, "record" | "modRevision">): boolean {
     if (this.#endedAt.size === 0 || !record.parent) return false;
     return stoppedBy(record, record).some((id) => modRevision <= (this.#endedAt.get(id) ?? 0));
   }
 
-  /** Notes those refused takes whose reason was an ended task above. */
+  /** Given some refused takes, remembers the trees of those that a stopped ancestor has caused. */
   refused(heldBack: readonly HeldBack[]): void {
     for (const { over, revision } of heldBack) {
       if (!over) continue;
@@ -66,27 +72,29 @@ export class EndedTrees {
     for (const id of this.#endedAt.keys()) this.#checkSoon(id);
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
-      const ids = [...this.#due].filter((id) => this.#endedAt.has(id));
-      this.#due.clear();
-      const over = await mapConcurrent(ids, (id) => this.#watchIfOver(id, awaited));
-      const others = ids.filter((_, index) => !over[index]);
-      for (const id of others) {
+      const ids = [...this.#toCheck].filter((id) => this.#endedAt.has(id));
+      this.#toCheck.clear();
+      const over = await mapConcurrent(ids, (id) => this.#watchIfStopped(id, awaited));
+      const noLongerStopped = ids.filter((_, index) => !over[index]);
+      for (const id of noLongerStopped) {
         this.#endedAt.delete(id);
         awaited.delete(id);
       }
-      if (others.length > 0) rescan();
+      if (noLongerStopped.length > 0) rescan();
       await pause(runtime, PAUSE_MS, signal);
     }
   }
 
   #checkSoon(id: string): void {
-    this.#due.add(id);
+    this.#toCheck.add(id);
     this.#wakeup.wake();
   }
 
-  async #watchIfOver(id: string, awaited: AwaitedKeys): Promise<boolean> {
+  /** Returns whether a tree is still stopped. If so, watches the keys that would change this. */
+  async #watchIfStopped(id: string, awaited: AwaitedKeys): Promise<boolean> {
     const { store, deferredRuns } = this.#deps;
-    // The cancel is read first, because the task's end replaces it by the other key.
+    // The cancel request is read first, because the workflow's end replaces it by the `over/` key.
+    // In the other order, both reads could miss.
     const cancel = await store.range(keyRange(taskKey(id, "cancel")));
     if (cancel.entries[0]) {
       awaited.set(id, [cancel.entries[0].key], cancel.revision);
@@ -98,7 +106,7 @@ export class EndedTrees {
     const keys = [overKey(id), ...(over.task ? [awaitedKeyOf(id)] : [])];
     if (isDeferred(over.state)) {
       deferredRuns.note(id);
-      // If the leader goes, this worker has to start the run.
+      // The leading Beat starts the deferred run. If that Beat goes, this worker has to.
       if (await store.get(LEADER_KEY)) keys.push(LEADER_KEY);
     }
     awaited.set(id, keys, Math.min(revision, over.readRevision));

@@ -1,9 +1,11 @@
 /**
- * Finds the queues of a worker that takes from all of them. A queue exists once a task waits.
+ * Discovers the queues for a worker with `queues: "*"`. Queues are not declared: one exists as soon
+ * as a task waits in it. So this file lists the queues that have waiting tasks, and then watches
+ * all waiting tasks for new queue names.
  *
- * The worker follows at most {@link FOUND_MAX} queues at once. When one more appears, it drops the
- * empty ones. If tasks wait in more than that many, it follows them round-robin, so none is left
- * out.
+ * The worker follows (reads and watches) at most {@link FOLLOWED_MAX} queues at once. When one more
+ * appears, it drops the empty ones. If tasks wait in more queues than that, it moves on to the next
+ * group of queues every {@link ROTATION_MS}, so none is left out.
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { RangeFollower } from "../../coordination/follower.ts";
@@ -13,9 +15,9 @@ import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
 
 const ROTATION_MS = 5_000;
 /** Each queue costs the worker up to nine watches. */
-const FOUND_MAX = 1_000;
+const FOLLOWED_MAX = 1_000;
 
-const ALL = readyRange();
+const ALL_WAITING = readyRange();
 
 /**
  * Calls `follow` with all queues to follow whenever these may have changed, until `signal` aborts.
@@ -27,43 +29,49 @@ export async function findQueues(
   signal: AbortSignal,
 ): Promise<void> {
   let followed = new Set<string>();
-  let from = ALL.start;
-  /** Returns false, and adds none, unless all fit. */
+  let from = ALL_WAITING.start;
+  /** Follows these queues too. If that would exceed the maximum, adds none and returns false. */
   const add = (queues: readonly string[]) => {
     if (queues.every((queue) => followed.has(queue))) return true;
     const more = new Set([...followed, ...queues]);
-    if (more.size > FOUND_MAX) return false;
+    if (more.size > FOLLOWED_MAX) return false;
     followed = more;
     follow(followed);
     return true;
   };
   const readAndWatch = async (ends: AbortSignal) => {
     const { queues, after } = await readQueues(store, from);
-    const [next] = queues.splice(FOUND_MAX);
+    // `next` is the first queue that does not fit, and the next listing begins there. Without one,
+    // `readyRange` covers all queues, so it begins at the start.
+    const [next] = queues.splice(FOLLOWED_MAX);
     from = readyRange(next).start;
     if (!add(queues)) {
       followed = new Set(queues);
       follow(followed);
     }
     if (next !== undefined) return pause(runtime, ROTATION_MS, ends);
-    for await (const { events } of store.watch(ALL, { after, signal: ends })) {
+    for await (const { events } of store.watch(ALL_WAITING, { after, signal: ends })) {
       if (!add(events.flatMap(queueOf))) return;
     }
   };
-  await new RangeFollower().run(ALL, signal, readAndWatch);
+  await new RangeFollower().run(ALL_WAITING, signal, readAndWatch);
 }
 
+/** The queue of a waiting task's key. For other keys it is `[]`, which `flatMap` drops. */
 const queueOf = ({ key }: { readonly key: string }) => parseReadyKey(key)?.queue ?? [];
 
-/** The queues in which tasks wait, one read each: from a key on, and then those before it. */
+/**
+ * Lists the queues in which tasks wait, with one read for each. It begins at the key `from`, wraps
+ * around, and stops at one queue more than the maximum. `after` is the revision to watch from.
+ */
 async function readQueues(store: Store, from: string) {
   const queues: string[] = [];
   let after: Revision = 0;
   for (let { start, end } of [
-    { ...ALL, start: from },
-    { ...ALL, end: from },
+    { ...ALL_WAITING, start: from },
+    { ...ALL_WAITING, end: from },
   ]) {
-    while (start < end && queues.length <= FOUND_MAX) {
+    while (start < end && queues.length <= FOLLOWED_MAX) {
       const { entries, revision } = await store.range({ start, end }, { limit: 1, keysOnly: true });
       after ||= revision;
       if (!entries[0]) break;

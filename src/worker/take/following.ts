@@ -1,8 +1,19 @@
 /**
- * Follows what one worker takes from: the shards that it owns, all shards of a queue with strict
- * order, and the subqueues of tasks with limits where there are any. This changes with the live
- * workers and with the settings of the queues. `arbiter/helping.ts` adds shards of other workers
- * for a while.
+ * Decides which ranges of waiting tasks a worker *follows*, and starts and stops a follower for
+ * each. A follower reads the first tasks of its range into memory (its *window*), and keeps them up
+ * to date with a watch. The worker takes tasks only from these windows.
+ *
+ * The waiting tasks of a queue are spread over *shards*, which are divided among the queue's
+ * workers. With more workers than shards, each owns a *share* of one shard. A worker follows:
+ *
+ * - the shards or shares that it owns, or all shards if the queue has strict order;
+ * - the queue's *subqueues*, in which tasks with limits wait, once there are any;
+ * - for a while, shards of other workers that it *helps* with. `arbiter/helping.ts` chooses them
+ *   after a *search*, which reads the first tasks of the other workers' shards.
+ *
+ * {@link Followers.assign} recomputes all this when the live workers or the settings of a queue
+ * change. The *rare* shards, for tasks with features such as steps, are followed only once
+ * `ApartGate` has seen a task in them.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -28,26 +39,31 @@ import { ShardFollower, type ShardHead } from "./shard-follower.ts";
 import type { TakingSource } from "./taking-source.ts";
 
 const CLOCK_CHECK_MS = 30_000;
-/** Less than this is no correction of the clock, but a late timer or rounding. */
+/** A smaller jump is only a late timer or rounding, and no correction of the clock. */
 const CLOCK_STEP_MS = 1_000;
-/** The longest that the shards of a new queue wait for its subqueues. */
+/** The longest that the shards of a new queue wait for the first read of its subqueues. */
 const SUBQUEUES_WAIT_MS = 1_000;
-/** Busy queues are watched again only this often, because each watch receives a batch of tasks. */
+/**
+ * After a search, the searched queues are watched to learn whether they stay unchanged. This is
+ * done at most so often, because in a busy queue each such watch receives a batch of tasks.
+ */
 const WATCH_EVERY_MS = 10_000;
 
 interface FollowersDeps {
   readonly store: Store;
   readonly runtime: Runtime;
   readonly queues: readonly string[];
-  /** Whether the workers were read at least once. */
+  /** `known`: the list of live workers has been read at least once. */
   readonly roster: { readonly known: boolean };
+  /** Knows which worker owns which shard. */
   readonly arbiter: Arbiter;
   readonly settings: QueueSettings;
   readonly permits: PermitView;
+  /** Tells for how long to leave the retry of a task that has failed here to other workers. */
   readonly retries: Pick<RetryHandoff, "waitMs">;
   /** Most waiting tasks known per shard. */
   readonly capacity: number;
-  /** Whether this worker can run tasks of that kind. */
+  /** Whether this worker can run the task at all. */
   knows(entry: ReadyEntry): boolean;
   /** Called when there may be more to take. */
   changed(): void;
@@ -68,9 +84,9 @@ interface Followed extends ShardName {
 export class Followers {
   readonly #deps: FollowersDeps;
   readonly #ends: AbortSignal;
-  /** The queues that it follows now, each with what stops its loops. */
+  /** The queues that the worker follows now, each with the controller that stops its loops. */
   readonly #queues = new Map<string, AbortController>();
-  /** Those whose shards have been assigned before. */
+  /** The queues that have been through {@link assign} before. */
   readonly #assigned = new Set<string>();
   readonly #gate: ApartGate;
   readonly #shards = new Map<string, Followed>();
@@ -78,9 +94,13 @@ export class Followers {
   readonly #helped = new Map<string, HelpedShard>();
   readonly #helpStops = new Map<string, AbortController>();
   readonly #loops = new Set<Promise<void>>();
+  /** The cached value of {@link followers}; cleared when a follower starts or stops. */
   #followers: readonly TakingSource[] | undefined;
   #others: readonly ShardToRead[] = [];
-  /** The queues of `#others`, what ends their watches, and when these were last opened. */
+  /**
+   * Tracks whether the queues of `#others` change. `stop` ends its watches, and `watchedAt` is when
+   * they were last opened.
+   */
   #searched: { queues: QuietRanges; stop: AbortController; watchedAt: number } | undefined;
   #followsLimits = false;
 
@@ -96,7 +116,7 @@ export class Followers {
     onAbort(ends, () => this.#searched?.stop.abort());
   }
 
-  /** Sources to take from. */
+  /** All running followers: of the worker's own shards, of subqueues, and of helped shards. */
   get followers(): readonly TakingSource[] {
     this.#followers ??= [
       ...Array.from(this.#shards.values(), ({ follower }) => follower),
@@ -108,18 +128,19 @@ export class Followers {
 
   /**
    * The shards with tasks of other workers, in queues that are not paused. The array is replaced
-   * only when they change. Empty until the other workers are known, and after the end.
+   * only when these shards change. It is empty until the other workers are known, and once this
+   * worker stops.
    */
   get others(): readonly ShardToRead[] {
     return this.#ends.aborted ? [] : this.#others;
   }
 
-  /** Whether no task has entered or left their queues since the last search. */
+  /** Whether no task has entered or left the queues of {@link others} since the last search. */
   get areOthersQuiet(): boolean {
     return this.#searched?.queues.areQuiet ?? false;
   }
 
-  /** Notes a search that has read them at `revision` or later. */
+  /** Notes that a search has read {@link others} at `revision` or later, and watches from there. */
   searchedAt(revision: Revision): void {
     const searched = this.#searched;
     const now = this.#deps.runtime.clock.monotonic();
@@ -128,13 +149,14 @@ export class Followers {
     searched.queues.readAt(revision, searched.stop.signal);
   }
 
-  /** Those of them that are followed now, by the start of their range. */
+  /** The shards of other workers that this one follows now, by the start key of their range. */
   get helped(): ReadonlyMap<string, HelpedShard> {
     return this.#helped;
   }
 
   /** Follows the tasks of other workers in a shard, from the head that a search has read. */
   help(head: SearchedShard): void {
+    // `except` is the share of this shard that the worker owns, and so follows already.
     const { queue, shard, except, start } = head.shard;
     const includes = ({ record }: ReadyEntry) => !except || !isInShare(except, record.id);
     const changed = () => {
@@ -157,18 +179,23 @@ export class Followers {
     this.#followers = undefined;
   }
 
-  /** Looks for queues, rare shards and subqueues until `ends` aborts, or until all are found. */
+  /**
+   * Watches for clock jumps, and for new queues, rare shards and subqueues. Resolves when `ends`
+   * aborts, or when there is nothing more to discover.
+   */
   async run(): Promise<void> {
     const { queues, runtime } = this.#deps;
     this.#loop("clock", this.#ends, (signal) => this.#followClock(signal));
     if (queues[0] !== ALL_QUEUES) return this.#gate.run(queues, this.#ends);
-    const find = (signal: AbortSignal) => findQueues(this.#deps, (all) => this.#set(all), signal);
+    const find = (signal: AbortSignal) =>
+      findQueues(this.#deps, (all) => this.#setQueues(all), signal);
     await runLoop("all queues", runtime, this.#ends, find);
   }
 
   /**
-   * If the clock is set back, tasks that were skipped as expired may start after all. If it is set
-   * forward, rate limits have permits before the timers of their subqueues fire.
+   * Reacts to corrections of the wall clock. If it was set back, tasks that were skipped as expired
+   * may start after all. If it was set forward, rate limits allow starts earlier than the timers of
+   * their subqueues would fire.
    */
   async #followClock(signal: AbortSignal): Promise<void> {
     const { runtime } = this.#deps;
@@ -183,7 +210,8 @@ export class Followers {
     }
   }
 
-  #set(queues: ReadonlySet<string>): void {
+  /** For `queues: "*"`: stops following the queues that are not in this set, and adds new ones. */
+  #setQueues(queues: ReadonlySet<string>): void {
     for (const [queue, stop] of this.#queues) {
       if (queues.has(queue)) continue;
       stop.abort();
@@ -200,12 +228,12 @@ export class Followers {
     for (const queue of queues) {
       if (this.#queues.has(queue)) continue;
       this.#queues.set(queue, new AbortController());
-      this.#loop("apart", this.#endsOf(queue), (signal) => this.#gate.run([queue], signal));
+      this.#loop("apart", this.#stopSignalOf(queue), (signal) => this.#gate.run([queue], signal));
     }
     this.assign();
   }
 
-  #endsOf(queue: string): AbortSignal {
+  #stopSignalOf(queue: string): AbortSignal {
     const { signal } = this.#queues.get(queue) as AbortController;
     return AbortSignal.any([this.#ends, signal]);
   }
@@ -217,12 +245,12 @@ export class Followers {
 
   /** Reads the tasks in subqueues and in rare shards afresh, or those in `all` shards. */
   rescan(shards: "rare" | "all" = "rare"): void {
-    const isMeant = (shard: number) => shards === "all" || isRareShard(shard);
+    const isSelected = (shard: number) => shards === "all" || isRareShard(shard);
     for (const { shard, follower } of this.#shards.values()) {
-      if (isMeant(shard)) follower.rescan();
+      if (isSelected(shard)) follower.rescan();
     }
     for (const { shard, follower } of this.#helped.values()) {
-      if (isMeant(shard.shard)) follower.rescan();
+      if (isSelected(shard.shard)) follower.rescan();
     }
     for (const follower of this.#subqueues.values()) follower.rescan();
   }
@@ -231,7 +259,7 @@ export class Followers {
   assign(): void {
     const { store, runtime, roster, arbiter, settings, changed } = this.#deps;
     if (!roster.known || !settings.known || this.#ends.aborted) return;
-    for (const shard of this.#names()) {
+    for (const shard of this.#allShards()) {
       const name = nameOf(shard);
       const followed = this.#shards.get(name);
       const share = this.#isStrict(shard.queue)
@@ -248,7 +276,8 @@ export class Followers {
       this.#assigned.add(queue);
     }
     this.#followers = undefined;
-    const others = this.#notOwned();
+    // If the shards of other workers have changed, all helping and searching starts afresh.
+    const others = this.#shardsOfOthers();
     if (!isDeepStrictEqual(others, this.#others)) {
       for (const { shard } of this.#helped.values()) this.stopHelping(shard);
       this.#others = others;
@@ -270,7 +299,9 @@ export class Followers {
   }
 
   /**
-   * Also waits for the queue's subqueues, or lower priorities in its shards would fill all slots.
+   * For a queue that is new to this worker: returns an empty first page for the shard if the whole
+   * queue was found empty, which saves the shard's own read. It also waits for the first read of
+   * the subqueues. Otherwise tasks of lower priority from the shards would fill all slots.
    */
   async #headIfEmpty(queue: string, shard: number): Promise<ShardHead | undefined> {
     const revision = await this.#gate.firstRead(queue);
@@ -290,7 +321,10 @@ export class Followers {
     };
   }
 
-  /** `AbortSignal.any` would leave a trace of each short-lived follower on the worker's signal. */
+  /**
+   * Runs a follower, and returns the controller that stops it. This avoids `AbortSignal.any`, which
+   * would leave a reference to each short-lived follower on the worker's signal.
+   */
   #start(follower: ShardFollower, shard: number): AbortController {
     const stop = new AbortController();
     const forget = onAbort(this.#ends, () => stop.abort());
@@ -309,7 +343,7 @@ export class Followers {
     const isStrict = () => this.#isStrict(queue);
     const follower = new SubqueueFollower({ ...this.#deps, isStrict }, queue);
     this.#subqueues.set(queue, follower);
-    this.#loop(`lines ${queue}`, this.#endsOf(queue), (signal) => follower.run(signal));
+    this.#loop(`lines ${queue}`, this.#stopSignalOf(queue), (signal) => follower.run(signal));
   }
 
   #loop(name: string, ends: AbortSignal, run: (signal: AbortSignal) => Promise<void>): void {
@@ -323,8 +357,9 @@ export class Followers {
     return this.#deps.settings.of(queue).record.order === "strict";
   }
 
-  #notOwned(): ShardToRead[] {
-    return this.#names().flatMap(({ queue, shard }) => {
+  /** The shards that this worker does not follow as a whole, in queues that are not paused. */
+  #shardsOfOthers(): ShardToRead[] {
+    return this.#allShards().flatMap(({ queue, shard }) => {
       const except = this.#shards.get(nameOf({ queue, shard }))?.share;
       const range = shardRange(queue, shard);
       const { paused } = this.#deps.settings.of(queue).record;
@@ -332,7 +367,7 @@ export class Followers {
     });
   }
 
-  #names(): ShardName[] {
+  #allShards(): ShardName[] {
     return [...this.#queues.keys()].flatMap((queue) =>
       this.#gate.shardsOf(queue).map((shard) => ({ queue, shard })),
     );

@@ -1,12 +1,19 @@
 /**
- * Decides whether a task may start in this worker now, and if not, why.
+ * Decides whether a waiting task may start in this worker now. If it may not, the answer is an
+ * *obstacle*: a code, and a text for people. An obstacle that has lasted for a second is reported
+ * (`unused-slots.ts`).
  *
- * Everything that a worker takes is checked here: tasks in the windows of its shards and subqueues
- * (`picker.ts`), and tasks that become ready when another one ends here (`next-taker.ts`). Each
- * rule is one function in one of the lists below, next to its text.
+ * Every task is checked here before its *take*, the commit that makes it run under this worker. The
+ * callers are `picker.ts`, for the waiting tasks that the worker has in memory (its *windows*), and
+ * `next-taker.ts`, for tasks that become ready in this process. There are three lists of rules: for
+ * what this worker never runs, for a whole queue, and for one task. The first obstacle wins.
  *
- * The store checks again by the guards of the take, so a rule with outdated data costs a refused
- * take. An obstacle that has lasted for a second is reported to people (`unused-slots.ts`).
+ * The store checks the conditions of the take again, so a rule with outdated data only costs a
+ * refused take.
+ *
+ * An *idle* task (`when: "idle"`) runs only while the host has *headroom*, that is, spare capacity.
+ * It is *preemptible* if it may be stopped and requeued when other tasks need its slot. A
+ * {@link Fit} tallies the slots of the tasks that were already chosen for the same take.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -27,28 +34,34 @@ import type { Fit } from "./task-batches.ts";
 
 /** Why a task does not start. */
 export interface StartObstacle {
-  /** Only an {@link ObstacleCode} is reported. `over`: the Beat will end the task. */
+  /**
+   * Only an {@link ObstacleCode} is reported to people. `over`: the task has expired, or its
+   * workflow has ended, so the Beat will end it.
+   */
   readonly code: ObstacleCode | "over" | "elsewhere" | "kind-unknown" | "places-taken" | "taking";
   /** Completes the sentence "worker X …" while a task of `queue` waits. */
   text(queue: string): string;
 }
 
-/** The facts that decide whether a worker may run a task at all. */
+/** What is needed to decide whether a worker may run a task at all. */
 export interface WorkerFacts {
   readonly options: Pick<ResolvedWorkerOptions, "concurrency" | "scale" | "idle" | "queues">;
   readonly tasks: Pick<Registry, "find">;
-  /** Trees whose remaining tasks must not start. */
+  /** Knows the tasks whose workflows have ended or are being cancelled. */
   readonly endedTrees: Pick<EndedTrees, "has">;
+  /** Knows the tasks whose handlers still run here from before the store lost writes. */
   readonly oldHandlers: Pick<OldHandlers, "has">;
 }
 
-/** The facts that decide whether a worker may start a task now. */
+/** What is needed to decide whether a worker may start a task now. */
 export interface Here extends WorkerFacts {
   readonly slots: Slots;
   readonly settings: QueueSettings;
+  /** Knows whether a *suspect* runs here: a task that may have crashed several workers. */
   readonly probation: Probation;
+  /** Tells for how long to leave the retry of a task that has failed here to other workers. */
   readonly retries: Pick<RetryHandoff, "waitMs">;
-  /** Queues with strict order that have a take under way: one at a time, see `taker.ts`. */
+  /** Queues with strict order that have a take under way. They may have only one at a time. */
   readonly strictTakes: ReadonlySet<string>;
   readonly runtime: Runtime;
   /** Whether the host has headroom for idle tasks. */
@@ -59,8 +72,8 @@ type WorkerRule = (task: ReadyEntry, facts: WorkerFacts) => StartObstacle | unde
 type QueueRule = (queue: string, here: Here) => StartObstacle | undefined;
 type TaskRule = (task: ReadyEntry, here: Here, fit: Fit) => StartObstacle | undefined;
 
-/** The free slots of a queue that starts nothing, not even tasks that need no slot. */
-const SHUT = -1;
+/** The result of {@link freeSlotsIn} for a queue that starts nothing, not even into a batch. */
+const QUEUE_BLOCKED = -1;
 
 const OVER = obstacle("over", () => "leaves it to the Beat");
 const ELSEWHERE = obstacle("elsewhere", () => "leaves it to other workers");
@@ -79,57 +92,64 @@ const SPARE_SLOT = obstacle("spare-place", () => "reserves its last free slot fo
 
 const TAKING = obstacle("taking", (queue) => `is taking the first task in queue ${queue}`);
 
-/** Tasks that wait for a permit are never the head of a window, so no rule below sees them. */
+/**
+ * The obstacle of tasks that wait for a limit. Such tasks are never offered for a take, so no rule
+ * below returns it; `unused-slots.ts` reports it directly.
+ */
 export const NO_PERMIT: StartObstacle = obstacle(
   "limit",
   (queue) => `cannot start more tasks from queue ${queue} because of their limits`,
 );
 
-/** Tasks that this worker does not run, until the windows are read afresh. */
-const OF_WORKER: readonly WorkerRule[] = [
+/** Rules for tasks that this worker does not run at all. Windows leave such tasks out. */
+const WORKER_RULES: readonly WorkerRule[] = [
   (entry, { endedTrees }) => (endedTrees.has(entry) ? OVER : undefined),
   ({ record }, { oldHandlers }) => (oldHandlers.has(record.id) ? ELSEWHERE : undefined),
   ({ record, position }, { options }) => {
     if (!position.idle) return undefined;
-    // A single slot cannot be left free, so only idle tasks that give it back may run.
+    // Idle tasks must leave one slot free. A worker with a single slot cannot do that, so it runs
+    // only preemptible ones.
     const alone = concurrencyMax(options) === 1 && !isPreemptible(record);
     return !options.idle || alone ? ELSEWHERE : undefined;
   },
   ({ record }, { tasks }) => (tasks.find(record.name) ? undefined : KIND_UNKNOWN),
 ];
 
-/** Obstacles for all tasks of a queue, including those that need no slot. */
-const OF_QUEUE: readonly QueueRule[] = [
+/** Rules for all tasks of a queue, including those that would join a batch and need no slot. */
+const QUEUE_RULES: readonly QueueRule[] = [
   (_queue, { probation }) => (probation.suspect ? besideSuspect(probation.suspect) : undefined),
   (queue, { settings }) => (settings.of(queue).record.paused ? PAUSED : undefined),
   (queue, { strictTakes }) => (strictTakes.has(queue) ? TAKING : undefined),
 ];
 
-/** Obstacles for one task beside those that {@link Fit} contains already. */
-const OF_TASK: readonly TaskRule[] = [
+/** Rules for one task, given the tasks that were already chosen for the same take. */
+const TASK_RULES: readonly TaskRule[] = [
   (task, { runtime }) => (isTooLate(task, runtime.clock.now()) ? OVER : undefined),
   ({ position }, here) => (position.idle && !here.hasHeadroom() ? NO_IDLE_HOST : undefined),
-  slotFor,
+  slotObstacle,
   (task, here) =>
     isStrict(task.position.queue, here) && here.retries.waitMs(task, "head") > 0
       ? ELSEWHERE
       : undefined,
 ];
 
-/** The obstacle that keeps a task from starting now beside those in `fit`; `undefined`: none. */
+/** The first obstacle to starting a task now, in addition to the tasks in `fit`, if any. */
 export function obstacleTo(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undefined {
   const found = foreign(task, here) ?? obstacleIn(task.position.queue, here);
   if (found) return found;
-  for (const rule of OF_TASK) {
+  for (const rule of TASK_RULES) {
     const blocked = rule(task, here, fit);
     if (blocked) return blocked;
   }
   return undefined;
 }
 
-/** The obstacle that keeps a task from this worker for good. Windows skip such tasks. */
+/**
+ * Why a task is not for this worker at all; `undefined` if it is. Windows skip such tasks, and see
+ * them again only when they are read afresh.
+ */
 export function foreign(task: ReadyEntry, facts: WorkerFacts): StartObstacle | undefined {
-  for (const rule of OF_WORKER) {
+  for (const rule of WORKER_RULES) {
     const blocked = rule(task, facts);
     if (blocked) return blocked;
   }
@@ -138,7 +158,7 @@ export function foreign(task: ReadyEntry, facts: WorkerFacts): StartObstacle | u
 
 /** The obstacle that keeps all tasks of a queue from starting now; `undefined`: none. */
 export function obstacleIn(queue: string, here: Here): StartObstacle | undefined {
-  for (const rule of OF_QUEUE) {
+  for (const rule of QUEUE_RULES) {
     const blocked = rule(queue, here);
     if (blocked) return blocked;
   }
@@ -146,11 +166,12 @@ export function obstacleIn(queue: string, here: Here): StartObstacle | undefined
 }
 
 /**
- * Number of slots that more tasks of the queue, or more `idle` ones, may take now; below 0 it is
- * {@link SHUT}.
+ * How many more tasks of a queue may start under the queue's own `concurrency`; the worker's total
+ * is not considered. With `idle`, the number for idle tasks, which leave one slot free. Negative if
+ * an obstacle blocks the whole queue.
  */
 export function freeSlotsIn(queue: string, here: Here, idle = false): number {
-  if (obstacleIn(queue, here)) return SHUT;
+  if (obstacleIn(queue, here)) return QUEUE_BLOCKED;
   const { concurrency = Number.POSITIVE_INFINITY } = here.settings.of(queue).record;
   const spare = idle && concurrency !== 1 ? 1 : 0;
   return Math.max(0, concurrency - here.slots.used(queue) - spare);
@@ -169,7 +190,7 @@ export function fullQueues({ slots, probation, settings }: Here): readonly strin
   return slots.queues.filter(isFull).sort();
 }
 
-/** Whether an idle task would get a slot in every queue in which another task would. */
+/** Whether the worker has a slot for an idle task wherever it has one for an ordinary task. */
 export function hasSlotForIdle(here: Here): boolean {
   const { slots } = here;
   const hasOnlySpare = (queue: string) =>
@@ -178,21 +199,24 @@ export function hasSlotForIdle(here: Here): boolean {
 }
 
 /**
- * Checks that there is a slot, unless the task fits into a batch that is still gathering.
+ * Checks that there is a slot for the task. It needs none if it joins a batch that is still
+ * gathering tasks.
  *
- * Idle tasks leave one slot free, of the worker and of a queue's own limit, so that the next task
- * that is not idle need not wait. If the worker has a single slot, only idle tasks that give it
- * back start; if the limit of the queue is one, any idle task does.
+ * Idle tasks leave one slot free, both of the worker and of a queue's own limit, so that the next
+ * ordinary task need not wait. There are two exceptions: a preemptible task may use a worker's only
+ * slot, and any idle task may use a queue's limit of one.
  */
-function slotFor(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undefined {
+function slotObstacle(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undefined {
   const { queue, idle } = task.position;
   const kind = fit.kindOf(task);
   if (fit.joins(kind)) return undefined;
   const { slots } = here;
   if (freeSlotsIn(queue, here, idle) <= fit.slotsIn(queue)) return QUEUE_LIMIT;
-  // These need a slot that is free already. While a task of a strict queue waited for one, another
-  // worker would start the task behind it; a batch might keep other tasks waiting for long; and
-  // a start under a rate limit would come too late.
+  // Most tasks may be taken shortly before a slot is free. Three kinds may not:
+  //
+  // - the first task of a batch, because a batch might keep other tasks waiting for long;
+  // - a task of a strict queue, because another worker would start the next one meanwhile;
+  // - a rate-limited task of a slow type, because it would begin later than was recorded.
   const needsFree =
     kind !== undefined || isStrict(queue, here) || !slots.quickTypes.mayTakeAhead(task.record);
   if (fit.slots >= (needsFree ? Math.min(fit.most, slots.free) : fit.most)) return SLOTS_TAKEN;

@@ -1,24 +1,31 @@
 /**
- * Takes a task in the commit that makes it ready: this process enqueues it, a workflow starts a
- * step, or the end of one step starts the next one or wakes their parent. The task gets a slot that
- * is free (`broker/moves/take-next.ts`). So does a task that waits only for the permit which a
- * success frees (`limits/successor.ts`).
+ * A shortcut that starts a task without a trip through its queue. Normally one commit makes a task
+ * ready, and a second one, the *take*, makes it run under a worker. If this worker has a free slot
+ * and sends the first commit itself, it adds the take to it (`broker/moves/take-next.ts`). That
+ * happens when this process enqueues a task, when a workflow starts a step, and when the end of a
+ * step starts the next one or wakes its workflow. Likewise, a task that succeeds can pass its
+ * limit's permit to the task that waits for it, its *successor* (`limits/successor.ts`).
  *
- * This saves a commit, and no other task may wait longer for it. So all of these must hold:
+ * Terms: a `Part` is one conditional transaction, of guards and writes. A worker's *windows* are
+ * the waiting tasks that it has in memory, from the *shards* (partitions of a queue) that it owns.
+ * A *search* is its periodic read of the other workers' shards. A *suspect* is a task that may have
+ * crashed several workers.
+ *
+ * The shortcut saves a commit, but no other task may wait longer for it. So all of these must hold:
  *
  * 1. The worker knows of no waiting task that it could start: none is in its windows, and its last
- *    search of the other workers' shards saw none. Once the next search is due, tasks go through
- *    the queue until it is done, so a chain never keeps a slot from a task that waits elsewhere.
+ *    search saw none. Once the next search is due, tasks go through the queue until it is done. So
+ *    a chain of steps never keeps a slot from a task that waits elsewhere.
  * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
- *    tasks and fan-outs are spread over the workers by their shards, and so are chains while the
- *    event loop is busy. Each end takes only one task.
- * 3. The task needs only a slot: no other permits, batch, idle host or strict order. It is no
- *    suspect, and no retry that this worker leaves to others.
+ *    tasks and fan-outs are still spread over the workers, and so are chains while the event loop
+ *    is busy. Each end takes only one task.
+ * 3. The task needs only a slot: no other permits, no batch, no idle host and no strict order. It
+ *    is no suspect, and no retry that this worker leaves to others.
  * 4. The worker is recording few outcomes; see {@link RECORDING_MAX}.
  *
- * If an answer was lost, a copy of the commit may have been applied, or may be yet. Nobody would
- * run that task. So the worker makes the store refuse all further copies, and then reads from the
- * task's state whether it was taken.
+ * If the answer to the commit is lost, the take may have been applied, or a delayed copy of the
+ * commit may still apply it. The task would then count as running although nobody runs it. So the
+ * worker makes the store refuse all further copies, and then reads whether the task was taken.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -44,8 +51,9 @@ import type { TakeGuards } from "./take-guards.ts";
 import type { TakenBatches } from "./taken-batches.ts";
 
 /**
- * While a worker records more outcomes than this, the queue is cheaper: it batches ends and takes.
- * Without this bound, 200 chains at once cost their workers a fifth more CPU time.
+ * While a worker is recording more outcomes than this, the queue is cheaper, because it batches
+ * ends and takes. Without this bound, 200 chains of steps at once cost their workers a fifth more
+ * CPU time.
  */
 const RECORDING_MAX = 2;
 
@@ -62,6 +70,7 @@ interface NextTakerDeps extends PickerDeps, ReservationDeps {
   /** Called when a take has occupied a slot, before its commit. */
   occupied(): void;
   eventLoopDelayMs(): number;
+  /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
   /** Whether the worker takes tasks now. */
   isOpen(): boolean;
@@ -72,10 +81,14 @@ export type Commit = (part: Part) => Promise<PartResult>;
 
 /** A take that is part of another commit. Its task has a slot until the outcome is known. */
 interface Take {
+  /** The task that is taken. */
   readonly entry: ReadyEntry;
   readonly reservation: Reservation;
+  /** The original part extended by the take, and a way to get the attempt from its result. */
   readonly end: EndWithNext;
+  /** This worker's id, and the guards under which it sent the take. */
   readonly taker: TakerFacts;
+  /** The number of the take's in-flight list, by which others find the task if this worker dies. */
   readonly hand: number;
 }
 
@@ -91,22 +104,24 @@ export class NextTaker {
 
   /**
    * Commits the end of a task or the start of a step, together with a take if possible. `replaces`
-   * is false for a step that would run beside other steps of its workflow.
+   * means that the new task runs instead of one that ends or waits for it. It is false for a step
+   * that would run beside other steps of its workflow.
    */
   commit(part: Part, commit: Commit, replaces = true): Promise<PartResult> {
-    const take = this.#takeIn(part, replaces);
+    const take = this.#planTake(part, replaces);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (attempt) => this.#start(take, attempt));
   }
 
   /**
-   * Commits the success of a task with a permit, and takes its successor if possible. That starts
-   * in a later turn of the event loop, so listeners and middleware learn of the success first.
+   * Commits the success of a task that holds a permit, and takes its successor if possible. The
+   * successor starts in a later turn of the event loop, so listeners and middleware learn of the
+   * success first.
    */
   passPermit(attempt: Attempt, part: Part, commit: Commit): Promise<PartResult> {
     const next =
       this.#hasCapacity() && this.#nothingWaits() && successorOf(attempt, part, this.#deps);
-    const take = next && this.#mayStart(next.entry, true) && this.#takeOf(next.entry, part);
+    const take = next && this.#mayStart(next.entry, true) && this.#buildTake(next.entry, part);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (taken) => {
       // A worker that has begun to stop would not wait for a later turn of the event loop.
@@ -121,7 +136,7 @@ export class NextTaker {
    * nothing was committed.
    */
   enqueue(part: Part, commit: Commit): Promise<PartResult> | undefined {
-    const take = this.#takeIn(part, false);
+    const take = this.#planTake(part, false);
     if (!take) return undefined;
     const beginLater = (attempt: Attempt) =>
       this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#start(take, attempt)));
@@ -136,28 +151,31 @@ export class NextTaker {
   }
 
   #track(taking: Promise<unknown>): void {
-    const forget = () => this.#pending.delete(ended);
-    const ended: Promise<unknown> = taking.then(forget, forget);
+    const untrack = () => this.#pending.delete(ended);
+    const ended: Promise<unknown> = taking.then(untrack, untrack);
     this.#pending.add(ended);
   }
 
-  /** Extends a part by the take of the task that it makes ready, if that is the next one here. */
-  #takeIn(part: Part, replaces: boolean): Take | undefined {
+  /** Extends a part by the take of the task that it makes ready, if the shortcut is allowed. */
+  #planTake(part: Part, replaces: boolean): Take | undefined {
     const entry = this.#hasCapacity() && readiedBy(part);
     const next = entry && this.#nothingWaits() && readReady(entry);
     if (!next || next.record.limits) return undefined;
-    // The part retries its own task, which must go through the queue.
+    // The witness is the key that identifies the part: here, the state of the task that ends. If
+    // that same task becomes ready, this is a retry, which must go through the queue.
     if (taskKey(next.record.id, "state") === part.witness) return undefined;
-    return this.#mayStart(next, replaces) ? this.#takeOf(next, part) : undefined;
+    return this.#mayStart(next, replaces) ? this.#buildTake(next, part) : undefined;
   }
 
-  #takeOf(next: ReadyEntry, part: Part): Take | undefined {
+  /** Builds the extended part; `undefined` if it would have too many guards. */
+  #buildTake(next: ReadyEntry, part: Part): Take | undefined {
     const { takenBatches, runtime } = this.#deps;
     const taker = this.#deps.guards.current();
     const hand = takenBatches.begin();
     const end = endWithNext(part, next, taker, { hand, at: runtime.clock.now() });
-    // If many steps end in one join, a take may not fit into the part.
+    // If many steps end in one join, the part has many guards already.
     if (end.part.guards.length <= PART_OPS_MAX) {
+      // A successor inherits its permit, so the reservation has no permit to release.
       const { permits: _notReserved, ...task } = next;
       return { entry: next, reservation: new Reservation(this.#deps, task), end, taker, hand };
     }
@@ -170,12 +188,13 @@ export class NextTaker {
     return isOpen() && slots.free > 0 && slots.recording <= RECORDING_MAX;
   }
 
+  /** Whether no other task is known to wait, in this worker's windows or in other shards. */
   #nothingWaits(): boolean {
     const { picker, helping, enqueuedAt } = this.#deps;
     return picker.nothingWaits(enqueuedAt()) && helping.nothingWaits;
   }
 
-  /** Whether tasks besides the one that commits compete for a busy event loop. */
+  /** Whether the event loop is busy, and more tasks than the committing one compete for it. */
   #isCrowded(): boolean {
     const { slots, eventLoopDelayMs } = this.#deps;
     return slots.used() + slots.recording > 1 && eventLoopDelayMs() >= DELAY_MS_MAX;
@@ -185,6 +204,7 @@ export class NextTaker {
   #mayStart(next: ReadyEntry, replaces: boolean): boolean {
     const { slots, tasks, followers, batches, retries, arbiter } = this.#deps;
     const { record, position } = next;
+    // New work, and any work on a busy event loop, is spread over the workers by the queue.
     if ((!replaces || this.#isCrowded()) && arbiter.hasPeerFor(next)) return false;
     if (position.idle || tasks.find(record.name)?.batch) return false;
     if (isSuspect(record) || isStrict(position.queue, this.#deps)) return false;
@@ -193,7 +213,10 @@ export class NextTaker {
     return retries.waitMs(next, next.permits ? "head" : "shard") === 0;
   }
 
-  /** Commits `part` with the take; if that is refused, without it. */
+  /**
+   * Commits `part` with the take, and calls `begin` with the new attempt. If that commit is
+   * refused, commits `part` alone.
+   */
   async #commitWith(
     take: Take,
     part: Part,
@@ -202,35 +225,40 @@ export class NextTaker {
   ): Promise<PartResult> {
     const { slots, store } = this.#deps;
     take.reservation.occupy();
-    const answered = slots.timeTake();
+    const endTiming = slots.timeTake();
     this.#deps.occupied();
     let result: PartResult;
     try {
-      // An enqueue or a survivor's outcome goes on after a restore, but this life's take must not.
+      // After the store has lost writes, an enqueue or the outcome of an `atMostOnce` task may
+      // still be committed, but the take must not. `tiedTo` makes it fail in that case.
       result = await commit(tiedTo(store.epochs?.current, take.end.part));
     } catch (error) {
-      answered();
+      endTiming();
       if (mayBeApplied(error)) this.#track(this.#resolveDoubt(take));
       else this.#notTaken(take);
       throw error;
     }
-    answered();
+    endTiming();
     if (result.resent) this.#track(this.#resolveDoubt(take));
     else if (result.applied) begin(take.end.attempt(result.revision) as Attempt);
     else this.#notTaken(take);
     return result.applied ? result : commit(part);
   }
 
-  /** Runs the task if any copy of the commit has taken it, and otherwise frees its slot. */
+  /**
+   * Handles a commit whose answer was lost, and which may therefore have been sent twice. Runs the
+   * task if any copy of the commit has taken it, and otherwise frees its slot.
+   */
   async #resolveDoubt(take: Take): Promise<void> {
-    // This fails only if the session is lost, and then a rescuer finds the task.
-    const attempt = await this.#takenBy(take).catch(() => undefined);
-    // A successor may no longer be the first of its subqueue.
+    // This fails only if the worker has lost its lease. Then another worker rescues the task.
+    const attempt = await this.#findAttemptOf(take).catch(() => undefined);
+    // A successor is requeued instead: by now another task may be first in line for the permit.
     if (attempt) this.#start(take, attempt, this.#deps.isOpen() && !take.entry.permits);
     else this.#notTaken(take);
   }
 
-  async #takenBy({ entry, end: { take }, taker }: Take): Promise<Attempt | undefined> {
+  /** Makes the store refuse further copies of the take, and reads whether one was applied. */
+  async #findAttemptOf({ entry, end: { take }, taker }: Take): Promise<Attempt | undefined> {
     const { store, runtime, session, guards } = this.#deps;
     const held = [
       { entry, mayHavePermits: entry.permits !== undefined, wasResent: true, revision: 0 },
@@ -245,6 +273,7 @@ export class NextTaker {
     reservation.start(attempt, mayRun);
   }
 
+  /** Runs a successor, or requeues it if a more urgent task turns out to wait for its permit. */
   async #startSuccessor(take: Take, attempt: Attempt, successor: Successor): Promise<void> {
     await nextTurn(this.#deps.runtime.clock);
     const wasFirst = await successor.wasFirst(attempt.fence);

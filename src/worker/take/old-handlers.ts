@@ -1,9 +1,11 @@
 /**
- * The tasks whose handlers still run in this worker from before the store lost writes, as in a
- * restore. The store may have forgotten their takes and permits, and show them as waiting. Each
- * handler was told to stop, but until it has, the worker leaves its task to others.
+ * Keeps a worker from running a task twice at once after the store has lost writes, as in a
+ * restore. The store may then have forgotten that a task was taken, and show it as waiting, while
+ * its handler still runs here. Each such handler was told to stop, and is registered in this class
+ * until it has. Meanwhile the worker leaves the task to others.
  */
 export class OldHandlers {
+  /** The number of old handlers that still run, by task id. */
   readonly #handlers = new Map<string, number>();
   readonly #ended: () => void;
 
@@ -17,7 +19,7 @@ export class OldHandlers {
     return this.#handlers.size > 0 && this.#handlers.has(id);
   }
 
-  /** `done` resolves when the handler has ended. */
+  /** Registers an old handler of this task. `done` resolves when the handler has ended. */
   add(id: string, done: Promise<void>): void {
     this.#handlers.set(id, (this.#handlers.get(id) ?? 0) + 1);
     void done.then(() => {

@@ -1,18 +1,26 @@
 import type { Revision } from "../../store/store.ts";
 
+/** The most entries that are remembered. The oldest is dropped first. */
 const PICKED_MAX = 4_096;
 
-/** Identifies a ready entry. If a task returns to the same key, its entry has a later revision. */
+/**
+ * Identifies a *ready entry*, the key that lists a waiting task in its queue. If a task returns to
+ * the same key, as for a retry, its new entry has a later revision.
+ */
 export interface EntryVersion {
   readonly key: string;
   readonly modRevision: Revision;
 }
 
 /**
- * The ready entries that this worker has picked for a take, until the watch reports their deletion.
- * This keeps a late event or read from offering the same task again.
+ * Keeps a worker from trying to take the same task twice.
+ *
+ * The worker *picks* a task from its in-memory copy of the queue, and then commits the take, which
+ * deletes the task's ready entry. Meanwhile a late watch event or a read may still show the entry.
+ * So picked entries are remembered here, until the watch reports their deletion.
  */
 export class PickedEntries {
+  /** The revision of each picked entry, by key. */
   readonly #revisions = new Map<string, Revision>();
   /** Entries up to this revision may have been dropped because the map was full. */
   #droppedUpTo: Revision = 0;
@@ -42,8 +50,9 @@ export class PickedEntries {
   }
 
   /**
-   * Whether a picked entry was certainly deleted since. It must not be put back then: no further
-   * event would remove it, and idle tasks would be stopped for it.
+   * Whether an entry that was picked has certainly been deleted since. Such an entry must not be
+   * put back into memory: no further event would remove it, and the worker would stop idle tasks to
+   * free a slot for a task that does not exist.
    */
   wasDeleted(entry: EntryVersion): boolean {
     return !this.has(entry) && entry.modRevision > this.#droppedUpTo;

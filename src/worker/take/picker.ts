@@ -1,15 +1,23 @@
 /**
- * Chooses what a worker takes next, from the windows of its shards merged into one order.
+ * Chooses which waiting tasks a worker takes next. The worker has the first tasks of each shard and
+ * set of subqueues in memory, in *windows*. {@link Picker.pick} merges all windows into one order
+ * and removes tasks from the front; the caller then takes them in the store.
  *
- * Priority comes first, and idle tasks come after all others. Among tasks of one priority, queues
- * are served round-robin, so that a flood in one does not delay the others; within a queue, the
- * oldest task comes first, except that keyed tasks alternate with the others
- * (`limits/alternation.ts`). Nothing is picked if an unread part of a shard may contain something
- * that goes before it. A queue is skipped if it is paused, or if this worker runs as many of its
- * tasks as it may.
+ * Priority comes first, and idle tasks (`when: "idle"`) come after all others. Among tasks of one
+ * priority, queues are served round-robin, so that a flood in one does not delay the others. Within
+ * a queue, the oldest task comes first, except that *keyed* tasks, whose limits are per key,
+ * alternate with the others (`limits/alternation.ts`). Nothing is picked if an unread part of a
+ * shard may contain a task that goes first. A queue is skipped if it is paused, or if this worker
+ * runs as many of its tasks as it may. If a task waits for a slot, no other task that needs one
+ * passes it.
  *
- * Whether the next task may start is decided by `may-start.ts`, and whether this worker takes it by
- * `arbiter/`. If a task waits for a slot, no other task that needs one goes before it.
+ * `may-start.ts` decides whether the next task may start, and the *arbiter* whether this worker or
+ * another one should take it. A window that leaves tasks to other workers has the method
+ * `claimAbove`, by which this worker *claims* such a task after all, rather than take one of lower
+ * priority.
+ *
+ * A task's *order* is text that sorts by priority and then by age, and its *level* is the priority
+ * part of that text. In both, smaller means more urgent.
  */
 
 import type { ReadyEntry } from "../../broker/moves/take.ts";
@@ -22,7 +30,10 @@ import { freeSlotsIn, type Here, isStrict, obstacleTo } from "./may-start.ts";
 import type { KindAlternation, NextTask, TakingSource, TakingWindow } from "./taking-source.ts";
 import type { Fit, TaskBatches } from "./task-batches.ts";
 
-/** Most tasks per take. With the `hand/` entry they leave a third of a commit for outcomes. */
+/**
+ * The most tasks in one take. Together with the list of their ids (`hand/`), they fill two thirds
+ * of a commit, which leaves a third for outcomes.
+ */
 export function pickedMax(store: Store): number {
   return Math.floor((2 * limitsOf(store).commitPartsMax) / 3) - 1;
 }
@@ -38,6 +49,7 @@ export interface PickerDeps extends Here {
   readonly store: Store;
   readonly batches: TaskBatches;
   readonly arbiter: Arbiter;
+  /** Knows what waits in the shards of other workers, from periodic reads (*searches*). */
   readonly helping: Pick<Helping, "mayFindBefore" | "nothingWaits">;
   /** The shards and subqueues that this worker follows now. */
   followers(): readonly TakingSource[];
@@ -45,20 +57,25 @@ export interface PickerDeps extends Here {
 
 /** Bounds `#lastPicks`, because a worker with `queues: "*"` may see any number of queues. */
 const QUEUES_MAX = 10_000;
+/** The level just before all idle tasks. */
 const IDLE_LEVEL = idlePrefix("");
 
-/** Tasks that are not idle and wait for a slot, because the worker or their queue has none left. */
+/**
+ * Ordinary tasks that wait for a slot, because the worker or their queue has none left. The worker
+ * stops running idle tasks for them.
+ */
 export interface Pressure {
   readonly count: number;
+  /** Set if the queue's own `concurrency` is what they wait for. */
   readonly queue?: string;
-  /** If set, the tasks wait for these permits instead of a slot. */
+  /** If set, the tasks wait for these permits of limits instead of a slot. */
   readonly permits?: { has(permit: string): boolean };
 }
 
 /** Picks the next tasks from all windows. */
 export class Picker {
   readonly #deps: PickerDeps;
-  /** The number of each queue's last pick. */
+  /** The serial number of each queue's last pick. The queue with the lowest one is next. */
   readonly #lastPicks = new Map<string, number>();
   #picks = 0;
 
@@ -67,8 +84,8 @@ export class Picker {
   }
 
   /**
-   * Whether the windows have reached revision `since`, and show that no task goes before one that
-   * becomes ready now. An unread part of a shard may contain such a task.
+   * Whether no ordinary task waits that this worker could start. That is certain only if a window
+   * has caught up with revision `since`, and no window has unread ordinary tasks.
    */
   nothingWaits(since: Revision): boolean {
     const followers = this.#deps.followers();
@@ -81,19 +98,25 @@ export class Picker {
     });
   }
 
-  /** Removes and returns the next tasks for this many slots, in taking order of all windows. */
+  /**
+   * Removes and returns the next tasks for this many slots, in order. Without `withIdle`, it stops
+   * at the first idle task.
+   */
   pick(slotsMax: number, withIdle: boolean): Picked[] {
     const followers = this.#deps.followers();
     if (followers.every(({ window }) => window.size === 0 && !window.claimAbove)) return [];
     const shared = followers.filter(({ window }) => window.claimAbove);
+    // `fit` tallies the slots of the picked tasks. Tasks that join a batch need none.
     const fit = this.#deps.batches.fit(slotsMax);
-    const passed = new Set<string>();
+    const skippedQueues = new Set<string>();
     const isOpen = (queue: string) => {
-      const free = passed.has(queue) ? -1 : freeSlotsIn(queue, this.#deps) - fit.slotsIn(queue);
+      const free = skippedQueues.has(queue)
+        ? -1
+        : freeSlotsIn(queue, this.#deps) - fit.slotsIn(queue);
       return free > 0 || (free === 0 && fit.gathers(queue));
     };
-    const open = () => byQueue(followers.filter(({ queue }) => isOpen(queue)));
-    let queues = open();
+    const openQueues = () => byQueue(followers.filter(({ queue }) => isOpen(queue)));
+    let queues = openQueues();
     const picked = new Map<string, Picked>();
     const most = pickedMax(this.#deps.store);
     let hasSkipped = false;
@@ -104,17 +127,19 @@ export class Picker {
       const { window, alternation } = next;
       const { queue, idle } = head.position;
       const obstacle = obstacleTo(head, this.#deps, fit);
+      // An obsolete task has expired, or its workflow has ended. It is dropped from its window.
       const isObsolete = obstacle?.code === "over";
       if (idle && !withIdle && !isObsolete) break;
       if (obstacle && !isObsolete) {
+        // If the task waits for one of the worker's slots, no later task may get a slot first.
         if (obstacle.code !== "queue-limit" && obstacle.code !== "elsewhere") fit.close();
-        passed.add(queue);
-        queues = open();
+        skippedQueues.add(queue);
+        queues = openQueues();
         continue;
       }
       if (!isObsolete && !this.#isEligible(window, head, fit)) {
-        passed.add(queue);
-        queues = open();
+        skippedQueues.add(queue);
+        queues = openQueues();
         continue;
       }
       if (this.#deps.helping.mayFindBefore(queue, next.order)) break;
@@ -125,12 +150,12 @@ export class Picker {
         hasSkipped = true;
         continue;
       }
-      const uncount = alternation && !joinsBatch(entry, fit) && alternation.count(entry);
+      const undoCount = alternation && !joinsBatch(entry, fit) && alternation.count(entry);
       const putBack = () => {
-        if (uncount) uncount();
+        if (undoCount) undoCount();
         window.putBack(entry);
       };
-      // A moved task may be seen at both positions for a moment, but one commit takes it only once.
+      // A task that was moved may be in two windows for a moment. Take it only once.
       if (picked.has(entry.record.id)) {
         putBack();
         break;
@@ -140,31 +165,36 @@ export class Picker {
       if (this.#lastPicks.size > QUEUES_MAX) this.#lastPicks.clear();
       this.#lastPicks.set(queue, this.#picks);
       fit.add(entry);
-      if (!isOpen(queue)) queues = open();
+      if (!isOpen(queue)) queues = openQueues();
     }
-    // A window may be empty now, and no take may follow that would make the worker read on.
+    // Dropping tasks may have emptied a window, and no take may follow that would refill it.
     if (hasSkipped) for (const follower of followers) follower.refillSoon();
     return [...picked.values()];
   }
 
-  /** Whether this worker takes the head of a window now, rather than another worker. */
+  /** Whether this worker takes the first task of a window now, rather than another worker. */
   #isEligible(window: NextTask, head: ReadyEntry, fit: Fit): boolean {
     const { arbiter, slots } = this.#deps;
+    // A window without `claimAbove` is that of a shard which this worker owns.
     if (!window.claimAbove) {
       return arbiter.isEligibleAsOwner(head) || isStrict(head.position.queue, this.#deps);
     }
-    // A task that is taken ahead would wait here, beside the free slot of another worker.
+    // Without a free slot, the task would wait here. So it is left to another worker if that one is
+    // first in line for it and some worker has a free slot.
     const hasSlot = fit.slots < slots.free || joinsBatch(head, fit);
     return hasSlot || !window.isHeadOfOthers || !arbiter.hasPeerWithCapacity(head);
   }
 
-  /** The window to take from, after the `shared` ones have claimed what must go before it. */
+  /**
+   * The window to take from. First, the `shared` windows get the chance to claim tasks that they
+   * had left to other workers and that have a higher priority than the current choice.
+   */
   #nextOrClaimed(queues: Windows, shared: readonly TakingSource[], fit: Fit): Choice | undefined {
-    let next = this.#next(queues, fit);
+    let next = this.#nextChoice(queues, fit);
     for (const { queue, window } of shared) {
       let level = next?.level;
       while (queues.has(queue) && window.claimAbove?.(level)) {
-        next = this.#next(queues, fit);
+        next = this.#nextChoice(queues, fit);
         const claimed = next?.level;
         if (claimed === level) break;
         level = claimed;
@@ -174,8 +204,9 @@ export class Picker {
   }
 
   /** The window to take from; `undefined` if the first task may not have been read yet. */
-  #next(queues: Windows, fit: Fit): Choice | undefined {
+  #nextChoice(queues: Windows, fit: Fit): Choice | undefined {
     let next: Choice | undefined;
+    // The most urgent level at which some queue may have a task that was not read yet.
     let unread: string | undefined;
     for (const [queue, windows] of queues) {
       const { window, order = "", knownBefore, alternation } = firstInOrder(windows, fit);
@@ -193,25 +224,29 @@ export class Picker {
     return next && (unread === undefined || next.level <= unread) ? next : undefined;
   }
 
-  /** Where tasks that are not idle wait because all slots are in use. */
+  /**
+   * Counts the ordinary tasks that wait for a slot: one item for each queue at its own limit, and
+   * one without a queue if the worker itself is full.
+   */
   pressures(): Pressure[] {
     const waiting = new Map<string, number>();
     for (const { queue, window } of this.#deps.followers()) {
       waiting.set(queue, (waiting.get(queue) ?? 0) + window.ordinary);
     }
     const found: Pressure[] = [];
-    let unlimited = 0;
+    let waitingForWorker = 0;
     for (const [queue, count] of waiting) {
       const free = freeSlotsIn(queue, this.#deps);
       if (free < 0 || count === 0) continue;
       if (free === 0) found.push({ queue, count });
-      else unlimited += Math.min(count, free);
+      else waitingForWorker += Math.min(count, free);
     }
-    if (unlimited > 0 && this.#deps.slots.free === 0) found.push({ count: unlimited });
+    if (waitingForWorker > 0 && this.#deps.slots.free === 0)
+      found.push({ count: waitingForWorker });
     return found;
   }
 
-  /** Whether more slots would let more tasks run. */
+  /** Whether more slots would let more tasks run. The autoscaler asks this. */
   get wantsSlots(): boolean {
     if (this.pressures().some(({ queue }) => queue === undefined)) return true;
     if (!this.#deps.hasHeadroom() || this.#deps.slots.free > 1) return false;
@@ -237,7 +272,7 @@ function byQueue(followers: readonly TakingSource[]): Windows {
 /** The next task of a queue. */
 interface Choice {
   readonly window: NextTask;
-  /** The position of the queue's first task, which a keyed one may pass. */
+  /** The order of the queue's first task. A keyed task may have been chosen ahead of that one. */
   readonly order: string;
   readonly level: string;
   /** The number of the queue's last pick. */
@@ -249,17 +284,19 @@ function joinsBatch(entry: ReadyEntry, fit: Fit): boolean {
   return fit.joins(fit.kindOf(entry));
 }
 
-interface First {
-  /** The window with the first task, if that is known to be the first. */
+/** What {@link firstInOrder} finds in the windows of one queue. */
+interface FirstOfQueue {
+  /** The window to take from; `undefined` if there is no task, or an unread one may go first. */
   readonly window: NextTask | undefined;
+  /** The order of the first task, or the earliest that an unread first task can have. */
   readonly order: string | undefined;
   readonly alternation: KindAlternation | undefined;
-  /** Everything before this position in taking order is known; `undefined`: everything is. */
+  /** All tasks before this order are in memory; `undefined` if all tasks are. */
   readonly knownBefore: string | undefined;
 }
 
-/** Finds the first task of one queue. */
-function firstInOrder(windows: readonly TakingWindow[], fit: Fit): First {
+/** Finds the next task of one queue among its windows. */
+function firstInOrder(windows: readonly TakingWindow[], fit: Fit): FirstOfQueue {
   let window: NextTask | undefined;
   let alternation: KindAlternation | undefined;
   let order: string | undefined;

@@ -3,9 +3,10 @@ import { aloneMs, isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 
 /**
- * Isolates *suspects*: tasks that were running on several workers when those died, and may be the
- * cause. After a worker takes one, it takes nothing else until the suspect has ended, or for a
- * while. If the worker dies in that time, the suspect is known to be the last task that it started.
+ * Finds out whether a task crashes its workers. A *suspect* is a task that was running on several
+ * workers when those died, and so may be the cause. After a worker takes a suspect, it takes
+ * nothing else until the suspect has ended or its probation time (`aloneMs`) is over. If the worker
+ * dies in that time, the suspect is known to be the last task that it started.
  */
 export class Probation {
   readonly #clock: Clock;
@@ -13,18 +14,18 @@ export class Probation {
   readonly #suspects = new Map<string, ReadyRecord>();
   #cancelTimer: CancelTimer = () => {};
 
-  /** `over` is called when other tasks may be taken again. */
-  constructor(clock: Clock, over: () => void) {
+  /** `onEnd` is called when other tasks may be taken again. */
+  constructor(clock: Clock, onEnd: () => void) {
     this.#clock = clock;
-    this.#onEnd = over;
+    this.#onEnd = onEnd;
   }
 
-  /** The suspect beside which nothing else may be taken; the first one of several. */
+  /** The suspect that keeps the worker from taking other tasks; the first, if there are several. */
   get suspect(): ReadyRecord | undefined {
     return this.#suspects.size === 0 ? undefined : this.#suspects.values().next().value;
   }
 
-  /** Notes that a task is being taken. Only a suspect matters. */
+  /** Called for each task that is being taken. Starts the probation if the task is a suspect. */
   begin(task: ReadyRecord): void {
     if (!isSuspect(task)) return;
     this.#suspects.set(task.id, task);

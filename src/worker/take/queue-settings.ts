@@ -1,11 +1,13 @@
 /**
- * A live view of the settings of a worker's queues, the keys under `queue/`.
+ * A worker's live copy of the settings of its queues, such as pauses and concurrency. It lists the
+ * keys under `queue/` once and then watches them. Before the first listing, the worker takes
+ * nothing. While the store is unreachable, the copy stays as it is.
  *
- * Every take is guarded by the revision of its queue's settings in this view. So an outdated view
- * costs a refused take and never causes a wrong one, and a pause holds from its revision on, even
- * if a worker has not seen it. The refusal returns the current settings, which are noted here, so
- * that a lost watch event does not stop a queue. While the store is away, the view stays as it is.
- * Before the first listing, nothing is known and nothing is taken.
+ * The copy may be outdated, and that is safe. Each *take* (the commit that starts a task on this
+ * worker) applies only if its queue's settings still have the revision in this copy. So a pause
+ * holds from its revision on, even if a worker has not seen it yet. A refused take returns the
+ * current settings, which are passed to {@link QueueSettings.note}, so a lost watch event does not
+ * stop a queue.
  */
 
 import { publish } from "../../base/events/events.ts";
@@ -57,12 +59,13 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
     return follow(store, QUEUES_RANGE, this, signal);
   }
 
-  /** Notes what a read of one queue's settings found as of `revision`. */
+  /** Applies the settings that a refused take has read at `revision`, unless the copy is newer. */
   note(queue: string, entry: Entry | undefined, revision: Revision): void {
     if (this.#seen === undefined || revision < this.#seen) return;
     if (this.#set(queue, entry)) this.#changed();
   }
 
+  /** Replaces all settings with a fresh listing. */
   reset(entries: readonly Entry[], revision: Revision): void {
     this.#seen = revision;
     const found = new Map(entries.map((entry) => [nameOfKey(entry.key), entry]));
@@ -71,6 +74,7 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
     this.#changed();
   }
 
+  /** Applies the changes that the watch reports. */
   apply({ events, revision }: WatchBatch): void {
     this.#seen = revision;
     let changed = false;
@@ -83,6 +87,7 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
     if (changed) this.#changed();
   }
 
+  /** Stores or removes the settings of one of the worker's queues. Returns whether they changed. */
   #set(queue: string, entry: Entry | undefined): boolean {
     const before = this.of(queue);
     if (!takesFrom(this.#queues, queue) || before.revision === (entry?.modRevision ?? 0))

@@ -8,7 +8,8 @@ import { decodeReady } from "../../task/records/decode.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 
 /**
- * Decodes an entry of the ready index. A foreign or damaged one is reported; returns `undefined`.
+ * Decodes a *ready entry*, the key and value that list a waiting task in its queue. If the entry is
+ * damaged, or etask would not have written it, publishes an event and returns `undefined`.
  */
 export function readReady(entry: Entry): ReadyEntry | undefined {
   const position = parseReadyKey(entry.key);
@@ -19,8 +20,10 @@ export function readReady(entry: Entry): ReadyEntry | undefined {
   }
   const record = readOr(entry, decodeReady);
   const { key, modRevision, value } = entry;
-  const isLost = record?.limits && !isSubqueueKey(key) && openLimits(record, record).length > 0;
-  if (isLost) {
+  // A task that still needs permits of its limits must wait in the subqueue of those limits.
+  const isMisplaced =
+    record?.limits && !isSubqueueKey(key) && openLimits(record, record).length > 0;
+  if (isMisplaced) {
     // A worker that took it from here would ignore its limits.
     const reason = "The task has limits but is not queued under them.";
     publish("etask:record:malformed", { key, reason });

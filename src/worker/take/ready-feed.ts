@@ -1,13 +1,16 @@
 /**
- * Keeps the window of a range of the ready index filled: applies the events of a watch, and reads
- * more when the window runs low. The window's *horizon* is the key up to which the range was read.
- * Tasks of kinds that this worker does not know are skipped and left to other workers. Foreign and
- * damaged entries are reported and skipped. The more is skipped, the further a read goes.
+ * Keeps a *window* filled: the worker's in-memory copy of the first waiting tasks in a key range.
+ * The window holds all tasks up to a key, its *horizon*; what lies beyond has not been read. The
+ * owner of a feed passes it the events of a watch, and calls `refill` to read beyond the horizon
+ * when the window runs low.
  *
- * Reads and the watch overtake each other. A task that is put beyond the horizon during a read may
- * be missing from its pages, so the horizon moves no further than that task. If the watch reports a
- * deletion before the page with that entry arrives, the window gets a stale entry, which is
- * harmless.
+ * Tasks that this worker cannot run are skipped and left to other workers. Damaged entries are
+ * reported and skipped. If a read finds only entries to skip, the next one is twice as large.
+ *
+ * Reads and the watch run concurrently, which causes two races. A task that is added beyond the
+ * horizon during a read may be missing from the read's result, so the horizon then advances only up
+ * to that task. And if the watch reports a deletion before the read returns that entry, the window
+ * gets a stale entry. That is harmless, because the store refuses to take it.
  */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
@@ -20,7 +23,7 @@ import { ReadyWindow } from "./ready-window.ts";
 /** Dependencies of a {@link ReadyFeed}. */
 export interface FeedDeps {
   readonly store: Store;
-  /** Whether this worker can run tasks of that kind. */
+  /** Whether this worker can run the task at all. */
   knows(entry: ReadyEntry): boolean;
   /** Called after each refill. */
   changed(): void;
@@ -30,15 +33,15 @@ export interface FeedDeps {
 export class ReadyFeed {
   readonly window: ReadyWindow;
   readonly #deps: FeedDeps;
-  /** Created by the first read: most subqueues are known without one. */
+  /** Created on first use, because most ranges of tasks with limits never need a further read. */
   #scan: ReadyScan | undefined;
   #scanning: Promise<void> | undefined;
   /** Least size of the next read; it grows while reads find only entries to skip. */
   #readSizeMin = 0;
-  /** The result of a scan that began before the last restart is dropped. */
+  /** Counts the restarts. The result of a scan that began before the last one is dropped. */
   #restarts = 0;
-  /** The smallest key put beyond the horizon since the current scan started. */
-  #putBeyond: string | undefined;
+  /** The smallest key that was added beyond the horizon since the current scan started. */
+  #firstAddedBeyond: string | undefined;
 
   constructor(deps: FeedDeps, range: KeyRange, capacity: number) {
     this.#deps = deps;
@@ -50,7 +53,7 @@ export class ReadyFeed {
     return !this.window.complete && this.window.size * 2 < this.window.capacity;
   }
 
-  /** Starts afresh, once the revision is known after which the watch begins. */
+  /** Empties the window. Call it once the revision is known from which the watch begins. */
   restart(): void {
     this.#restarts += 1;
     this.#scanning = undefined;
@@ -70,8 +73,8 @@ export class ReadyFeed {
   }
 
   /**
-   * Applies an event of the watch. Returns whether it may matter for the next take: most deletions
-   * only confirm this worker's own takes.
+   * Applies an event of the watch. Returns whether it may change which task is next. Most deletions
+   * do not: they only confirm tasks that this worker has taken itself.
    */
   apply(event: WatchEvent): boolean {
     if (event.type === "delete") return !!this.window.remove(event.key, event.modRevision);
@@ -79,40 +82,45 @@ export class ReadyFeed {
     return true;
   }
 
-  /** Adds an entry if it belongs in the window; `read`: the same, if it was decoded already. */
-  insert(entry: Entry, read?: ReadyEntry): void {
+  /** Adds an entry if it belongs in the window. Pass `decoded` if it was decoded already. */
+  insert(entry: Entry, decoded?: ReadyEntry): void {
     if (!this.window.wants(entry)) {
       if (entry.key >= this.window.horizon) this.#noteBeyond(entry);
       return;
     }
-    const ready = read ?? readReady(entry);
+    const ready = decoded ?? readReady(entry);
     if (ready && this.#deps.knows(ready)) this.window.insert(ready);
   }
 
   async #readMore(restarts: number): Promise<void> {
     const { horizon, capacity, size } = this.window;
-    this.#putBeyond = undefined;
+    this.#firstAddedBeyond = undefined;
     const wanted = Math.max(capacity - size, this.#readSizeMin);
     this.#scan ??= new ReadyScan(this.#deps.store, this.window.range);
     const page = await this.#scan.next(horizon, wanted, this.window.beyond);
     // The page is useless if the window was restarted or had to drop its end meanwhile.
     if (this.#restarts === restarts && this.window.horizon === horizon) {
       const left = (this.window.beyond ?? 0) - page.entries.length;
-      // An estimate that is used up before the end was wrong.
-      this.window.extend(firstOf(page.horizon, this.#putBeyond), left > 0 ? left : undefined);
+      // `beyond` estimates the unread entries. If the page has used the estimate up, their number
+      // is unknown from now on.
+      this.window.extend(
+        smallerKey(page.horizon, this.#firstAddedBeyond),
+        left > 0 ? left : undefined,
+      );
       for (const entry of page.entries) this.insert(entry);
-      const passedAll = page.entries.length > 0 && this.window.size === size;
-      this.#readSizeMin = passedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
+      const skippedAll = page.entries.length > 0 && this.window.size === size;
+      this.#readSizeMin = skippedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
     }
     this.#deps.changed();
   }
 
   #noteBeyond({ key }: Entry): void {
     this.window.countBeyond();
-    if (this.#putBeyond === undefined || key < this.#putBeyond) this.#putBeyond = key;
+    if (this.#firstAddedBeyond === undefined || key < this.#firstAddedBeyond)
+      this.#firstAddedBeyond = key;
   }
 }
 
-function firstOf(key: string, other: string | undefined): string {
+function smallerKey(key: string, other: string | undefined): string {
   return other !== undefined && other < key ? other : key;
 }

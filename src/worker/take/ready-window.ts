@@ -9,21 +9,27 @@ import type { TakingWindow } from "./taking-source.ts";
 const SIZE_MIN = 32;
 const SIZE_MAX = 512;
 
-/** Capacity of the windows of a worker that runs these tasks: several times what it can take. */
+/** The capacity for the windows of a worker: four times what its slots and batches can hold. */
 export function windowSize(concurrency: number, tasks: readonly RegisteredTask[]): number {
-  const together = tasks.reduce((most, { batch }) => Math.max(most, batch?.size ?? 1), 1);
-  return Math.min(SIZE_MAX, Math.max(SIZE_MIN, 4 * concurrency * together));
+  const largestBatch = tasks.reduce((most, { batch }) => Math.max(most, batch?.size ?? 1), 1);
+  return Math.min(SIZE_MAX, Math.max(SIZE_MIN, 4 * concurrency * largestBatch));
 }
 
 /**
- * A bounded view of the head of one shard's ready index: its smallest keys, at most `capacity`.
+ * A worker's in-memory copy of the first waiting tasks in one key range, such as a shard of a
+ * queue. Keys sort in the order in which tasks start, so the window is a sorted list of the
+ * smallest keys, at most `capacity` of them. `ready-feed.ts` fills it, and the worker *picks* tasks
+ * from it: it removes them here, and then tries to take them in the store.
  *
- * Every task below `horizon` that this worker may run is in the window or was taken from it. What
- * is beyond the horizon is unknown, and is read when the window runs low. So memory does not grow
- * with the backlog, and a change beyond the horizon costs nothing.
+ * The *horizon* is the key up to which the range has been read. Every task below it that this
+ * worker may run is in the window or was picked. What lies beyond is unknown, and is read when the
+ * window runs low. So memory does not grow with the backlog, and a change beyond the horizon costs
+ * nothing.
  *
- * A stale entry starts nothing, because the guard of its take fails. If a task returns to the key
+ * A stale entry starts nothing, because the store refuses to take it. If a task returns to the key
  * from which it was taken, its revision distinguishes it from a late event about the earlier entry.
+ *
+ * An *order* (`readyOrder`) is the end of a key, priority and age, which compares across windows.
  */
 export class ReadyWindow implements TakingWindow {
   readonly range: KeyRange;
@@ -31,14 +37,14 @@ export class ReadyWindow implements TakingWindow {
   #entries: ReadyEntry[] = [];
   #horizon = "";
   #beyond: number | undefined;
-  /** The `readyOrder` of the horizon and the head are cached, because each pick compares them. */
+  /** The orders of the horizon and of the first entry are cached, because each pick needs them. */
   #horizonOrder = "";
   #headOrder: string | undefined;
   /** The entry that `#headOrder` belongs to. */
-  #ordered: ReadyEntry | undefined;
+  #headOfCachedOrder: ReadyEntry | undefined;
   /**
-   * Entries taken lately, so that an event from before the take does not bring them back. Most
-   * windows belong to subqueues from which nothing is taken for long, so they have none.
+   * The entries that were picked lately, so that a late event does not bring them back. Created on
+   * first use, because there may be many windows from which nothing is picked for long.
    */
   #picked: PickedEntries | undefined;
 
@@ -62,7 +68,7 @@ export class ReadyWindow implements TakingWindow {
 
   /** Number of its entries that are not idle; these come first. */
   get ordinary(): number {
-    return this.#find(idlePrefix(this.range.start));
+    return this.#lowerBound(idlePrefix(this.range.start));
   }
 
   /** Where the next scan starts. */
@@ -88,10 +94,7 @@ export class ReadyWindow implements TakingWindow {
     return this.#horizon >= this.range.end;
   }
 
-  /**
-   * Everything before this position in taking order is known; `undefined`: everything is. See
-   * `readyOrder`.
-   */
+  /** All tasks before this order have been read; `undefined` if the whole range has. */
   get knownBefore(): string | undefined {
     return this.complete ? undefined : this.#horizonOrder;
   }
@@ -101,35 +104,37 @@ export class ReadyWindow implements TakingWindow {
     return this.#entries[0];
   }
 
-  /** The position of {@link head} in taking order; see `readyOrder`. */
+  /** The order of {@link head}. */
   get headOrder(): string | undefined {
     const { head } = this;
-    if (head !== this.#ordered) {
-      this.#ordered = head;
+    if (head !== this.#headOfCachedOrder) {
+      this.#headOfCachedOrder = head;
       this.#headOrder = head && readyOrder(head.key);
     }
     return this.#headOrder;
   }
 
-  /** Starts afresh: the next scan begins at the shard's start. Taken entries stay taken. */
+  /** Empties the window, so the next scan begins at the range's start. Picks are remembered. */
   restart(): void {
     this.#entries = [];
     this.#beyond = undefined;
     this.#moveHorizon(this.range.start);
   }
 
-  /** Puts back an entry that was taken out but could not be taken from the store. */
+  /** Puts back a picked entry whose take has failed, unless it was deleted from the store since. */
   putBack(entry: ReadyEntry): void {
     if (!this.#picked?.wasDeleted(entry)) this.restore(entry);
   }
 
-  /** The same for an entry that may have been taken out of an earlier window of this range. */
+  /**
+   * Puts back a picked entry without that check. An earlier window of the range may have had it.
+   */
   restore(entry: ReadyEntry): void {
     this.pass(entry);
     if (this.wants(entry)) this.insert(entry);
   }
 
-  /** Forgets that an entry was picked, so that it may return when the shard is read afresh. */
+  /** Forgets that an entry was picked, so that it may return when the range is read afresh. */
   pass(entry: ReadyEntry): void {
     this.#picked?.forget(entry);
   }
@@ -140,12 +145,15 @@ export class ReadyWindow implements TakingWindow {
     return !this.#picked?.has(entry);
   }
 
-  /** Inserts an entry that {@link wants} has accepted. */
+  /**
+   * Inserts an entry that {@link wants} has accepted. If the window overflows, its last entry is
+   * dropped, and the horizon moves back to that key.
+   */
   insert(entry: ReadyEntry): void {
-    const at = this.#find(entry.key);
-    const same = this.#entries[at];
-    if (same?.key !== entry.key) this.#entries.splice(at, 0, entry);
-    else if (same.modRevision < entry.modRevision) this.#entries[at] = entry;
+    const at = this.#lowerBound(entry.key);
+    const existing = this.#entries[at];
+    if (existing?.key !== entry.key) this.#entries.splice(at, 0, entry);
+    else if (existing.modRevision < entry.modRevision) this.#entries[at] = entry;
     if (this.#entries.length <= this.#capacity) return;
     const dropped = this.#entries.pop();
     if (!dropped) return;
@@ -156,7 +164,7 @@ export class ReadyWindow implements TakingWindow {
   /** Applies a deletion at `revision`. Returns the entry if it was in the window. */
   remove(key: string, revision: Revision): ReadyEntry | undefined {
     this.#picked?.deleted(key, revision);
-    const at = this.#find(key);
+    const at = this.#lowerBound(key);
     const entry = this.#entries[at];
     if (entry?.key !== key || entry.modRevision >= revision) return undefined;
     this.#entries.splice(at, 1);
@@ -168,12 +176,12 @@ export class ReadyWindow implements TakingWindow {
     return this.#entries;
   }
 
-  /** Removes and returns the head, to take it from the store. */
+  /** Picks the first entry: removes and returns it, so that the worker can take it in the store. */
   takeHead(): ReadyEntry | undefined {
     return this.takeAt(0);
   }
 
-  /** The same for the entry at `index`. */
+  /** Picks the entry at `index`. */
   takeAt(index: number): ReadyEntry | undefined {
     const entry = index === 0 ? this.#entries.shift() : this.#entries.splice(index, 1)[0];
     if (!entry) return undefined;
@@ -182,7 +190,7 @@ export class ReadyWindow implements TakingWindow {
     return entry;
   }
 
-  /** Notes that a scan has seen everything below `horizon`, and how many entries are left. */
+  /** Notes that a scan has seen everything below `horizon`, and that about `beyond` are left. */
   extend(horizon: string, beyond?: number): void {
     if (horizon <= this.#horizon) return;
     this.#moveHorizon(horizon);
@@ -194,7 +202,8 @@ export class ReadyWindow implements TakingWindow {
     this.#horizonOrder = readyOrder(key);
   }
 
-  #find(key: string): number {
+  /** The index of the first entry whose key is not less than `key`. */
+  #lowerBound(key: string): number {
     let low = 0;
     let high = this.#entries.length;
     // Most keys were just taken from the head, or are new and belong at the end.

@@ -1,7 +1,15 @@
 /**
- * Owns what a worker reserves for one task, from its pick to its outcome: the entry of its window,
- * a slot or a place in a batch, its permits, its start under rate limits and budgets, and the
- * precautions for a task that has lost a worker before.
+ * Tracks everything that a worker sets aside for one task, so that it is freed exactly once,
+ * however the task ends. A reservation is created when the worker *picks* the task from its
+ * *window* (its in-memory copy of the queue's first tasks). It lasts through the *take* (the commit
+ * that makes the task run under this worker) until the outcome is recorded.
+ *
+ * It covers the task's entry in the window, a slot or a place in a batch, its *permits* (one unit
+ * of each of its limits), and the precautions for a task that has lost a worker before.
+ *
+ * It also covers the task's *start* under rate limits and budgets. The take records that start with
+ * a time slightly in the future, by a *margin*. The handler must begin by that time; otherwise the
+ * task is *given back* (requeued without using an attempt), and the start is refunded.
  *
  * | stage      | the task                                             | reached by |
  * |------------|------------------------------------------------------|------------|
@@ -39,7 +47,10 @@ export interface ReservationDeps {
   readonly batches: TaskBatches;
   readonly permits: PermitView;
   readonly probation: Probation;
-  /** See `departure.ts`. */
+  /**
+   * Until the returned function is called, an exit of the process lets the worker's lease expire
+   * instead of revoking it. That keeps a crash loop from taking the same task again at once.
+   */
   keepLeaseAtExit(): () => void;
   /** Runs a taken task in its slot and records the outcome. Never rejects. */
   run(attempt: Attempt, slot: SlotHandle, reservation?: Reservation): Promise<void>;
@@ -51,9 +62,9 @@ export interface ReservationDeps {
 type Fate = "waits" | "gone" | EndedAttempt;
 
 interface EndedAttempt {
-  /** `undefined` if the store has refused it. */
+  /** `undefined` if the store has refused the outcome. */
   readonly outcome: Outcome | undefined;
-  /** Set if the handler outlasts the attempt. */
+  /** Set if the handler outlasts the attempt. Resolves when the handler has ended. */
   readonly handlerDone: Promise<void> | undefined;
 }
 
@@ -66,24 +77,33 @@ export class Reservation implements SlotWaiter {
   #batch: TaskBatch | undefined;
   #attempt: Attempt | undefined;
   #stopKeepingLease: (() => void) | undefined;
-  /** Under a rate limit or a budget: its margin, and when it was picked and taken. */
-  readonly #dated:
+  /** Only under a rate limit or a budget: the margin, and when the task was picked and taken. */
+  readonly #startTimes:
     | { readonly marginMs: number; readonly pickedAt: number; takenAt: number }
     | undefined;
   /** When the handler began, by the monotonic clock; only under a rate limit or a budget. */
   #beganAt: number | undefined;
 
-  /** `putBack` undoes the pick, with its permits. A task that no window has seen has none. */
+  /**
+   * `putBack` returns the task to its window and releases its permits. It is absent for a task that
+   * is taken in the commit that makes it ready, and so was never in a window.
+   */
   constructor(deps: ReservationDeps, entry: ReadyEntry, putBack?: () => void) {
     this.entry = entry;
     this.#deps = deps;
     this.#putBack = putBack;
     if (!hasDatedStart(entry)) return;
     const pickedAt = deps.runtime.clock.monotonic();
-    this.#dated = { marginMs: deps.permits.margins.of(entry.record), pickedAt, takenAt: pickedAt };
+    this.#startTimes = {
+      marginMs: deps.permits.margins.of(entry.record),
+      pickedAt,
+      takenAt: pickedAt,
+    };
   }
 
-  /** Whether it is still open whether this worker gets the task. */
+  /**
+   * Whether the take is under way, so that it is not yet known whether this worker gets the task.
+   */
   get isTaking(): boolean {
     return this.#stage === "taking";
   }
@@ -94,23 +114,28 @@ export class Reservation implements SlotWaiter {
     this.#batch = batches.join(this.entry);
     if (!this.#batch) slots.occupy(this.entry.position.queue);
     probation.begin(this.entry.record);
-    // The process may exit when the take has applied, but before its answer has arrived.
+    // The task has lost a worker before. This is set up ahead of the take, because the process may
+    // exit when the take has applied but its answer has not arrived.
     if (lossesOf(this.entry.record) > 0) this.#stopKeepingLease = this.#deps.keepLeaseAtExit();
     this.#stage = "taking";
   }
 
-  /** The take was applied: runs the task once it has a slot, or gives it back unless `mayRun`. */
+  /**
+   * Called when the take was applied. Runs the task once it has a slot. If `mayRun` is false, gives
+   * it back instead.
+   */
   start(attempt: Attempt, mayRun = true): void {
     const { slots, permits } = this.#deps;
     this.#stage = "taken";
     this.#attempt = attempt;
-    if (this.#dated) this.#dated.takenAt = this.#deps.runtime.clock.monotonic();
+    if (this.#startTimes) this.#startTimes.takenAt = this.#deps.runtime.clock.monotonic();
     if (this.entry.permits) permits.taken(this.entry.permits, attempt.fence);
     if (!mayRun) this.missedSlot();
     else if (this.#batch) this.gotSlot();
     else slots.assign(this);
   }
 
+  /** Runs the task, now that it has a slot of its own or a place in its batch. */
   gotSlot(): void {
     const { slots, run } = this.#deps;
     const attempt = this.#attempt as Attempt;
@@ -119,30 +144,37 @@ export class Reservation implements SlotWaiter {
     batch?.enter(id);
     const left = () => this.#leftSlot();
     const slot = batch ? sharedSlot(batch, id, left) : ownSlot(slots, position.queue, left);
-    // A slot is freed or filled in the context of another task, or of a caller.
+    // This method is called in the async context of whichever task or caller freed or filled the
+    // slot. `outside` keeps the handler from inheriting that context.
     outside(() => run(attempt, slot, this)).finally(() => (batch ?? slots).recorded());
   }
 
+  /** Gives the task back, because it got no slot in time or may not run. */
   missedSlot(): void {
-    this.#deps.giveBack(this.#attempt as Attempt, this).finally(() => this.#vacate());
+    this.#deps.giveBack(this.#attempt as Attempt, this).finally(() => this.#undoOccupy());
   }
 
   /**
-   * Whether the handler would begin after the time to which its start is dated, so that the start
-   * would not count for a whole period. Later starts are dated by the time that this one needed.
+   * Whether the handler would begin after the recorded time of its start. The start would then stop
+   * counting against the rate limit too early. A task whose batch is already in a call is late too,
+   * because it would have to wait for that call. Also feeds the measured times into the margin of
+   * later starts.
    */
   isLate(): boolean {
     const { start } = this.#attempt as Attempt;
-    if (!start || !this.#dated || this.#stage !== "taken") return false;
+    if (!start || !this.#startTimes || this.#stage !== "taken") return false;
     const { runtime, permits } = this.#deps;
-    const { marginMs, pickedAt, takenAt } = this.#dated;
+    const { marginMs, pickedAt, takenAt } = this.#startTimes;
     const setupMs = runtime.clock.monotonic() - takenAt;
     const times = { marginMs, takeMs: takenAt - pickedAt, setupMs, batchMs: this.#batch?.waitMs };
     permits.margins.measured(this.entry.record, times);
     return runtime.clock.now() > start.by || this.#batch?.isWorking === true;
   }
 
-  /** Makes the start count. Returns false if the handler must not begin: its attempt is over. */
+  /**
+   * Called just before the handler begins; from now on its start is not refunded. Returns false if
+   * the handler must not begin, because its attempt is over.
+   */
   begin(): boolean {
     if (this.#stage === "taken") {
       this.#stage = "begun";
@@ -151,7 +183,8 @@ export class Reservation implements SlotWaiter {
       if (start) {
         const { clock } = this.#deps.runtime;
         this.#beganAt = clock.monotonic();
-        // Half of the time that is left, because a timer may be late.
+        // The batch must call its handler before the recorded time of this start. It gets half of
+        // the time that is left, because a timer may be late.
         this.#batch?.callWithin(Math.max(0, start.by - clock.now()) / 2);
       }
     }
@@ -159,12 +192,12 @@ export class Reservation implements SlotWaiter {
   }
 
   /**
-   * Called before an outcome is recorded, which lists what the task has paid to its budgets.
-   * Resolves to those payments; `undefined` without a budget.
+   * Called before the outcome is recorded. Resolves to what the task has paid to its budgets, which
+   * is stored with the outcome; `undefined` without a budget.
    */
   settle(outcome: Outcome): Promise<Paid> | undefined {
     if (this.#stage === "taken") this.#stage = "unused";
-    return this.#attempt?.costs?.close(this.#isUnused(outcome), outcome.kind === "released");
+    return this.#attempt?.costs?.close(this.#neverBegan(outcome), outcome.kind === "released");
   }
 
   /** Frees what the task still holds. Only the first call has an effect. */
@@ -179,27 +212,35 @@ export class Reservation implements SlotWaiter {
   #releaseUntaken(fate: "waits" | "gone"): void {
     if (fate === "waits" && this.#putBack) this.#putBack();
     else this.#deps.permits.release(this.entry.permits);
-    if (this.#stage === "taking") this.#vacate();
+    if (this.#stage === "taking") this.#undoOccupy();
   }
 
   /**
-   * This follows the outcome, so that a task which was given back is the first to get the start.
+   * Refunds an unused start, and returns the permits that the worker had *lent* to the task from
+   * its own stock. This runs after the outcome is recorded, so that a task which was given back is
+   * in its queue again, and is the first to get the refunded start.
    */
   #releaseTaken({ outcome, handlerDone }: EndedAttempt): void {
     const { permits } = this.#deps;
     const attempt = this.#attempt as Attempt;
-    if (this.#isUnused(outcome)) permits.freeStart(attempt);
+    if (this.#neverBegan(outcome)) permits.freeStart(attempt);
     const { lent } = attempt;
     if (!lent) return;
     if (handlerDone) handlerDone.then(() => permits.back(lent));
     else permits.back(lent);
   }
 
-  /** Whether the handler never began. If the task calls an agent, the agent's handler counts. */
-  #isUnused(outcome: Outcome | undefined): boolean {
+  /**
+   * Whether the handler never began. For a task that calls an agent, `unbegun` means that no agent
+   * has accepted the call, which counts as the same.
+   */
+  #neverBegan(outcome: Outcome | undefined): boolean {
     return this.#stage !== "begun" || (outcome?.kind === "snoozed" && outcome.unbegun === true);
   }
 
+  /**
+   * Called when the handler has left its slot. Ends a probation, and reports the handler's time.
+   */
   #leftSlot(): void {
     const { slots, probation, runtime } = this.#deps;
     const { id, name } = this.entry.record;
@@ -209,7 +250,7 @@ export class Reservation implements SlotWaiter {
   }
 
   /** Undoes {@link occupy} for a task that never had its slot. */
-  #vacate(): void {
+  #undoOccupy(): void {
     const { slots, probation } = this.#deps;
     probation.ended(this.entry.record.id);
     if (this.#batch) this.#batch.missed();

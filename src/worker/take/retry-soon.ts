@@ -2,7 +2,10 @@ import type { Clock } from "../../base/time/clock.ts";
 
 const RETRY_MS = 500;
 
-/** Handles failed reads: calls `retry` a moment later, once for all that fail meanwhile. */
+/**
+ * Returns a function to call when a read has failed. It calls `retry` half a second later. Further
+ * failures in that time share this one retry.
+ */
 export function retrySoon(clock: Clock, retry: () => void): () => void {
   let isDue = false;
   return () => {

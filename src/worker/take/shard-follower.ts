@@ -1,9 +1,14 @@
 /**
- * Keeps the window of one shard up to date while this worker follows the shard: reads the shard's
- * head, then watches it from there (`ready-feed.ts`).
+ * Keeps a worker's in-memory copy of one shard up to date. A *shard* is a partition of a queue's
+ * waiting tasks, and the copy is its *window*, which holds only the first tasks. The follower reads
+ * the first page of the shard (its *head*), and then watches the shard from that revision.
+ * `ReadyFeed` applies the events to the window, and reads more when the window runs low.
  *
- * If the store is away, the surrounding loop restarts this one, and a failed `refill` is asked for
- * again.
+ * Three kinds of tasks stay out of the window: those in another worker's share of the shard, those
+ * that this worker cannot run (`skipped`), and for a short time the retries of tasks that have
+ * failed here (*hidden*), so that another worker gets them.
+ *
+ * If the store is unreachable, `run` throws and the caller runs it again.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -21,7 +26,7 @@ import { retrySoon } from "./retry-soon.ts";
 interface ShardDeps extends FeedDeps {
   readonly runtime: Runtime;
   readonly capacity: number;
-  /** Whether a task is in the part of the shard that is followed. */
+  /** Whether a task is in the share of the shard that this follower is responsible for. */
   includes(entry: ReadyEntry): boolean;
   /** For how long a task stays out of the window, because it is left to other workers. */
   hiddenMs(entry: ReadyEntry): number;
@@ -32,7 +37,7 @@ interface ShardDeps extends FeedDeps {
 /** The first entries of a shard. */
 export interface ShardHead {
   readonly entries: readonly Entry[];
-  /** Every entry below this key is among them. */
+  /** Every entry of the shard below this key is in `entries`. */
   readonly horizon: string;
   readonly revision: Revision;
 }
@@ -51,7 +56,7 @@ export class ShardFollower {
   readonly queue: string;
   /** The revision up to which it knows of changes. */
   revision: Revision = 0;
-  /** When tasks last left the window that this worker had not taken, and how many. */
+  /** When tasks last left the window without this worker having taken them, and how many. */
   takenByOthers: { readonly at: number; readonly count: number } = { at: -Infinity, count: 0 };
   /** About how many tasks wait that this worker cannot run. */
   skipped = 0;
@@ -61,16 +66,16 @@ export class ShardFollower {
   readonly #retrySoon: () => void;
   /** The timers of the hidden tasks, by key. */
   readonly #hidden = new Map<string, CancelTimer>();
-  #head: FirstHead | undefined;
+  #initialHead: FirstHead | undefined;
 
-  /** With a `head`, it begins without a read. */
+  /** If the caller has read the shard's `head` already, the follower begins without a read. */
   constructor(deps: ShardDeps, queue: string, shard: number, head?: FirstHead) {
-    this.#head = head;
+    this.#initialHead = head;
     this.#deps = deps;
     this.queue = queue;
     const knows = (entry: ReadyEntry) => {
       if (!deps.includes(entry)) return false;
-      if (deps.knows(entry)) return !this.#hide(entry);
+      if (deps.knows(entry)) return !this.#hideIfLeftToOthers(entry);
       this.skipped += 1;
       return false;
     };
@@ -94,10 +99,12 @@ export class ShardFollower {
     });
   }
 
+  /** Reads the shard again from its start, so that skipped tasks are looked at again. */
   rescan(): void {
     this.#follower.relist();
   }
 
+  /** Applies a batch of the watch to the window. */
   #apply({ events, revision }: WatchBatch): void {
     const { runtime, changed, seen } = this.#deps;
     this.revision = revision;
@@ -108,6 +115,8 @@ export class ShardFollower {
       isNew ||= matters;
       if (event.type === "put") continue;
       this.#forgetHidden(event.key);
+      // A deletion "matters" if its task was still in the window, so someone else removed it. Any
+      // other deletion may be that of a skipped task.
       if (matters) count += 1;
       else if (this.skipped > 0) this.skipped -= 1;
     }
@@ -116,14 +125,14 @@ export class ShardFollower {
     if (isNew) changed();
   }
 
-  /** Replaces the content of the window. Until the head has been read, the old one is in use. */
+  /** Replaces the content of the window. Until the head has been read, the old content is used. */
   async #restart(signal: AbortSignal): Promise<void> {
     const { store, changed } = this.#deps;
     const { range, capacity } = this.window;
-    const given = this.#head;
+    const given = this.#initialHead;
     let head = given instanceof Promise ? await within(given, { signals: [signal] }) : given;
     if (signal.aborted) return;
-    this.#head = undefined;
+    this.#initialHead = undefined;
     head ??= headIn(await store.range(range, { limit: capacity }), range);
     this.revision = head.revision;
     this.skipped = 0;
@@ -133,13 +142,16 @@ export class ShardFollower {
     if (head !== given) changed();
   }
 
-  /** Returns whether the task is hidden. It enters the window later, unless it is gone by then. */
-  #hide(entry: ReadyEntry): boolean {
+  /**
+   * Returns whether the task must stay out of the window for now. If so, a timer checks again and
+   * then inserts it, unless the task is deleted first.
+   */
+  #hideIfLeftToOthers(entry: ReadyEntry): boolean {
     const ms = this.#deps.hiddenMs(entry);
     this.#forgetHidden(entry.key);
     if (ms === 0) return false;
     const show = () => {
-      if (this.#hide(entry)) return;
+      if (this.#hideIfLeftToOthers(entry)) return;
       if (this.window.wants(entry)) this.window.insert(entry);
       this.#deps.changed();
     };
@@ -153,12 +165,12 @@ export class ShardFollower {
     this.#hidden.delete(key);
   }
 
-  /** Reads beyond the horizon, unless the window is complete or well filled. */
+  /** Reads further tasks into the window, unless it has all of them or is well filled. */
   refill(): Promise<void> {
     return this.#feed.refill();
   }
 
-  /** Refills in the background; after a failure, `changed` is called to ask again. */
+  /** Refills in the background. After a failure, `changed` is called so that the worker retries. */
   refillSoon(): void {
     if (this.#feed.isLow) this.refill().catch(this.#retrySoon);
   }

@@ -1,24 +1,30 @@
 import type { Slots } from "./slots.ts";
 import type { TaskBatch } from "./task-batch.ts";
 
-/** The slot of one handler, as the attempt that runs it sees it. */
+/**
+ * The slot of one handler, as the attempt that runs it sees it. A slot is the worker's capacity for
+ * one running task. A handler has a slot of its own, shares that of its batch, or needs none.
+ */
 export interface SlotHandle {
   /** The batch whose tasks share the slot. */
   readonly batch?: TaskBatch;
-  /** The handler has ended, or will never continue. */
+  /** Frees the slot: the handler has ended, or will never continue. */
   leave(): void;
-  /** The handler waits for steps, so others may use its slot; see {@link regain}. */
+  /** Lets other tasks use the slot while the handler waits for steps; see {@link regain}. */
   lend(): void;
   /**
-   * Called before the handler goes on. Resolves to whether it has a slot again; `false` if none
-   * became free in time.
+   * Called before a handler continues after {@link lend}. Resolves to whether it has a slot again;
+   * `false` if none became free in time.
    */
   regain(): Promise<boolean>;
-  /** The attempt is over, but its handler keeps the slot until it ends. */
+  /** Marks the slot as hanging: the attempt is over, but its handler still runs in the slot. */
   hang(): void;
 }
 
-/** The slot of a batch, which its handlers share and do not lend. `left` is called once. */
+/**
+ * The slot of a batch, which the batch's tasks share and never lend. `left` is called once, when
+ * the task with this id leaves.
+ */
 export function sharedSlot(batch: TaskBatch, id: string, left: () => void): SlotHandle {
   let isOver = false;
   const leave = () => {
@@ -30,10 +36,11 @@ export function sharedSlot(batch: TaskBatch, id: string, left: () => void): Slot
   return { batch, leave, lend: () => {}, regain: async () => true, hang: () => batch.hang() };
 }
 
-/** A slot that the handler has alone. */
+/** A slot that the handler has alone. `left` is called once, when the handler leaves it. */
 export function ownSlot(slots: Slots, queue: string, left: () => void): SlotHandle {
   let isLent = false;
   let isOver = false;
+  // Set while the slot counts as hanging; ends that.
   let unhang: (() => void) | undefined;
   return {
     leave: () => {
@@ -56,6 +63,7 @@ export function ownSlot(slots: Slots, queue: string, left: () => void): SlotHand
     regain: async () => {
       if (!isLent || isOver) return !isOver;
       if (!(await slots.regain(queue))) return false;
+      // If the handler has ended during the wait, the slot is freed again at once.
       if (isOver) slots.lend(queue);
       else isLent = false;
       return !isOver;
@@ -63,7 +71,7 @@ export function ownSlot(slots: Slots, queue: string, left: () => void): SlotHand
   };
 }
 
-/** For a handler that needs no slot, because it only follows a call at a node. */
+/** For a handler that needs no slot, because it only waits for a call that runs at an agent. */
 export const NO_SLOT: SlotHandle = {
   leave: () => {},
   lend: () => {},

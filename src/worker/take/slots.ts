@@ -1,8 +1,11 @@
 /**
- * The slots in which handlers run; never more than `capacity` are in use. A task leaves its slot
- * when its handler has ended, before its outcome is recorded, so that the next handler need not
- * wait for the store. The number of unrecorded outcomes is bounded, so the worker stops taking
- * tasks during a store outage.
+ * Counts the slots of a worker, so that never more than `capacity` handlers run. A task normally
+ * passes through four calls: `occupy` when the worker begins to take it from the store, `assign`
+ * when it is taken, `handlerEnded`, and `recorded` when its outcome is stored.
+ *
+ * The slot is free from `handlerEnded` on, so that the next handler need not wait for the store.
+ * The number of unrecorded outcomes is bounded, so the worker stops taking tasks during a store
+ * outage.
  *
  * If handlers are quick, more tasks are taken than there are free slots ({@link TakeAhead}). They
  * wait for a slot in the order in which they were taken. When slots no longer become free quickly,
@@ -48,12 +51,13 @@ interface Waiting {
 
 /** The slots of one worker. */
 export class Slots {
+  /** Knows which rate-limited task types may be taken before a slot is free. */
   readonly quickTypes: QuickTypes = new QuickTypes();
   readonly #clock: Clock;
   readonly #onFree: () => void;
   readonly #ahead: TakeAhead;
   readonly #waiting: Waiting[] = [];
-  /** Handlers that wait for a slot to continue. */
+  /** Handlers that have lent their slot, and wait for one to continue. */
   readonly #returning = new Set<() => void>();
   #cancelTimer: CancelTimer | undefined;
   #capacity: number;
@@ -81,15 +85,15 @@ export class Slots {
 
   /** Slots that are neither in use nor reserved. */
   get free(): number {
-    return this.#freeOf(this.#capacity);
+    return this.#remainingOf(this.#capacity);
   }
 
   /** How many tasks may be taken now: more than are {@link free} if handlers are quick. */
   get takeable(): number {
-    return this.#freeOf(this.takenMax);
+    return this.#remainingOf(this.takenMax);
   }
 
-  /** Whether a slot that becomes free is known to stay empty until the next take. */
+  /** Whether handlers are too slow for taking ahead, so a freed slot stays empty until a take. */
   get hasSlowHandlers(): boolean {
     return this.#ahead.isSlow;
   }
@@ -104,7 +108,7 @@ export class Slots {
     return queue === undefined ? this.#taken : (this.#byQueue.get(queue) ?? 0);
   }
 
-  /** The queues of those tasks. */
+  /** The queues that have tasks counted in {@link used}. */
   get queues(): string[] {
     return [...this.#byQueue.keys()];
   }
@@ -121,7 +125,7 @@ export class Slots {
     this.#occupy(queue);
   }
 
-  /** Notes that a take begins. Call the returned function when it is answered. */
+  /** Starts timing a *take*, the commit that takes tasks. Call the result when it is answered. */
   timeTake(): () => void {
     return this.#ahead.begin();
   }
@@ -129,10 +133,10 @@ export class Slots {
   /** Gives a free slot to a batch when its first task is taken; {@link handlerEnded} frees it. */
   reserve(queue: string): void {
     this.occupy(queue);
-    this.#begins();
+    this.#countRunning();
   }
 
-  /** Notes that a task of this queue needs no slot after all. */
+  /** Undoes {@link occupy} for a task that needs no slot after all. */
   release(queue: string): void {
     this.#leave(queue);
     this.#freed();
@@ -142,10 +146,10 @@ export class Slots {
   assign(waiter: SlotWaiter): void {
     this.#waiting.push({ waiter, since: this.#clock.monotonic() });
     this.#assignWaiting();
-    if (this.#waiting.length > 0) this.#giveBackInTime();
+    if (this.#waiting.length > 0) this.#scheduleGiveBack();
   }
 
-  /** Gives back all tasks that wait for a slot. */
+  /** Requeues all tasks that wait for a slot. */
   clear(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -180,7 +184,7 @@ export class Slots {
     return new Promise((resolve) => {
       const returning = () => {
         cancel();
-        this.#begins();
+        this.#countRunning();
         resolve(true);
       };
       const cancel = this.#clock.after(REGAIN_MS_MAX, () => {
@@ -193,6 +197,7 @@ export class Slots {
     });
   }
 
+  /** The number of tasks whose handlers have ended and whose outcomes are not stored yet. */
   get recording(): number {
     return this.#recording;
   }
@@ -234,7 +239,11 @@ export class Slots {
     return peak;
   }
 
-  #freeOf(slots: number): number {
+  /**
+   * How many more tasks fit under a maximum of `slots`. Up to `slots` unrecorded outcomes cost
+   * nothing, and each one beyond that uses up a slot.
+   */
+  #remainingOf(slots: number): number {
     return Math.max(0, Math.min(slots, 2 * slots - this.#recording) - this.#taken);
   }
 
@@ -256,6 +265,7 @@ export class Slots {
     this.#onFree();
   }
 
+  /** Gives free slots first to handlers that want theirs back, then to tasks that were taken. */
   #assignWaiting(): void {
     while (this.#running < this.#capacity) {
       const returning = this.#returning.size > 0 && this.#returning.values().next().value;
@@ -266,17 +276,18 @@ export class Slots {
       }
       const next = this.#waiting.shift();
       if (!next) return;
-      this.#begins();
+      this.#countRunning();
       next.waiter.gotSlot();
     }
   }
 
-  #begins(): void {
+  #countRunning(): void {
     if (this.#running === 0) this.#ahead.busy();
     this.#running += 1;
   }
 
-  #giveBackInTime(): void {
+  /** Sets a timer that requeues tasks which have waited too long, and stops taking ahead. */
+  #scheduleGiveBack(): void {
     this.#cancelTimer ??= this.#clock.after(HELD_MS_MAX, () => {
       this.#cancelTimer = undefined;
       const until = this.#clock.monotonic() - HELD_MS_MAX;
@@ -284,7 +295,7 @@ export class Slots {
         this.#ahead.reset();
         this.#waiting.shift()?.waiter.missedSlot();
       }
-      if (this.#waiting.length > 0) this.#giveBackInTime();
+      if (this.#waiting.length > 0) this.#scheduleGiveBack();
     });
   }
 }

@@ -1,22 +1,26 @@
 /**
- * One take: the commit that makes some picked tasks run under this worker.
+ * Carries out one *take*: the commit that makes some chosen tasks run under this worker. Each task
+ * comes with a `Reservation`, which holds its slot and its permits (one unit of each of its
+ * limits).
  *
- * It charges their budgets, commits, and then starts or releases the reservation of each task:
+ * The take charges the tasks' budgets and commits. The store accepts or refuses each task
+ * separately, and the reservation is then started or released:
  *
- * | the task                                          | its reservation                      |
- * |---------------------------------------------------|--------------------------------------|
- * | was taken                                         | starts                               |
- * | has left its queue, usually for another worker    | is released                          |
- * | does not fit its budget, or its queue has changed | is released, and the task waits on   |
- * | lacks a permit, or a task above it has ended      | is in doubt, then one of these three |
+ * - The task was taken: its reservation starts it.
+ * - It has left its queue, usually for another worker: the reservation is released.
+ * - It does not fit its budget, or its queue's settings have changed: the reservation is released,
+ *   and the task keeps waiting.
+ * - It lacks a permit, or its workflow has ended: the task is *in doubt*. These causes may pass,
+ *   and a delayed duplicate of the commit could then take the task after all. `settleRefused` rules
+ *   that out and finds which of the three cases above holds, while the other tasks already run.
  *
- * A task is in doubt because its obstacle may pass, so that a late copy of the commit takes it
- * after all. `broker/moves/refused-takes.ts` finds that out, while the other tasks already run.
+ * The commit also stores an *in-flight list* (`hand/`) of its tasks, by which other workers rescue
+ * them if this one dies. `hand` is the number of that list.
  *
- * A commit whose answer was lost is sent again until the answer is known or the session is lost. In
- * the second case, a rescuer finds under `hand/` what was taken, as it does if the process dies. If
- * the commit fails for another reason, its tasks go back to their windows after a pause, and the
- * worker's audit of `hand/` finds those that an earlier copy has taken.
+ * A commit whose answer was lost is sent again, until the answer is known or the worker has lost
+ * its lease (its *session*). In the second case, another worker rescues whatever was taken. If the
+ * commit fails for another reason, its tasks are offered again after a pause, and the worker's
+ * audit of its in-flight lists finds those that an earlier copy of the commit has taken.
  */
 import { pause } from "../../base/async/loop.ts";
 import { publish } from "../../base/events/events.ts";
@@ -56,6 +60,7 @@ export interface TakeCommitDeps extends ReservationDeps {
 
 /** A commit that the store has answered. */
 interface Answered {
+  /** This worker's id, and the guards under which it sent the take. */
   readonly taker: TakerFacts;
   readonly hand: number;
   readonly take: TakeBatch;
@@ -67,7 +72,10 @@ export class TakeCommit {
   readonly #deps: TakeCommitDeps;
   readonly #reservations: readonly Reservation[];
   readonly #pickedAt: number;
-  /** By queue. The settings of the pick guard the commit, however long the charge takes. */
+  /**
+   * By queue, the revision of the settings under which the tasks were chosen. The commit requires
+   * these revisions, even if newer settings arrive while the budgets are charged.
+   */
   readonly #pickedUnder = new Map<string, Revision>();
 
   constructor(deps: TakeCommitDeps, reservations: readonly Reservation[]) {
@@ -86,29 +94,29 @@ export class TakeCommit {
     const endTiming = slots.timeTake();
     try {
       if (this.#reservations.some(({ entry }) => entry.permits?.costs)) await this.#charge();
-      const entries = this.#open().map(({ entry }) => entry);
+      const entries = this.#undecided().map(({ entry }) => entry);
       if (entries.length === 0) return;
       const answered = await this.#commit(entries);
       endTiming();
       const inDoubt = this.#applyAnswer(answered);
       if (inDoubt.length > 0) await this.#resolveDoubts(answered, inDoubt);
     } catch (error) {
-      // A charge ends with the session, which is reported already.
+      // Losing the session makes a charge fail too, and that loss is reported elsewhere.
       if (!session.lost.aborted) publish("etask:loop:failed", { loop: "taker", error });
       await pause(runtime, FAILED_PAUSE_MS, signal);
-      for (const reservation of this.#open()) reservation.release("waits");
+      for (const reservation of this.#undecided()) reservation.release("waits");
     }
   }
 
   /** The reservations that have neither started nor been released. */
-  #open(): Reservation[] {
+  #undecided(): Reservation[] {
     return this.#reservations.filter(({ isTaking }) => isTaking);
   }
 
   /** Charges the budgets, and releases the tasks that do not fit. */
   async #charge(): Promise<void> {
     const charges = this.#reservations.map(({ entry }) => this.#deps.permits.charge(entry));
-    // If one fails, the others must be over before they can be refunded.
+    // If one charge fails, the others must have ended before they can be refunded.
     await Promise.allSettled(charges);
     const fits = await Promise.all(charges);
     for (const [index, reservation] of this.#reservations.entries()) {
@@ -135,31 +143,38 @@ export class TakeCommit {
   /** Starts or releases all tasks but those in doubt, which it returns. */
   #applyAnswer({ hand, take, results }: Answered): readonly HeldBack[] {
     const attempts = take.attempts(results);
+    // Held back: the take was refused, although the task may still be waiting.
     const heldBack = take.heldBack(results);
     const inDoubt = heldBack.filter(mayPass);
     const ids = [...attempts.map(({ id }) => id), ...inDoubt.map(idOf)];
     this.#tidy(this.#deps.takenBatches.taken(hand, ids));
     const isCertain = ({ entry }: Reservation) => !inDoubt.some((held) => held.entry === entry);
     const waiting = heldBack.filter((held) => !mayPass(held));
-    this.#startOrRelease(this.#open().filter(isCertain), attempts, waiting);
+    this.#startOrRelease(this.#undecided().filter(isCertain), attempts, waiting);
     return inDoubt;
   }
 
+  /** Finds out what became of the tasks in doubt, and starts or releases them. */
   async #resolveDoubts({ taker, hand, take }: Answered, held: readonly HeldBack[]): Promise<void> {
     const { store, runtime, session, guards, permits, endedTrees, takenBatches } = this.#deps;
     const late = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
+    // The refusal has revealed newer guards and permits than this worker knew.
     guards.voided(late.refusedAt);
     permits.note(late.found, late.foundAt);
     const taken = new Set(late.attempts.map(({ id }) => id));
-    // Without a session nothing was found out, so the rescuer needs the entry under `hand/`.
+    // `isGone`: the session was lost before anything was found out. The tasks then stay in the
+    // in-flight list, so that another worker can rescue them.
     const refused = late.isGone ? [] : held.filter((each) => !taken.has(idOf(each)));
     const waiting = refused.filter(({ waits }) => waits);
     endedTrees.refused(waiting);
     for (const each of refused) this.#tidy(takenBatches.ended(hand, idOf(each), false));
-    this.#startOrRelease(this.#open(), late.attempts, waiting);
+    this.#startOrRelease(this.#undecided(), late.attempts, waiting);
   }
 
-  /** A task that is neither among `attempts` nor `waiting` has left its queue. */
+  /**
+   * Starts the reservations whose tasks are among `attempts`, and releases the others. A task that
+   * is not among `waiting` either has left its queue.
+   */
   #startOrRelease(
     reservations: readonly Reservation[],
     attempts: readonly Attempt[],
@@ -180,7 +195,7 @@ export class TakeCommit {
     }
   }
 
-  /** Commits a clean-up that may fail: an entry under `hand/` that lists too much is harmless. */
+  /** Deletes a finished in-flight list. This may fail: a list that names too much is harmless. */
   #tidy(parts: readonly Part[]): void {
     if (parts.length > 0) this.#deps.store.commit(parts).catch(() => {});
   }

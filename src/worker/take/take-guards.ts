@@ -12,19 +12,25 @@ export interface TakeGuardsDeps {
 }
 
 /**
- * The guards of a worker's takes: its session, the settings of the queues, and a key that the
- * worker rewrites to *void* its earlier takes, so that a delayed duplicate of a refused take cannot
- * apply (`broker/moves/refused-takes.ts`).
+ * Supplies the *guards* (conditions that the store checks) for each *take*, the commit that makes
+ * tasks run under this worker. A take applies only if
+ *
+ * - the worker's session is alive, that is, its lease has not expired;
+ * - the settings of the task's queue are those that the worker knows;
+ * - the worker's `refused` key is unchanged. The worker rewrites this key to *void* all takes that
+ *   it has sent so far, so that a delayed duplicate of a refused take cannot apply later
+ *   (`broker/moves/refused-takes.ts`).
  */
 export class TakeGuards {
   readonly #deps: TakeGuardsDeps;
+  /** The revision of the worker's `refused` key; 0 while there is none. */
   #refusedAt: Revision = 0;
 
   constructor(deps: TakeGuardsDeps) {
     this.#deps = deps;
   }
 
-  /** Whether the worker has ever made its takes void, which leaves a key under `hand/`. */
+  /** Whether the worker has ever voided its takes, which leaves the `refused` key in the store. */
   get hasVoided(): boolean {
     return this.#refusedAt > 0;
   }
@@ -41,7 +47,7 @@ export class TakeGuards {
     };
   }
 
-  /** Notes that the worker's takes were made void at this revision. */
+  /** Notes that the `refused` key was written at this revision, which later takes must expect. */
   voided(refusedAt: Revision): void {
     this.#refusedAt = Math.max(this.#refusedAt, refusedAt);
   }

@@ -4,17 +4,25 @@ import { inFlightKey } from "../../task/keys/keyspace.ts";
 const NOTHING: readonly never[] = [];
 
 /**
- * Each take stores an in-flight list (`hand/`) of its tasks, its *batch*, so that other workers
- * find them if this one dies. This class tracks which of them still run, to delete the list.
+ * Tracks when a worker can delete its in-flight lists.
  *
- * The list must outlast the batch's last outcome, so that outcome deletes it in its own commit. If
- * the last outcomes are in flight together, another commit deletes it after them. A list that names
- * too many tasks is harmless.
+ * Each *take* (the commit that makes tasks run under this worker) stores an *in-flight list* of its
+ * tasks under `hand/`, so that other workers find them if this one dies. The tasks of one take are
+ * a *batch* here, and batches are numbered. The calls for a batch are `begin`, then `taken`, and
+ * then `ending` and `ended` around the commit of each task's outcome.
+ *
+ * The list must exist until the batch's last outcome is stored, so that outcome deletes it in its
+ * own commit. If the last outcomes are in flight together, none is known to be last, and a separate
+ * transaction (a `Part`) deletes the list after them. A list that names too many tasks is harmless.
  */
 export class TakenBatches {
   readonly #worker: string;
   /** The batches whose take has no answer yet. */
   readonly #taking = new Set<number>();
+  /**
+   * The batches with unfinished tasks: the ids that are `left`, and whether an outcome that deletes
+   * the list is being committed.
+   */
   readonly #open = new Map<number, { readonly left: Set<string>; isDeleting: boolean }>();
   #next = 1;
 
@@ -33,24 +41,27 @@ export class TakenBatches {
     return this.#next++;
   }
 
-  /** Notes which tasks of a batch were taken; if none, returns the part that deletes its entry. */
+  /** Notes which tasks of a batch were taken. If none, returns the part that deletes its list. */
   taken(batch: number, ids: readonly string[]): readonly Part[] {
     this.#taking.delete(batch);
     if (ids.length > 0) this.#open.set(batch, { left: new Set(ids), isDeleting: false });
     return this.leftOver(batch);
   }
 
-  /** A take has failed. If an earlier copy was applied, `unattended.ts` finds its tasks. */
+  /**
+   * Notes that a take has ended with an error. If an earlier copy of its commit was applied after
+   * all, `unattended.ts` finds the tasks.
+   */
   failed(batch: number): void {
     this.#taking.delete(batch);
   }
 
-  /** Whether a task of a batch is being taken, or has no outcome yet. */
+  /** Whether the worker is looking after this task: it is being taken, or has no outcome yet. */
   attends(batch: number, id: string): boolean {
     return this.#open.get(batch)?.left.has(id) ?? this.#taking.has(batch);
   }
 
-  /** The writes to add to an outcome that is about to be committed. */
+  /** The writes to add to an outcome's commit: for a batch's last task, the list's deletion. */
   ending(batch: number): readonly Write[] {
     const open = this.#open.get(batch);
     if (open?.left.size !== 1) return NOTHING;
@@ -58,7 +69,10 @@ export class TakenBatches {
     return [del(inFlightKey(this.#worker, batch))];
   }
 
-  /** Notes that an outcome was `recorded`, or else refused; returns what is left to commit. */
+  /**
+   * Notes that a task's outcome was `recorded`, or else refused. Returns the part that deletes the
+   * list, if the batch is finished and that outcome has not deleted it.
+   */
   ended(batch: number, id: string, recorded: boolean): readonly Part[] {
     const open = this.#open.get(batch);
     open?.left.delete(id);
@@ -67,7 +81,7 @@ export class TakenBatches {
     return open.isDeleting && recorded ? NOTHING : this.leftOver(batch);
   }
 
-  /** The part that deletes the entry of a batch, unless the batch has tasks left. */
+  /** The part that deletes the list of a batch; none while the batch has unfinished tasks. */
   leftOver(batch: number): readonly Part[] {
     if (this.#open.has(batch)) return NOTHING;
     return [{ guards: [], writes: [del(inFlightKey(this.#worker, batch))] }];

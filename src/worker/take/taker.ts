@@ -11,6 +11,10 @@
  *
  * A few takes are in flight at a time. A queue with strict order has only one, because takes can
  * overtake each other.
+ *
+ * Terms: a *permit* is one unit of a limit, and a *semaphore* is all permits of one limit and key.
+ * Idle tasks run only while the host has *headroom*, that is, spare capacity. The *busy flag* is
+ * the stored key by which a worker tells the others that it is full.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -31,21 +35,25 @@ import { TakeGuards, type TakeGuardsDeps } from "./take-guards.ts";
 import { TaskBatches } from "./task-batches.ts";
 import { UnusedSlots, type UnusedSlotsDeps } from "./unused-slots.ts";
 
-/** Quick handlers are served by a few large takes; slow ones free their slots one by one. */
+/**
+ * The most takes in flight. Quick handlers are served by a few large takes. Slow ones free their
+ * slots one by one, and so need more takes, each of them small.
+ */
 const TAKES_IN_FLIGHT = { quick: 3, slow: 8 };
 
-/** What the taker's components need. It creates the `Created` ones itself. */
-type PartsDeps = HelpingDeps & TakeCommitDeps & TakeGuardsDeps & UnusedSlotsDeps;
-type Created = "batches" | "guards" | "helping" | "probation" | "strictTakes";
+/** What the taker's components need from it. */
+type ComponentDeps = HelpingDeps & TakeCommitDeps & TakeGuardsDeps & UnusedSlotsDeps;
+/** The dependencies that the taker creates itself. */
+type CreatedByTaker = "batches" | "guards" | "helping" | "probation" | "strictTakes";
 
 /** Dependencies of a {@link Taker}. */
-export interface TakerDeps extends Omit<PartsDeps, Created> {
+export interface TakerDeps extends Omit<ComponentDeps, CreatedByTaker> {
   readonly busyFlag: OwnBusyFlag;
   /** The longest delay of the event loop in the last sample of the host. */
   eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
-  /** Gives back as many idle tasks as these tasks need slots. */
+  /** Stops and requeues enough running idle tasks to free what these waiting tasks need. */
   preempt(pressure: Pressure): void;
 }
 
@@ -53,14 +61,16 @@ export interface TakerDeps extends Omit<PartsDeps, Created> {
 export class Taker {
   /** Takes a task in the same commit that makes it ready, bypassing this loop. */
   readonly next: NextTaker;
-  readonly #deps: TakerDeps & PartsDeps;
+  readonly #deps: TakerDeps & ComponentDeps;
   readonly #wakeup = new Wakeup();
+  /** The takes in flight, each with the reservations of its tasks. */
   readonly #takes = new Map<Promise<void>, readonly Reservation[]>();
   readonly #picker: Picker;
   /** Queues with strict order from which a take is under way. */
   readonly #strictTakes = new Set<string>();
+  /** Looks for waiting tasks in the shards of other workers. */
   readonly #helping: Helping;
-  readonly #asks: PermitAsks;
+  readonly #permitRequests: PermitAsks;
   readonly #unusedSlots: UnusedSlots;
   #isTaking = false;
 
@@ -77,8 +87,9 @@ export class Taker {
     this.#picker = new Picker(this.#deps);
     this.#unusedSlots = new UnusedSlots(this.#deps);
     const taking = () => [...this.#takes.values()].flat().map(({ entry }) => entry);
-    this.#asks = new PermitAsks({ ...deps, clock: deps.runtime.clock, taking, wake });
+    this.#permitRequests = new PermitAsks({ ...deps, clock: deps.runtime.clock, taking, wake });
     deps.permits.listen((semaphore) => {
+      // Some task wants a permit of this semaphore, so an idle task here may have to be stopped.
       if (deps.permits.wants.any(semaphore)) this.wake();
     });
     this.next = new NextTaker({
@@ -94,7 +105,10 @@ export class Taker {
     return this.#deps.settings.known && this.#picker.wantsSlots;
   }
 
-  /** Whether a take was refused for a reason that may pass, which is noted under `hand/`. */
+  /**
+   * Whether the worker has ever had to invalidate refused takes. That leaves a key under `hand/`,
+   * which must be deleted when the worker stops.
+   */
   get wasRefused(): boolean {
     return this.#deps.guards.hasVoided;
   }
@@ -110,7 +124,7 @@ export class Taker {
       this.#isTaking = false;
     };
     // Registered before the loop, so that each wait below need not add and remove a listener.
-    const forget = onAbort(signal, stop);
+    const removeListener = onAbort(signal, stop);
     this.#isTaking = !signal.aborted;
     try {
       while (!signal.aborted) {
@@ -120,10 +134,10 @@ export class Taker {
         if (this.#takes.size > 0) await nextTurn(this.#deps.runtime.clock);
       }
     } finally {
-      forget();
+      removeListener();
       stop();
       this.#deps.probation.end();
-      this.#asks.end();
+      this.#permitRequests.end();
       this.#unusedSlots.end();
       await Promise.all(this.#takes.keys());
       // After an error the caller restarts this loop, so `next` stays open.
@@ -156,7 +170,10 @@ export class Taker {
     return this.#deps.slots.hasSlowHandlers ? TAKES_IN_FLIGHT.slow : TAKES_IN_FLIGHT.quick;
   }
 
-  /** A small take costs as much as a large one, so with quick handlers, free slots may add up. */
+  /**
+   * Whether to start a take now. A small take costs as much as a large one. So while quick handlers
+   * run and another take is in flight, the worker waits until several slots are free.
+   */
   #isWorthTaking(): boolean {
     const wanted = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
     const takeable = this.#takeable + this.#deps.batches.remaining;
@@ -166,7 +183,9 @@ export class Taker {
 
   /**
    * How many tasks to take now. Quick handlers allow more than there are free slots
-   * (`take-ahead.ts`), but not beside idle tasks, which are preempted only for tasks in queues.
+   * (`take-ahead.ts`). That is not done while a strict queue has a take under way, or while idle
+   * tasks run: these are preempted only for tasks that are still in their queues, so a task that
+   * was taken ahead would have to wait.
    */
   get #takeable(): number {
     const { slots, canPreempt } = this.#deps;
@@ -181,6 +200,7 @@ export class Taker {
     }
     this.#takeFromWindows(false, signal);
     if (this.#deps.hasHeadroom()) this.#takeFromWindows(true, signal);
+    // A batch stops gathering if its tasks hold permits that waiting tasks need.
     this.#deps.batches.hurryHolders((semaphore) =>
       this.#deps.followers().some(({ window }) => window.waitsFor?.(semaphore)),
     );
@@ -207,10 +227,12 @@ export class Taker {
       if (allStart || starting.includes(reservation.entry.record)) reservation.occupy();
       else reservation.release("waits");
     }
+    // Nothing else is taken during a suspect's probation, so batches cannot fill up any more.
     if (probation.suspect) batches.hurry();
     return reservations.filter(({ isTaking }) => isTaking);
   }
 
+  /** Commits one take in the background, and wakes the loop when it has ended. */
   #send(reservations: readonly Reservation[], signal: AbortSignal): void {
     const queues = reservations.map(({ entry }) => entry.position.queue);
     const strict = queues.filter((queue) => isStrict(queue, this.#deps));
@@ -226,11 +248,14 @@ export class Taker {
   /** Tells the other workers whether this one is full. `isTaking`: a take has just begun. */
   #updateBusyFlag(isTaking: boolean): void {
     const { busyFlag, slots, hasHeadroom } = this.#deps;
+    // Skipped if no other worker reads the flag, or if a take only waits for a read of the other
+    // workers' shards and will change the flag in a moment.
     if (!busyFlag.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
     const takesIdle = hasHeadroom() && hasSlotForIdle(this.#deps);
     // With quick handlers, slots are filled and freed faster than a busy flag reaches the others.
     const isQuick = slots.takenMax > slots.capacity;
+    // The flag is written at once only if it can share the commit of a take or an outcome.
     const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
     const leavesIdle = busyFlag.leavesIdleTasks(takesIdle);
     busyFlag.set(leavesIdle ? { queues, idle: 1 } : { queues }, joinsCommit);
@@ -243,16 +268,16 @@ export class Taker {
     if (wants.any()) this.#deps.preempt({ count: Number.POSITIVE_INFINITY, permits: wants });
   }
 
-  /** Asks idle tasks for the permits of tasks that have a slot here, or would get one. */
+  /** Requests permits that idle tasks hold, for waiting tasks that could get a slot here. */
   #askForPermits(): void {
     const { followers, slots, canPreempt } = this.#deps;
-    // An idle task that is given back frees one slot, also of its own queue's limit.
+    // Preempting an idle task frees one slot of the worker, and one of that task's queue.
     const freeable = canPreempt() ? 1 : 0;
     const isOpen = (queue: string) => {
       const free = freeSlotsIn(queue, this.#deps);
       return free > 0 || (free === 0 && canPreempt(queue));
     };
-    this.#asks.update(Math.max(slots.free, freeable), () =>
+    this.#permitRequests.update(Math.max(slots.free, freeable), () =>
       followers().flatMap(({ queue, window }) => (window.neededOf && isOpen(queue) ? window : [])),
     );
   }

@@ -1,7 +1,15 @@
 /**
- * The common interface of all that a worker takes tasks from: its own shards, shards of other
- * workers, and subqueues. Each source has a *window*, its first tasks in memory. A task's *order*
- * is text that sorts by priority and then by age; its *level* is the priority part of that text.
+ * The common interface of the three sources from which a worker takes tasks: the *shards*
+ * (partitions of a queue) that it owns, shards of other workers that it helps with, and a queue's
+ * *subqueues*, where tasks with limits wait, one subqueue for each combination of limits and keys.
+ * `picker.ts` merges all sources into one order.
+ *
+ * Each source has a *window*: its first tasks, in memory. The first of them is the *head*. A task's
+ * *order* is text that sorts by priority and then by age, and its *level* is the priority part of
+ * that text. In both, smaller means more urgent.
+ *
+ * A task with limits needs a *permit* of each to start. A *semaphore* names the permits of one
+ * limit and key. Only the window of subqueues has the members that deal with them.
  */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
@@ -11,46 +19,51 @@ import type { LimitRecord } from "../../task/records/limit-record.ts";
 export interface TakingWindow {
   /** Approximate number of tasks in it. */
   readonly size: number;
-  /** Number of tasks at its head that are not idle. */
+  /** The number of its tasks that are not idle (`when: "idle"`). These come first. */
   readonly ordinary: number;
   readonly head: ReadyEntry | undefined;
-  /** The position of {@link head} in taking order; see `readyOrder`. */
+  /** The order of {@link head}. */
   readonly headOrder: string | undefined;
-  /** Everything before this position in taking order is known; `undefined`: everything is. */
+  /** All tasks before this order have been read; `undefined` if all tasks have. */
   readonly knownBefore: string | undefined;
   /**
-   * Removes the head, to take it from the store. `undefined`: it can no longer start, and another
-   * task is the head.
+   * Removes and returns the head, so that the worker can take it in the store. Returns `undefined`
+   * if the head can no longer start; another task is the head then.
    */
   takeHead(): ReadyEntry | undefined;
   /** Puts back a task that could not be taken from the store. */
   putBack(entry: ReadyEntry): void;
-  /** Forgets a removed task that no worker should take. */
+  /** Drops a task that {@link takeHead} has returned but that is obsolete, as an expired one is. */
   pass(entry: ReadyEntry): void;
-  /** Only subqueues have this. Without it, their keyed tasks come last in their priority. */
+  /**
+   * Only in the window of subqueues. It decides when *keyed* tasks, whose limits are per key, go
+   * before the queue's other tasks. By their order alone they would come last in their priority.
+   */
   readonly alternation?: KindAlternation;
-  /** Whether {@link head} has another worker as its first candidate. */
+  /** Whether another worker is first in line for {@link head}. */
   readonly isHeadOfOthers?: boolean;
   /**
-   * Only windows that leave tasks to other workers have this. It is called before the worker takes
-   * a task of `level`, or none at all, and returns whether a left task has become the head instead.
+   * Only in windows that leave some tasks to other workers. The worker calls it before it takes a
+   * task of `level`, or with `undefined` if it has found no task. The window may then make one of
+   * the left tasks its head, if that is more urgent. Returns whether it did.
    */
   claimAbove?(level: string | undefined): boolean;
   /** Whether tasks in it can start only when a permit of this semaphore is given back. */
   waitsFor?(semaphore: string): boolean;
   /** False if it is certain that no task in it would take a free permit of this semaphore. */
   mayNeed?(semaphore: string): boolean;
-  /** The first task of the one subqueue that would take it; `undefined` if there may be several. */
+  /** If exactly one subqueue would use a free permit of this semaphore, its first task. */
   onlyHeadFor?(semaphore: string): ReadyEntry | undefined;
   /**
-   * Whether an earlier task of this task's subqueue, or another subqueue, waits for the semaphore.
+   * Whether some task has a claim to the semaphore beside `entry`: an earlier task of the same
+   * subqueue, or any task of another subqueue.
    */
   hasRivalOf?(entry: ReadyEntry, semaphore: string): boolean;
   /** Whether tasks in it wait for a permit of any semaphore. */
   readonly lacksPermit?: boolean;
-  /** The limits of the tasks that wait for this semaphore and are not idle, in order. */
+  /** For each task that waits for this semaphore and is not idle, its limits; in order. */
   neededOf?(semaphore: string): Iterable<readonly LimitRecord[]>;
-  /** The limits of tasks whose permits are free by now, but that are left to other workers. */
+  /** For each task whose permits are free by now but that is left to other workers, its limits. */
   leftToOthers?(): Iterable<readonly LimitRecord[]>;
 }
 
@@ -60,7 +73,7 @@ export type NextTask = Pick<
   "head" | "headOrder" | "takeHead" | "putBack" | "pass" | "isHeadOfOthers" | "claimAbove"
 >;
 
-/** Alternates between keyed and plain tasks in one queue; see `limits/alternation.ts`. */
+/** Alternates between a queue's keyed tasks and all its others; see `limits/alternation.ts`. */
 export interface KindAlternation {
   /**
    * Returns `first`, the first task of the queue, or a keyed task that goes before it. `order` is
@@ -79,9 +92,9 @@ export interface KindAlternation {
 export interface TakingSource {
   readonly queue: string;
   readonly window: TakingWindow;
-  /** The revision up to which it knows of changes. */
+  /** The revision up to which the source has seen the store's changes. */
   readonly revision: Revision;
-  /** Resolves to whether it has reached `revision` within `ms`. */
+  /** Resolves to whether the source has caught up with `revision` within `ms`. */
   reaches?(revision: Revision, ms: number): Promise<boolean>;
   /** Reads more in the background if few tasks are left. */
   refillSoon(): void;

@@ -1,33 +1,39 @@
 /**
- * Tasks of a kind whose handler is called once for all of them (`task/define/batch.ts`).
+ * One batch: tasks of a type whose handler is called once for many tasks (`task/define/batch.ts`).
+ * Each task still has its own attempt, with its own middleware and outcome. This class makes the
+ * attempts wait for each other, and then makes the shared call.
  *
  * A batch has one slot of its worker, from the moment its first task is taken until the handlers of
  * all its tasks have ended. It goes through these stages:
  *
- * 1. It gathers until it is full, or until `wait` after its first task. Tasks that are being taken
- *    for it at that time are still waited for, so that each gets its place in the batch. Attempts
- *    begin after that, so gathering does not count against their time limits.
- * 2. It meets: each attempt goes the usual way (spec, middleware, check of the input) up to its
- *    handler, where it waits for the others. A task that fails before its handler leaves the batch.
- *    The others wait for {@link MEET_MS_MAX} at most, because the code around an attempt may let
- *    only a few pass at a time. Under a rate limit they wait less, so that they start in time.
- * 3. It works: one call for all tasks that have arrived. Later ones are in the next call, after
- *    this one.
+ * 1. It *gathers* tasks until it is full, or until `wait` has passed since its first task. Tasks
+ *    that are being taken from the store at that time are still waited for. Attempts begin only
+ *    after this stage, so gathering does not count against their time limits.
+ * 2. The attempts *meet*: each runs as usual (loading the task, middleware, check of the input) up
+ *    to the handler, where it calls `join` and waits for the others. A task that fails on the way
+ *    leaves the batch. The wait lasts {@link MEET_MS_MAX} at most, because the code around an
+ *    attempt may let only a few pass at a time. Under a rate limit it is shorter, so that the tasks
+ *    start in time.
+ * 3. The handler is called for all tasks that have arrived. Tasks that arrive later are in the next
+ *    call, which begins after this one.
  *
- * Each task has its own signal to stop, with the same effects as for any other task:
+ * Each task has its own abort signal, with the same effects as for any other task:
  *
- * - Cancelled while the batch gathers or meets: the task ends at once, and is not in the call.
- * - Cancelled during the call: the handler may return an error for it. If it returns a result, the
- *   task has succeeded all the same. If it returns nothing in time, the cancel is recorded without
- *   it, and a later answer is ignored. The other tasks continue.
- * - A time limit has passed: the same, but the outcome is a timeout.
- * - The signal of the call aborts when every task that is left in it was told to stop.
- * - The worker stops: a batch that gathers is given back at once, and its attempts are not counted.
- *   A call that has begun may take as long as `drain` says; then all its tasks are told to stop.
- * - The lease is lost: all tasks are told at once, and outcomes are refused, each by its own fence.
- * - A task is retried: it goes back to its queue and joins a later batch.
+ * - A task that is cancelled before the call ends at once, and is not in the call.
+ * - For a task that is cancelled during the call, the handler may return an error. If it returns a
+ *   result, the task has succeeded all the same. If it returns nothing in time, the cancel is
+ *   recorded, and a later answer is ignored. The other tasks continue.
+ * - A time limit works like a cancel, but the outcome is a timeout.
+ * - The signal of the shared call aborts when every task that is left in it was told to stop.
+ * - When the worker stops, a batch that gathers is requeued at once, and its attempts are not
+ *   counted. A call that has begun may take as long as `drain` allows; then all its tasks are told
+ *   to stop.
+ * - When the worker loses its lease, all tasks are told to stop, and the store refuses each
+ *   outcome.
+ * - A task that is retried goes back to its queue and joins a later batch.
  *
- * A handler that continues after all of its tasks have ended is a zombie, one for all of them.
+ * A handler that continues after all of its tasks have ended counts as one *zombie* (a handler that
+ * outlives its attempt), however many tasks it had.
  */
 
 import { outside } from "../../base/events/outside.ts";
@@ -40,7 +46,7 @@ import type { AbortReason } from "../../task/failure.ts";
 /** Longest time that tasks wait for others on their way to the handler. */
 const MEET_MS_MAX = 1_000;
 
-/** Events of a batch. */
+/** What a batch reports to its owner. */
 export interface BatchEvents {
   /** It accepts no more tasks. */
   closed(): void;
@@ -54,19 +60,22 @@ export interface BatchEvents {
 
 /** One task of a batch, until its handler has ended. */
 interface Member {
-  /** Lets its attempt begin; set while the batch gathers. */
-  begin?: (stays: boolean) => void;
-  /** It is on its way to the handler. */
+  /**
+   * Lets the task's attempt begin, or with `false` has it requeued. Set while the batch gathers.
+   */
+  begin?: (willRun: boolean) => void;
+  /** Whether the batch still waits for the task to reach the handler. */
   expected: boolean;
   isAborted: boolean;
-  /** Its part of the next call: several calls if the code around the handler repeats it. */
+  /** The task's requests for the next call. There are several if middleware repeats the handler. */
   calls: BatchedCall[];
 }
 
 /** A call of the handler that is under way. */
-interface Work {
-  /** Its tasks that have not ended: those that may continue, and those that were told to stop. */
+interface ActiveCall {
+  /** The ids of the call's tasks that have not ended, and were not told to stop. */
   readonly going: Set<string>;
+  /** The ids of those that were told to stop, and have not ended. */
   readonly stopping: Set<string>;
   readonly abort: AttemptAbort;
 }
@@ -78,20 +87,23 @@ export class TaskBatch implements BatchMeeting {
   readonly #events: BatchEvents;
   readonly #members = new Map<string, Member>();
   #stage: "gathers" | "meets" | "over" = "gathers";
+  /** The number of tasks that the worker is taking from the store for this batch. */
   #beingTaken = 0;
+  /** The number of tasks whose outcomes are not stored yet. */
   #unrecorded = 0;
   /** Number of members on their way to the handler. */
   #expected = 0;
   /** Number of members' calls that wait for the next call of the handler. */
   #readyCalls = 0;
+  /** Calls the user's handler for a list of tasks. */
   #callTogether: CallTogether | undefined;
-  #work: Work | undefined;
+  #activeCall: ActiveCall | undefined;
   /** Why a member was last told to stop. */
   #reason: AbortReason = "cancelled";
   /** Whether the time to wait in this stage is over. */
   #timeUp = false;
   #cancelTimer: CancelTimer | undefined;
-  /** When the meeting ends, by the monotonic clock. */
+  /** When the wait for tasks on their way to the handler ends, by the monotonic clock. */
   #callAt = Number.POSITIVE_INFINITY;
 
   constructor(limits: BatchLimits, clock: Clock, events: BatchEvents) {
@@ -100,7 +112,7 @@ export class TaskBatch implements BatchMeeting {
     this.#events = events;
   }
 
-  /** How many more tasks may be taken for it. */
+  /** How many more tasks may be taken for the batch. */
   get remaining(): number {
     if (this.#stage !== "gathers" || this.#timeUp) return 0;
     return this.#limits.size - this.#beingTaken - this.#members.size;
@@ -118,7 +130,7 @@ export class TaskBatch implements BatchMeeting {
 
   /** Whether a call of its handler is under way, whose end a further task would have to await. */
   get isWorking(): boolean {
-    return this.#work !== undefined;
+    return this.#activeCall !== undefined;
   }
 
   /** Number of its tasks whose handler has not ended. */
@@ -126,30 +138,30 @@ export class TaskBatch implements BatchMeeting {
     return this.#members.size;
   }
 
-  /** Notes that a task is being taken for it. */
+  /** Notes that a task is being taken for the batch. {@link enter} or {@link missed} follows. */
   expect(): void {
     this.#beingTaken += 1;
   }
 
-  /** Shortens its `wait`, unless it has begun to wait already. */
+  /** Shortens the time for gathering. Has no effect once the first task has started the timer. */
   waitAtMost(ms: number): void {
     if (ms < this.#limits.waitMs) this.#limits = { ...this.#limits, waitMs: ms };
   }
 
-  /** Notes that another worker got one of these tasks. */
+  /** Notes that an expected task does not come, usually because another worker got it. */
   missed(): void {
     this.#beingTaken -= 1;
-    this.#check();
+    this.#advance();
   }
 
-  /** Notes that one of these tasks was taken. */
+  /** Adds an expected task that was taken. The first one starts the timer for gathering. */
   enter(id: string): void {
     this.#beingTaken -= 1;
     this.#unrecorded += 1;
     this.#expected += 1;
     this.#members.set(id, { expected: true, isAborted: false, calls: [] });
     this.#cancelTimer ??= this.#clock.after(this.#limits.waitMs, () => this.hurry());
-    this.#check();
+    this.#advance();
   }
 
   /** Stops gathering, and continues with the tasks that are there. */
@@ -157,7 +169,7 @@ export class TaskBatch implements BatchMeeting {
     if (this.#stage !== "gathers") return;
     this.#timeUp = true;
     this.#events.closed();
-    this.#check();
+    this.#advance();
   }
 
   /** Waits at most this long for the tasks that are still on their way to the handler. */
@@ -168,18 +180,18 @@ export class TaskBatch implements BatchMeeting {
     this.#cancelTimer?.();
     this.#cancelTimer = this.#clock.after(ms, () => {
       this.#timeUp = true;
-      this.#check();
+      this.#advance();
     });
   }
 
-  /** Gives back the tasks of a batch that gathers, because the worker stops. */
+  /** Has the tasks requeued if the batch is still gathering. Called when the worker stops. */
   dissolve(): void {
-    if (this.#stage === "gathers") this.#begin(false);
+    if (this.#stage === "gathers") this.#beginAttempts(false);
   }
 
   /**
-   * Resolves when the attempt may begin, or should stop; to `false` if there will be no call and
-   * the task should be given back.
+   * A task's attempt awaits this before it begins. Resolves to `true` when the gathering is over or
+   * the task was told to stop, and to `false` if the task should be requeued.
    */
   gathered(id: string): Promise<boolean> {
     const member = this.#members.get(id);
@@ -189,6 +201,7 @@ export class TaskBatch implements BatchMeeting {
     });
   }
 
+  /** Called when a task's attempt has reached the handler. Queues it for the next shared call. */
   join(call: BatchedCall, callTogether: CallTogether): void {
     const member = this.#members.get(call.context.id);
     if (!member || member.isAborted) {
@@ -198,8 +211,8 @@ export class TaskBatch implements BatchMeeting {
     this.#callTogether = callTogether;
     member.calls.push(call);
     this.#readyCalls += 1;
-    this.#arrived(member);
-    this.#check();
+    this.#stopExpecting(member);
+    this.#advance();
   }
 
   /** Notes that a task was told to stop. */
@@ -210,9 +223,9 @@ export class TaskBatch implements BatchMeeting {
     member.begin?.(true);
     this.#readyCalls -= member.calls.length;
     for (const { context, reject } of member.calls.splice(0)) reject(context.signal.reason);
-    if (this.#work?.going.delete(id)) this.#work.stopping.add(id);
+    if (this.#activeCall?.going.delete(id)) this.#activeCall.stopping.add(id);
     this.#reason = reason;
-    this.#stopWork();
+    this.#abortCallIfAllStopped();
   }
 
   /** Notes that the handler of a task has ended, as far as that task is concerned. */
@@ -220,11 +233,11 @@ export class TaskBatch implements BatchMeeting {
     const member = this.#members.get(id);
     if (!member) return;
     this.#members.delete(id);
-    this.#arrived(member);
-    this.#work?.going.delete(id);
-    this.#work?.stopping.delete(id);
-    this.#stopWork();
-    this.#check();
+    this.#stopExpecting(member);
+    this.#activeCall?.going.delete(id);
+    this.#activeCall?.stopping.delete(id);
+    this.#abortCallIfAllStopped();
+    this.#advance();
   }
 
   /** Notes that its handler goes on although the attempts are over. */
@@ -238,13 +251,13 @@ export class TaskBatch implements BatchMeeting {
     if (this.#stage === "over" && this.#unrecorded === 0) this.#events.recorded();
   }
 
-  #arrived(member: Member): void {
+  #stopExpecting(member: Member): void {
     if (member.expected) this.#expected -= 1;
     member.expected = false;
   }
 
   /** Goes on to the next stage or call if it is time. */
-  #check(): void {
+  #advance(): void {
     if (this.#stage === "over") return;
     const { size } = this.#members;
     if (size + this.#beingTaken === 0) {
@@ -253,18 +266,22 @@ export class TaskBatch implements BatchMeeting {
     }
     if (this.#stage === "gathers") {
       const isFull = size === this.#limits.size;
-      if (isFull || (this.#timeUp && this.#beingTaken === 0)) this.#begin(true);
-    } else if (this.#readyCalls > 0 && !this.#work && (this.#timeUp || this.#expected === 0)) {
+      if (isFull || (this.#timeUp && this.#beingTaken === 0)) this.#beginAttempts(true);
+    } else if (
+      this.#readyCalls > 0 &&
+      !this.#activeCall &&
+      (this.#timeUp || this.#expected === 0)
+    ) {
       this.#call();
     }
   }
 
-  #begin(stays: boolean): void {
+  #beginAttempts(willRun: boolean): void {
     this.#stage = "meets";
     this.#events.closed();
     this.#timeUp = false;
     this.callWithin(MEET_MS_MAX);
-    for (const { begin } of this.#members.values()) begin?.(stays);
+    for (const { begin } of this.#members.values()) begin?.(willRun);
   }
 
   /** Calls the handler for all tasks that have arrived, and checks for others afterwards. */
@@ -272,17 +289,17 @@ export class TaskBatch implements BatchMeeting {
     const calls = [...this.#members.values()].flatMap((member) => member.calls.splice(0));
     this.#readyCalls = 0;
     const going = new Set(calls.map(({ context }) => context.id));
-    const work: Work = { going, stopping: new Set(), abort: new AttemptAbort() };
-    this.#work = work;
-    // The call belongs to none of its tasks, so it sees the context of none.
+    const work: ActiveCall = { going, stopping: new Set(), abort: new AttemptAbort() };
+    this.#activeCall = work;
+    // The shared call belongs to no single task, so it runs outside of their async contexts.
     outside(() => this.#callTogether?.(calls, work.abort))?.then(() => {
-      this.#work = undefined;
-      this.#check();
+      this.#activeCall = undefined;
+      this.#advance();
     });
   }
 
-  #stopWork(): void {
-    const { going, stopping, abort } = this.#work ?? {};
+  #abortCallIfAllStopped(): void {
+    const { going, stopping, abort } = this.#activeCall ?? {};
     if (going?.size === 0 && stopping?.size) abort?.abort(this.#reason);
   }
 

@@ -1,10 +1,15 @@
 /**
- * Assigns slots to tasks that are being taken. A task of a batched kind joins the gathering batch
- * of its kind, and only the first task of a batch needs a slot. So a worker has at most as many
- * tasks of such a kind as fit into batches in its slots, and takes no more than it can run at once.
+ * Puts the tasks that a worker is taking into batches. A task type with `batch` has one handler
+ * call for many tasks. Such a task joins the batch that is *gathering* (still collecting tasks) for
+ * its *kind*, or opens a new one. Only a new batch needs a slot. So the worker takes only as many
+ * of these tasks as fit into batches in its slots.
  *
- * Tasks of a batch are from one queue, because the limit of a queue counts slots as well. Idle
- * tasks have batches of their own, so that a batch can be given back as a whole.
+ * A kind is one task type in one queue, because a queue's own limit counts slots too. Idle tasks
+ * (`when: "idle"`) are kinds of their own, so that their batch can be stopped and requeued as a
+ * whole.
+ *
+ * {@link Fit} does the same arithmetic without side effects, while the worker is still choosing
+ * tasks.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { hasDatedStart, isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
@@ -14,7 +19,11 @@ import { MARGIN_MS_MAX } from "./limits/start-margins.ts";
 import type { Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
 
-/** A batch that waited for longer than a start can be dated ahead would be late every time. */
+/**
+ * The longest gathering for tasks with a rate limit or a budget (`hasDatedStart`). Their handler
+ * must begin within {@link MARGIN_MS_MAX} of the take, so after a longer wait they would be late
+ * and requeued every time.
+ */
 const DATED_WAIT_MS_MAX = MARGIN_MS_MAX / 2;
 
 interface TaskBatchesDeps {
@@ -23,7 +32,7 @@ interface TaskBatchesDeps {
   readonly tasks: Pick<Registry, "find">;
 }
 
-/** Tasks that can share a batch. */
+/** Identifies the tasks that can share a batch. */
 export interface BatchKind {
   readonly name: string;
   readonly limits: BatchLimits;
@@ -38,23 +47,26 @@ interface Gathering {
 /** The batches of one worker that still gather. */
 export class TaskBatches {
   readonly #deps: TaskBatchesDeps;
-  /** Batches that accept tasks, by kind; each has capacity. */
+  /** By the name of each kind, the batch that its next task joins. */
   readonly #open = new Map<string, { readonly queue: string; readonly batch: TaskBatch }>();
-  /** Batches that gather, and the semaphores of which their tasks have permits until they end. */
+  /**
+   * The batches that gather, each with the limits (*semaphores*) of which its tasks hold a permit
+   * while they run.
+   */
   readonly #gathering = new Map<TaskBatch, Set<string>>();
 
   constructor(deps: TaskBatchesDeps) {
     this.#deps = deps;
   }
 
-  /** How many tasks may be taken that need no slot. */
+  /** How many tasks may be taken without a slot, because gathering batches have space for them. */
   get remaining(): number {
     let remaining = 0;
     for (const { batch } of this.#open.values()) remaining += batch.remaining;
     return remaining;
   }
 
-  /** Starts a selection of tasks that fit together into this many slots, and into batches. */
+  /** Starts an empty selection of tasks, which may use `most` slots and the gathering batches. */
   fit(most: number): Fit {
     const gathering = new Map<string, Gathering>();
     for (const [kind, { queue, batch }] of this.#open) {
@@ -63,7 +75,10 @@ export class TaskBatches {
     return new Fit(most, gathering, (entry) => this.#kindOf(entry));
   }
 
-  /** Reserves a place in a batch for a task that {@link Fit}s; `undefined` if it runs by itself. */
+  /**
+   * Reserves a place in a batch for a task that is being taken, and opens a batch if needed.
+   * Returns `undefined` if the task's type has no batches.
+   */
   join(entry: ReadyEntry): TaskBatch | undefined {
     const kind = this.#kindOf(entry);
     if (!kind) return undefined;
@@ -82,14 +97,17 @@ export class TaskBatches {
     for (const batch of this.#gathering.keys()) batch.hurry();
   }
 
-  /** Lets batches begin that would wait for tasks which wait for their permits. */
+  /**
+   * Ends the gathering of batches that hold permits which other tasks wait for. Those tasks cannot
+   * join until the batch has run, so waiting for them would be useless.
+   */
   hurryHolders(isWaitedFor: (semaphore: string) => boolean): void {
     for (const [batch, semaphores] of this.#gathering) {
       if ([...semaphores].some(isWaitedFor)) batch.hurry();
     }
   }
 
-  /** Gives back all tasks whose batches gather. */
+  /** Requeues the tasks of all batches that are still gathering. */
   clear(): void {
     for (const batch of this.#gathering.keys()) batch.dissolve();
   }
@@ -126,7 +144,10 @@ export class TaskBatches {
   }
 }
 
-/** A selection of tasks that can be taken together. Adding a task does not take it. */
+/**
+ * A tally of the slots that a selection of tasks would need, with batches taken into account. The
+ * worker adds each task that it chooses for one take. Adding a task does not take it.
+ */
 export class Fit {
   readonly #gathering: Map<string, Gathering>;
   /** The kind of batch that a task joins; `undefined` if it runs by itself. */
@@ -146,7 +167,7 @@ export class Fit {
     return this.#slots;
   }
 
-  /** Slots available to them. */
+  /** The most slots that the selected tasks may use. */
   get most(): number {
     return this.#most;
   }
@@ -156,12 +177,12 @@ export class Fit {
     return this.#byQueue.get(queue) ?? 0;
   }
 
-  /** Allows no more slots, because a task waits for one and nothing may go before it. */
+  /** Allows no further slots. Called when a task must wait for a slot, so that none passes it. */
   close(): void {
     this.#most = this.#slots;
   }
 
-  /** Whether a batch has capacity, in one queue or in any. */
+  /** Whether a batch has space for another task, in one queue or in any. */
   gathers(queue?: string): boolean {
     for (const each of this.#gathering.values()) {
       if (each.remaining > 0 && (queue === undefined || each.queue === queue)) return true;
@@ -174,6 +195,7 @@ export class Fit {
     return kind !== undefined && (this.#gathering.get(kind.name)?.remaining ?? 0) > 0;
   }
 
+  /** Adds a task, which either joins a batch or uses a slot. */
   add(entry: ReadyEntry): void {
     const { queue } = entry.position;
     const kind = this.kindOf(entry);

@@ -1,12 +1,16 @@
 /**
- * Reports why a worker leaves a slot free while a task waits, once that has lasted for a second.
+ * Reports why a worker leaves a slot free while a task waits, for example because the queue is
+ * paused. The reason is called an *obstacle*. It is stored in the worker's record, where people can
+ * see it.
  *
- * It checks whenever the worker has taken all it can and no take is under way. An obstacle is
- * reported once, and withdrawn after there was none for {@link WITHDRAW_AFTER_MS}: at a limit that
- * is just reached, obstacles come and go constantly, and each change is written to the store.
+ * The worker calls {@link UnusedSlots.look} whenever it has taken all it can. An obstacle is
+ * reported once it has lasted for a second, and withdrawn after there was none for
+ * {@link WITHDRAW_AFTER_MS}. The delays are needed because each change is written to the store, and
+ * at a limit that is just reached, obstacles come and go constantly.
  *
- * While it runs a suspect (`probation.ts`), a worker does not even follow the shards of others. So
- * this obstacle is reported even if no waiting task is known.
+ * While a worker runs a *suspect*, a task that may have crashed other workers (`probation.ts`), it
+ * takes nothing else and does not even look at the tasks of other workers. So that obstacle is
+ * reported even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/member-records.ts";
@@ -28,6 +32,7 @@ type SlotObstacle = Omit<ObstacleRecord, "at">;
 export class UnusedSlots {
   readonly #deps: UnusedSlotsDeps;
   #cancelTimer: CancelTimer | undefined;
+  /** The obstacle of the last look, and since when it has been the same. */
   #current: SlotObstacle | undefined;
   #since = 0;
   /** Text of the last report. */
@@ -37,9 +42,10 @@ export class UnusedSlots {
     this.#deps = deps;
   }
 
+  /** Checks for an obstacle, and reports a change that has lasted long enough. */
   look(): void {
     const { clock } = this.#deps.runtime;
-    const found = this.#check();
+    const found = this.#findObstacle();
     if (found?.text !== this.#current?.text) {
       this.#current = found;
       this.#since = clock.monotonic();
@@ -52,7 +58,7 @@ export class UnusedSlots {
       this.#deps.obstacle(found && { ...found, at: clock.now() - Math.round(lastedMs) });
       return;
     }
-    // A new obstacle may appear while the old one is about to be withdrawn.
+    // Look again within a second: a new obstacle may appear during the wait for a withdrawal.
     this.#cancelTimer = clock.after(Math.min(leftMs, REPORT_AFTER_MS), () => {
       this.#cancelTimer = undefined;
       this.look();
@@ -63,7 +69,8 @@ export class UnusedSlots {
     this.#cancelTimer?.();
   }
 
-  #check(): SlotObstacle | undefined {
+  /** The first reportable obstacle among the next tasks of all shards and subqueues. */
+  #findObstacle(): SlotObstacle | undefined {
     const { slots, probation, batches, followers, options } = this.#deps;
     if (slots.free === 0) return undefined;
     const [first = ""] = options.queues;
@@ -79,6 +86,7 @@ export class UnusedSlots {
   }
 }
 
+/** The stored form of an obstacle; `undefined` if it is one of those that are not reported. */
 function obstacleFrom(found: StartObstacle | undefined, queue: string): SlotObstacle | undefined {
   if (!found) return undefined;
   const code = OBSTACLE_CODES.find((each) => each === found.code);

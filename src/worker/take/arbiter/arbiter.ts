@@ -1,8 +1,18 @@
 /**
- * Decides when this worker becomes eligible to take a task. Each task has a list of candidate
- * workers, and each of them gives those before it some time. README.md in this folder has the rule.
+ * Decides when this worker may try to take a task, so that the workers of a queue rarely race for
+ * the same one. Nothing here is needed for correctness: the store lets only one *take* (the commit
+ * that starts a task on a worker) succeed, so a wrong answer costs a lost race or a later start.
  *
- * Nothing here is needed for correctness: a wrong answer costs a lost race or a later start.
+ * Each task has a list of *candidate* workers, which all workers compute alike. The first is the
+ * task's *owner*. The first candidate with *capacity* (a free slot) takes the task at once. Each
+ * later one becomes *eligible* after a wait of 150 ms for every candidate with capacity before it.
+ * With the list A, B, C: if A is full, B takes the task at once; if A is frozen, B takes it after
+ * 150 ms. README.md in this folder has the details.
+ *
+ * Workers learn who is full from *busy flags*, which each worker writes to the store. Workers that
+ * know the same task types form a *team*, and each team has its own lists. A *peer* is any other
+ * worker of the queue. *Idle* tasks (`when: "idle"`) also need a host with spare capacity, its
+ * *headroom*.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { CancelTimer } from "../../../base/time/clock.ts";
@@ -14,17 +24,20 @@ import { type CandidateList, Candidates, type Peer } from "./candidates.ts";
 import { Sightings } from "./sightings.ts";
 import { StoreTimes } from "./store-times.ts";
 
-/** The least time that each earlier candidate with capacity gets. */
+/** The shortest wait for each earlier candidate that has capacity. */
 export const STAGGER_MS = 150;
-/** The least time for a candidate that may not want the task, or may not see it. */
+/** A shorter wait, for a worker that may not want the task or may not see it. */
 export const YIELD_MS = 25;
-/** Both are at least this many times as long as a take, so a slow store causes no races. */
+/** Both waits last at least as long as this many takes, so that a slow store causes no races. */
 const TAKES_AWAITED = 5;
-/** Most candidates for which a worker waits that has no free slot itself. */
+/** A worker that has no free slot itself waits for at most this many earlier candidates. */
 const FULL_AWAITED_MAX = 10;
 /** Another worker counts as still taking for this many times the duration of a take. */
 const TAKES_CONTESTED = 20;
-/** From this age on, a task is taken by an ineligible worker before any lower priority. */
+/**
+ * A task that has waited this long is taken before any task of lower priority, even by a worker
+ * that is not eligible yet.
+ */
 const OVERDUE_MS = 1_500;
 /** How long a worker is assumed to leave retries to others after it has announced one. */
 const LEAVES_RETRIES_MS = 7_000;
@@ -40,7 +53,7 @@ export interface Eligibility {
 /** The eligibility of a task's first candidate. */
 export const AT_ONCE: Eligibility = { at: Number.NEGATIVE_INFINITY, isFirst: true };
 
-/** When a task became able to start, if that was after it became ready. */
+/** When a task became able to start, if that was after it was queued, as when a limit let it. */
 export interface StartableSince {
   readonly at: number;
   readonly revision: Revision;
@@ -60,26 +73,33 @@ interface ArbiterDeps {
 /** Computes the eligibility of one worker. */
 export class Arbiter {
   readonly busyFlags: BusyFlags;
+  /** When this worker first saw each revision, and so each task. */
   readonly sightings: Sightings;
+  /** How long a take lasts on this store. */
   readonly storeTimes: StoreTimes;
   candidates: Candidates;
   readonly #deps: ArbiterDeps;
+  /** The candidate list for tasks that this worker owns. Later candidates do not matter to it. */
   readonly #ownList: CandidateList;
   /** The workers that leave retries to others, each with the timer that ends this. */
   readonly #leavingRetries = new Map<string, CancelTimer>();
   #changes = 0;
+  /** The one timer of {@link wakeAt}. */
   #alarm: { readonly at: number; readonly cancel: CancelTimer } | undefined;
 
   constructor(deps: ArbiterDeps) {
     this.#deps = deps;
     this.#ownList = [deps.worker];
-    this.busyFlags = new BusyFlags(deps.runtime, () => this.#changed());
+    this.busyFlags = new BusyFlags(deps.runtime, () => this.#noteChange());
     this.sightings = new Sightings(deps.runtime.clock);
     this.storeTimes = new StoreTimes(deps.runtime.clock);
     this.candidates = new Candidates(deps.worker, deps.workers);
   }
 
-  /** Changes with the workers, their busy flags and the free slots, which invalidate answers. */
+  /**
+   * A number that changes with the live workers, their busy flags, and whether this worker has a
+   * free slot. Callers cache answers for as long as it stays the same.
+   */
   get version(): number {
     return 2 * this.#changes + Number(this.#deps.hasFreeSlot());
   }
@@ -91,10 +111,13 @@ export class Arbiter {
     const peers = this.candidates.peersIn(queue);
     const revision = Math.max(task.modRevision, since?.revision ?? 0);
     const hasCapacity = (worker: string) => this.#hasCapacity(worker, queue, idle);
+    // The worker has capacity, and has not changed its busy flag since the task could start.
     const hadCapacity = (worker: string) =>
       hasCapacity(worker) && this.busyFlags.of(worker).revision < revision;
 
-    // A worker that gets capacity later does not pass those that may be taking the task already.
+    // Two cases add a short wait. If this worker was full when the task appeared, it yields to any
+    // peer that was not, because that one may be taking the task already. Otherwise it yields to
+    // teams that come before its own for this task.
     const wasFull = !hadCapacity(self);
     const mayBeTaking = (worker: string) =>
       hadCapacity(worker) && this.candidates.canRun(worker, task);
@@ -102,18 +125,21 @@ export class Arbiter {
       hadCapacity(worker) && this.candidates.isTeamBefore(worker, task);
     const yields = wasFull ? peers.all.some(mayBeTaking) : peers.ofOtherTeams.some(isOfEarlierTeam);
 
-    // A full worker may still fill a batch, or stop an idle task. So may the full ones before it.
-    const earlier = candidates.slice(0, candidates.indexOf(self));
-    const before = hasFreeSlot()
-      ? earlier.filter(wasFull ? hasCapacity : hadCapacity).length
-      : Math.min(earlier.length, FULL_AWAITED_MAX);
-    const isFirst = wasFull ? earlier.length === 0 : before === 0;
+    // Normally only earlier candidates with capacity are waited for. A worker without a free slot
+    // gets here to fill a batch or to stop an idle task. Full workers before it may do the same, so
+    // it waits for them too.
+    const earlierCandidates = candidates.slice(0, candidates.indexOf(self));
+    const candidatesToAwait = hasFreeSlot()
+      ? earlierCandidates.filter(wasFull ? hasCapacity : hadCapacity).length
+      : Math.min(earlierCandidates.length, FULL_AWAITED_MAX);
+    const isFirst = wasFull ? earlierCandidates.length === 0 : candidatesToAwait === 0;
     if (isFirst && !yields) return AT_ONCE;
 
-    // The worker on which a task has failed leaves its retry to the next one, but not for long.
-    const retryMs = Math.min(this.#atLeast(YIELD_MS), STAGGER_MS);
+    // For a retry, the wait is short: an earlier candidate may be the worker on which the task has
+    // failed, and that one leaves the retry to the others.
+    const retryMs = Math.min(this.#scaledToStore(YIELD_MS), STAGGER_MS);
     const eachMs = task.record.attempt ? retryMs : this.staggerMs;
-    const waitMs = before * eachMs + (yields ? this.#atLeast(YIELD_MS) : 0);
+    const waitMs = candidatesToAwait * eachMs + (yields ? this.#scaledToStore(YIELD_MS) : 0);
     const seenAt = this.sightings.timeOf(task.modRevision);
     return { at: Math.max(seenAt, since?.at ?? seenAt) + waitMs, isFirst };
   }
@@ -127,10 +153,15 @@ export class Arbiter {
     return false;
   }
 
-  /** Whether this worker is the first with capacity for tasks of a shard that another one owns. */
+  /**
+   * Whether this worker should stand in for the owner of some share of a shard (a partition of the
+   * queue). It should if all candidates before it are full. It also should if it is next after a
+   * worker that leaves retries, or idle tasks, to others. `takesIdle`: its host has headroom now.
+   */
   standsIn(queue: string, shard: number, takesIdle: boolean): boolean {
     const { worker: self } = this.#deps;
-    // Others wait for a worker whose record shows headroom, until it sees an idle task.
+    // While this worker's stored record shows headroom, the others leave idle tasks to it. So it
+    // must look for them even if it has no headroom now.
     const seeksIdle = takesIdle || this.#hasCapacity(self, queue, true);
     return this.candidates.ofShard(queue, shard).some((list) => {
       const [owner = self] = list;
@@ -161,15 +192,18 @@ export class Arbiter {
     );
   }
 
-  /** Whether a task may have waited too long to be passed. Before `watchedFrom`, any may have. */
+  /**
+   * Whether a task has waited too long to be passed by one of lower priority. A task that was
+   * queued before the worker began to watch (`watchedFrom`) has an unknown age, and counts too.
+   */
   isOverdue({ modRevision }: ReadyEntry, watchedFrom: Revision): boolean {
     const waitedMs = this.#deps.runtime.clock.monotonic() - this.sightings.timeOf(modRevision);
     return modRevision <= watchedFrom || waitedMs >= OVERDUE_MS;
   }
 
-  /** The time that an earlier candidate gets. */
+  /** The wait for each earlier candidate: {@link STAGGER_MS}, or more on a slow store. */
   get staggerMs(): number {
-    return this.#atLeast(STAGGER_MS);
+    return this.#scaledToStore(STAGGER_MS);
   }
 
   /** For this long after another worker has taken a task, it may be taking the next one. */
@@ -177,25 +211,29 @@ export class Arbiter {
     return TAKES_CONTESTED * this.storeTimes.takeMs;
   }
 
+  /** Recomputes the candidate lists after a worker has come or gone. */
   workersChanged(): void {
     const { worker, workers, queues } = this.#deps;
     this.candidates = new Candidates(worker, workers);
     this.busyFlags.cover(this.candidates.busyFlagsRange(queues));
-    this.#changed();
+    this.#noteChange();
   }
 
   /** Notes that a worker has left a retry to the others, and that more may follow. */
   retryLeftBy(worker: string): void {
     const end = () => {
       this.#leavingRetries.delete(worker);
-      this.#changed();
+      this.#noteChange();
     };
     this.#leavingRetries.get(worker)?.();
     this.#leavingRetries.set(worker, this.#deps.runtime.clock.after(LEAVES_RETRIES_MS, end));
-    this.#changed();
+    this.#noteChange();
   }
 
-  /** Wakes the worker at a monotonic time, or earlier. Ask again after each wake-up. */
+  /**
+   * Wakes the worker at a monotonic time, or earlier. Only the earliest requested time is kept, so
+   * callers must ask again after each wake-up.
+   */
   wakeAt(at: number): void {
     if (at >= (this.#alarm?.at ?? Number.POSITIVE_INFINITY)) return;
     const { clock } = this.#deps.runtime;
@@ -213,17 +251,20 @@ export class Arbiter {
     for (const cancel of this.#leavingRetries.values()) cancel();
   }
 
+  /** Whether a worker has a free slot for a task, as far as its stored flag and record show. */
   #hasCapacity(worker: string, queue: string, isIdle: boolean): boolean {
     const flag = this.busyFlags.of(worker);
+    // The flag lists the queues for which the worker is full.
     if (takesFrom(flag.queues, queue)) return false;
+    // For an idle task, the flag must not decline those, and the host must have headroom (`room`).
     return !isIdle || (!flag.idle && this.#deps.workers.get(worker)?.record.room?.idle === true);
   }
 
-  #atLeast(ms: number): number {
+  #scaledToStore(ms: number): number {
     return Math.max(ms, TAKES_AWAITED * this.storeTimes.takeMs);
   }
 
-  #changed(): void {
+  #noteChange(): void {
     this.#changes += 1;
     this.#deps.wake();
   }

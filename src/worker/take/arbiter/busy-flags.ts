@@ -1,8 +1,11 @@
 /**
- * A live view of which workers are full, from the keys under `full/`.
+ * A worker's live view of which workers are full. Each worker stores a *busy flag* under `full/`,
+ * which lists the queues for which it has no free slot. The others use the flags to decide who
+ * takes a task.
  *
- * A worker without peers follows nothing. If all its peers serve the same queues, it follows only
- * their busy flags, and hears nothing of other workers.
+ * The view lists and watches only as much as needed. A worker without *peers* (other workers of its
+ * queues) watches nothing. The flags are grouped by their worker's set of queues, so if all peers
+ * serve the same queues, it watches only that group. Otherwise it watches all flags.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -14,8 +17,9 @@ import { decodeFull } from "../../../task/records/decode-members.ts";
 import type { FullRecord } from "../../../task/records/member-records.ts";
 
 /**
- * A busy flag shares its revision with a take, whose events come through another watch. They must
- * arrive first, or the next candidate would try for the task that was just taken.
+ * Changes of flags are applied with this delay. A worker writes its flag in the same commit that
+ * takes a task, but the two events come through different watches. If the flag came first, this
+ * worker would see a full owner and a waiting task, and try for a task that was just taken.
  */
 const DELAY_MS = 5;
 
@@ -31,7 +35,7 @@ export class BusyFlags implements FollowerSink {
   readonly #runtime: Runtime;
   readonly #changed: () => void;
   readonly #flags = new Map<string, BusyFlag>();
-  readonly #needed = new Wakeup();
+  readonly #rangeChanged = new Wakeup();
   #range: KeyRange | undefined;
   #rangeReplaced = new AbortController();
 
@@ -45,6 +49,7 @@ export class BusyFlags implements FollowerSink {
     return this.#range !== undefined;
   }
 
+  /** The flag of a worker; an empty one if it has written none. */
   of(worker: string): BusyFlag {
     return this.#flags.get(worker) ?? NEVER_FULL;
   }
@@ -54,13 +59,13 @@ export class BusyFlags implements FollowerSink {
     if (flag.revision > this.of(worker).revision) this.#flags.set(worker, flag);
   }
 
-  /** Sets the range to follow; `undefined`: none. */
+  /** Sets the range of flags to watch, and restarts the watch if it differs; `undefined`: none. */
   cover(range: KeyRange | undefined): void {
     if (range?.start === this.#range?.start) return;
     this.#range = range;
     this.#rangeReplaced.abort();
     this.#rangeReplaced = new AbortController();
-    this.#needed.wake();
+    this.#rangeChanged.wake();
   }
 
   /** Keeps the view up to date until `signal` aborts; throws what the store throws. */
@@ -69,16 +74,18 @@ export class BusyFlags implements FollowerSink {
       const range = this.#range;
       if (range)
         await follow(store, range, this, AbortSignal.any([signal, this.#rangeReplaced.signal]));
-      else await this.#needed.wait(signal);
+      else await this.#rangeChanged.wait(signal);
     }
   }
 
+  /** Replaces all flags with a fresh listing. */
   reset(entries: readonly Entry[]): void {
     this.#flags.clear();
     for (const entry of entries) this.#add(entry);
     this.#changed();
   }
 
+  /** Applies the changes that the watch reports, after {@link DELAY_MS}. */
   apply({ events }: WatchBatch): void {
     if (events.length > 0) this.#runtime.clock.after(DELAY_MS, () => this.#applyNow(events));
   }

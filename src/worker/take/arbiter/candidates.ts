@@ -1,10 +1,17 @@
 /**
- * The candidates of each task: the workers that may take it, in the order in which they are asked.
- * Every worker computes the same lists from the records under `worker/`.
+ * Computes the *candidates* of each task: the workers that may take it, in the order in which they
+ * get their chance. Every worker computes the same lists from the records of the live workers, so
+ * they agree without communication. compat(live, 0.8): workers of 0.8.0 must compute the same
+ * lists.
  *
- * Workers of a queue that know the same task types form a team. Each team divides all tasks among
- * its members, so that every type has candidates that know it. A task's first candidate is its
- * owner. compat(live, 0.8): workers of 0.8.0 must compute the same lists.
+ * The workers of a queue that know the same task types form a *team*. Each team divides all tasks
+ * among its members, so that every type has candidates that know it. This class computes the lists
+ * of this worker's own team.
+ *
+ * Tasks without limits wait in *shards*, partitions of the queue. A shard has one or more *shares*,
+ * each with one *owner*, who is the first candidate of its tasks. The rest of the team follows in
+ * an order that a hash determines (`weigh`). Tasks with limits wait in *subqueues*, which all
+ * workers watch; they are divided into one share for each member of the team.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -21,7 +28,7 @@ const CACHED_MAX = 10_000;
 /** A live worker. */
 export interface Peer {
   readonly record: WorkerRecord;
-  /** Equal for workers that know the same task types. */
+  /** The names of its task types as one string, which identifies its team. */
   readonly kindsText: string;
 }
 
@@ -41,9 +48,9 @@ export class Candidates {
   readonly #workers: ReadonlyMap<string, Peer>;
   readonly #team: string | undefined;
   readonly #peers = new Map<string, QueuePeers>();
-  readonly #ofShards = new Map<string, readonly (readonly CandidateList[])[]>();
-  readonly #ofLimited = new Map<string, readonly CandidateList[]>();
-  readonly #ofSubqueues = new Map<string, CandidateList>();
+  readonly #shardLists = new Map<string, readonly (readonly CandidateList[])[]>();
+  readonly #limitedLists = new Map<string, readonly CandidateList[]>();
+  readonly #subqueueLists = new Map<string, CandidateList>();
   #seesAllTasks: boolean | undefined;
 
   constructor(self: string, workers: ReadonlyMap<string, Peer>) {
@@ -53,7 +60,9 @@ export class Candidates {
   }
 
   /**
-   * The range with the busy flags of all workers that share one of these queues, if there are any.
+   * The key range to watch for the busy flags (`full/`) of all other workers that share one of
+   * these queues; `undefined` if there is no such worker. Flags are grouped by their worker's set
+   * of queues, so the range is one group if all those workers have the same queues as this one.
    */
   busyFlagsRange(queues: readonly string[]): KeyRange | undefined {
     const own = fullRange(queues);
@@ -78,6 +87,7 @@ export class Candidates {
     return this.#seesAllTasks;
   }
 
+  /** The other workers that serve a queue. */
   peersIn(queue: string): QueuePeers {
     return cached(this.#peers, queue, () => {
       const all = [...this.#workers]
@@ -94,7 +104,10 @@ export class Candidates {
     return record.kinds.includes(task.name);
   }
 
-  /** Whether the team of this other worker knows the task too, and is asked first. */
+  /**
+   * Whether another worker's team knows the task's type too, and goes before this worker's team. A
+   * hash of the task's id orders the teams.
+   */
   isTeamBefore(worker: string, task: ReadyEntry): boolean {
     const weightOf = (team = "") => weigh(team, task.record.id);
     const team = this.#workers.get(worker)?.kindsText;
@@ -103,11 +116,12 @@ export class Candidates {
 
   /** One list for each share of a shard. */
   ofShard(queue: string, shard: number): readonly CandidateList[] {
+    // Shards come in groups of eight, such as 0 to 7 and 80 to 87. All groups have the same owners.
     const first = firstShardLike(shard);
-    const shards = cached(this.#ofShards, `${queue}/${first}`, () => {
+    const shards = cached(this.#shardLists, `${queue}/${first}`, () => {
       const team = this.#teamIn(queue);
       return ownersOf(team, queue).map((owners, at) =>
-        owners.map((owner) => this.#listOf(owner, team, `${owner}/${at}`)),
+        owners.map((owner) => this.#buildList(owner, team, `${owner}/${at}`)),
       );
     });
     return shards[shard - first] ?? [];
@@ -122,18 +136,19 @@ export class Candidates {
 
   /** One list for each share of the queue's tasks with limits. */
   ofLimited(queue: string): readonly CandidateList[] {
-    return cached(this.#ofLimited, queue, () => {
+    return cached(this.#limitedLists, queue, () => {
       const team = this.#teamIn(queue);
-      return team.map((owner) => this.#listOf(owner, team, owner));
+      return team.map((owner) => this.#buildList(owner, team, owner));
     });
   }
 
   /**
-   * The list for a whole subqueue or semaphore, whose tasks would otherwise compete for few
-   * permits.
+   * One list for a whole subqueue, or for all tasks that wait for one limit. It is used when the
+   * limit lets only few tasks start, because with a list for each task, workers would race for
+   * those few starts.
    */
   ofSubqueue(queue: string, subqueue: string): CandidateList {
-    return cached(this.#ofSubqueues, `${queue} ${subqueue}`, () => {
+    return cached(this.#subqueueLists, `${queue} ${subqueue}`, () => {
       const weightOf = ([owner = ""]: CandidateList) => weigh(owner, subqueue);
       return this.ofLimited(queue).reduce((best, list) =>
         weightOf(list) >= weightOf(best) ? list : best,
@@ -145,12 +160,14 @@ export class Candidates {
     return this.#team === undefined || this.#workers.get(worker)?.kindsText === this.#team;
   }
 
+  /** The sorted ids of this worker's team in a queue, including its own. */
   #teamIn(queue: string): string[] {
     const others = this.peersIn(queue).all.filter((worker) => this.#isInTeam(worker));
     return [this.#self, ...others].sort();
   }
 
-  #listOf(owner: string, team: readonly string[], subject: string): CandidateList {
+  /** The owner, followed by the rest of the team in a fixed pseudo-random order for `subject`. */
+  #buildList(owner: string, team: readonly string[], subject: string): CandidateList {
     const others = team
       .filter((worker) => worker !== owner)
       .map((worker) => ({ worker, weight: weigh(worker, subject) }))
@@ -159,7 +176,7 @@ export class Candidates {
   }
 }
 
-/** The list of the share that a task belongs to. */
+/** Given one list for each share, returns that of the share which the task's id falls into. */
 export function listFor({ record }: ReadyEntry, shares: readonly CandidateList[]): CandidateList {
   return shares[partOf(record.id, shares.length)] ?? [];
 }

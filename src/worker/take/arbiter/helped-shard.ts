@@ -1,8 +1,15 @@
 /**
- * The tasks of other workers in one shard, as a window that shows those that this one may take.
+ * A shard (a partition of a queue) that another worker owns, and that this worker *helps* with
+ * because the owner is full or slow. A `ShardFollower` keeps the shard's first tasks in memory.
+ * This class wraps that *window*, and offers as its `head` only a task for which this worker is
+ * *eligible*: the workers that are before it in line have had their time (`arbiter.ts`).
  *
- * The owner takes from the head of the shard. So while other workers take from it too, this one
- * chooses at random among the later tasks of the same priority that are not much younger.
+ * The owner takes from the front of the shard. So while other workers are taking too, this one
+ * avoids a race by choosing at random among the later tasks of the same priority that are not much
+ * younger.
+ *
+ * An *order* is text that sorts tasks by priority and then by age, and a *level* is its priority
+ * part. Smaller means more urgent.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -15,7 +22,8 @@ import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { ShardToRead } from "./shard-search.ts";
 
-const KNOWN_MAX = 512;
+/** The most tasks to which the window grows, to have enough to choose from. */
+const CAPACITY_MAX = 512;
 
 interface HelpedDeps {
   readonly runtime: Runtime;
@@ -34,7 +42,10 @@ export class HelpedShard implements TakingSource, TakingWindow {
   readonly queue: string;
   readonly window: TakingWindow = this;
   readonly isHeadOfOthers = true;
-  /** Always 0, since this shard cannot show that the worker has seen its own latest enqueue. */
+  /**
+   * Always 0. The worker uses this revision to check that it has seen its own latest enqueue, and a
+   * helped shard is no proof of that.
+   */
   readonly revision = 0;
   /** When this worker last had a reason to follow the shard. */
   neededAt: number;
@@ -42,36 +53,47 @@ export class HelpedShard implements TakingSource, TakingWindow {
   changedAt = 0;
   readonly #deps: HelpedDeps;
   readonly #watchedFrom: Revision;
+  /** The cached choice; `undefined` if it must be made again. */
   #next: Next | "none" | undefined;
-  /** The first task of the shard, and since when it is. */
+  /** The first task for which this worker is eligible, and since when it has been the first. */
   #first: { readonly entry: ReadyEntry | undefined; readonly since: number } | undefined;
 
-  constructor(deps: HelpedDeps, shard: ShardToRead, follower: ShardFollower, from: Revision) {
+  constructor(
+    deps: HelpedDeps,
+    shard: ShardToRead,
+    follower: ShardFollower,
+    watchedFrom: Revision,
+  ) {
     this.#deps = deps;
     this.shard = shard;
     this.queue = shard.queue;
     this.follower = follower;
-    this.#watchedFrom = from;
+    this.#watchedFrom = watchedFrom;
     this.neededAt = deps.runtime.clock.monotonic();
   }
 
+  /** The number of tasks in memory, or 0 if this worker is eligible for none of them. */
   get size(): number {
     return this.head ? this.follower.window.size : 0;
   }
 
+  /** Like {@link size}, without idle tasks. */
   get ordinary(): number {
     return this.head ? this.follower.window.ordinary : 0;
   }
 
   get head(): ReadyEntry | undefined {
-    return this.#find()?.entry;
+    return this.#nextTask()?.entry;
   }
 
   get headOrder(): string | undefined {
-    return this.#find()?.order;
+    return this.#nextTask()?.order;
   }
 
-  /** Tasks that are not read yet hold back only those of lower priorities. */
+  /**
+   * The order from which other tasks must wait for this shard's unread tasks. Those delay only
+   * tasks of lower priorities, so this is the end of their level: `~` sorts after every age.
+   */
   get knownBefore(): string | undefined {
     const { knownBefore } = this.follower.window;
     return knownBefore === undefined ? undefined : `${readyLevel(knownBefore) || "0"}~`;
@@ -82,7 +104,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
     this.follower.refillSoon();
   }
 
-  /** Forgets which task is next: tasks, busy flags or the time have changed. */
+  /** Discards the cached choice, because tasks, busy flags or the time have changed. */
   reconsider(): void {
     this.#next = undefined;
   }
@@ -100,11 +122,17 @@ export class HelpedShard implements TakingSource, TakingWindow {
     this.reconsider();
   }
 
+  /** Drops a task that is obsolete, as an expired one is. */
   pass(entry: ReadyEntry): void {
     this.follower.window.pass(entry);
     this.follower.skipped += 1;
   }
 
+  /**
+   * Called before the worker takes a task of `level` from elsewhere. If a more urgent task has
+   * waited here for too long, makes that one the head, even if this worker is not eligible for it
+   * yet. Returns whether it did.
+   */
   claimAbove(level: string | undefined): boolean {
     const { head, entries } = this.follower.window;
     if (level === undefined || !head || levelOf(head.position) >= level) return false;
@@ -114,35 +142,41 @@ export class HelpedShard implements TakingSource, TakingWindow {
     return true;
   }
 
-  #find(): Next | undefined {
+  #nextTask(): Next | undefined {
     if (this.follower.window.size === 0) return undefined;
     this.#next ??= this.#choose() ?? "none";
     return this.#next === "none" ? undefined : this.#next;
   }
 
+  /**
+   * Finds the first task for which this worker is eligible, and sets a wake-up for earlier ones.
+   */
   #choose(): Next | undefined {
     const now = this.#deps.runtime.clock.monotonic();
     for (const entry of this.follower.window.entries) {
       const { at, isFirst } = this.#eligibility(entry);
       if (at <= now) {
+        // The task counts as 2 s younger than it is, so that the worker prefers its own tasks.
         const order = amongOwn(readyOrder(entry.key));
-        return { entry: isFirst ? entry : this.#awayFromOthers(entry, now), order };
+        return { entry: isFirst ? entry : this.#avoidRace(entry, now), order };
       }
       this.#deps.arbiter.wakeAt(at);
     }
     return undefined;
   }
 
-  /** A task in place of `first` that other workers are unlikely to be taking. */
-  #awayFromOthers(first: ReadyEntry, now: number): ReadyEntry {
+  /** Returns `first`, or if other workers have just been taking, a random task shortly after it. */
+  #avoidRace(first: ReadyEntry, now: number): ReadyEntry {
     const { arbiter, runtime } = this.#deps;
     const { window, takenByOthers } = this.follower;
     if (this.#first?.entry !== first) this.#first = { entry: first, since: now };
     if (now - takenByOthers.at >= arbiter.contestedMs) return first;
-    window.grow(Math.min(KNOWN_MAX, 8 * takenByOthers.count));
+    window.grow(Math.min(CAPACITY_MAX, 8 * takenByOthers.count));
+    // The choice is among the tasks that are at most 2 s younger than `first`.
     const last = amongOwn(readyOrder(first.key));
     const end = window.entries.findLastIndex(({ key }) => readyOrder(key) <= last) + 1;
-    // If the first task has stayed for long, its owner is not taking, so the front is free too.
+    // Normally the front half is left to the owner. But if the first task has stayed for long, the
+    // owner is not taking, so the front is free too.
     const start = now - this.#first.since < arbiter.staggerMs ? Math.floor(end / 2) : 0;
     const entry = window.entries[start + Math.floor(runtime.random.next() * (end - start))];
     return entry && this.#eligibility(entry).at <= now ? entry : first;

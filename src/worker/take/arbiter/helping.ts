@@ -1,17 +1,26 @@
 /**
- * Work stealing: decides which shards of other workers this one follows besides its own. A *search*
- * reads the heads of those shards. After it, the worker begins to follow a shard if
+ * Work stealing: decides which shards of other workers this one helps with.
  *
- * - the owner is full, and this worker is the next candidate, its *stand-in* (`arbiter.ts`), or
- * - a task has waited there that goes before this worker's own (`own-first.ts`).
+ * A queue's waiting tasks are partitioned into *shards*, and a worker normally *follows* (keeps in
+ * memory and watches) only those that it owns. So that no task is stuck with a full or frozen
+ * owner, the worker regularly makes a *search*: it reads the first tasks of the other shards. After
+ * a search, it begins to follow a shard if
  *
- * It stops when neither has been so for a few seconds, unless tasks wait there that it cannot run:
- * it would only have to read them again.
+ * - the owner is full, and this worker is next in line, as its *stand-in* (`arbiter.ts`), or
+ * - a task has waited there that goes before this worker's own tasks (`own-first.ts`).
+ *
+ * It stops following when neither has been true for a few seconds. The exception is a shard with
+ * tasks that this worker cannot run, which every search would have to read again.
  *
  * A worker that takes tasks or has a free slot searches every {@link SEARCH_MS}. A full worker does
- * not, so it searches before its next take. What a search finds and does not follow is remembered
- * as a *hint*, which causes another search once it goes before the worker's own tasks. A search is
- * skipped if the queues are known not to have changed since the last one.
+ * not, so it searches before its next take. A search is skipped if the queues are known not to have
+ * changed since the last one. If a search finds a task in a shard that it does not follow, it
+ * remembers the task's position as a *hint*. Once a hint goes before the worker's own tasks, it
+ * triggers another search.
+ *
+ * A position (`order`) is text that sorts tasks by priority and then by age, and a *level* is its
+ * priority part. Smaller means more urgent. A worker prefers its own tasks by 2 s of age:
+ * `amongOwn` makes a position that much younger, and `aheadOfOwn` that much older.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { publish } from "../../../base/events/events.ts";
@@ -27,18 +36,27 @@ import { aheadOfOwn, amongOwn } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
 
-/** Keeps a task of a frozen owner from waiting 2 s, including `STAGGER_MS` and the take. */
+/**
+ * With this period, a task of a frozen owner waits less than 2 s, including `STAGGER_MS` and the
+ * take.
+ */
 const SEARCH_MS = 1_600;
 /** Spreads the searches of workers that have started together. */
 const JITTER_MS = 40;
-/** A search runs beside the takes for this long. Takes also wait for a search at most this long. */
+/**
+ * For this long after a search is due, takes go on beside it. After that they wait for the search,
+ * but at most for this long from its start.
+ */
 const GRACE_MS = 100;
 const FAILED_PAUSE_MS = 1_000;
-/** A shard is followed for this long after it was needed: a worker that was full soon is again. */
+/**
+ * A shard is followed for this long after it was last needed, because an owner that was full is
+ * likely to be full again soon.
+ */
 const LINGER_MS = 3_000;
-/** The same for a shard that does not change, and so is cheap to follow. */
+/** The longer time for a shard that does not change, and so is cheap to follow. */
 const LONG_LINGER_MS = 30_000;
-/** The position of the first task in a queue without any. */
+/** The position that stands for "no task". It sorts after all others. */
 const NO_TASK = "~";
 
 /** Dependencies of {@link Helping}. */
@@ -50,9 +68,9 @@ export interface HelpingDeps extends Here {
     Followers,
     "followers" | "others" | "areOthersQuiet" | "searchedAt" | "helped" | "help" | "stopHelping"
   >;
-  /** Whether this worker can run tasks of that kind. */
+  /** Whether this worker can run the task at all. */
   knows(entry: ReadyEntry): boolean;
-  /** Whether idle tasks run that can be given back, in one queue or in any. */
+  /** Whether idle tasks run here that could be stopped for other tasks, in one queue or in any. */
   canPreempt(queue?: string): boolean;
 }
 
@@ -60,9 +78,9 @@ export interface HelpingDeps extends Here {
 interface Hint {
   readonly queue: string;
   readonly order: string;
-  /** Until this monotonic time, they are left to their owner. */
+  /** Until this monotonic time, the tasks are left to their owner, and the hint is ignored. */
   readonly at: number;
-  /** The search has read only up to this position, and seen no task there. */
+  /** Set if this is no task's position, but the point at which the search stopped reading. */
   readonly isHorizon?: true;
 }
 
@@ -70,7 +88,7 @@ const LONG_AGO = Number.NEGATIVE_INFINITY;
 
 /** The searches of one worker. */
 export class Helping {
-  /** Whether the last task that was asked about waits for the search under way. */
+  /** Whether the last call of {@link mayFindBefore} has made a task wait for the current search. */
   delaysTake = false;
   readonly #deps: HelpingDeps;
   readonly #wake: () => void;
@@ -78,10 +96,11 @@ export class Helping {
   #hints: Hint[] = [];
   /** The shards of other workers as of the last search, and when the next one is due. */
   #searched: { readonly others: readonly ShardToRead[]; readonly dueAt: number } | undefined;
-  /** The revision that the last search has read. */
+  /** The revision that the last search has read. Tasks up to it have waited since then. */
   #revision: Revision = 0;
   /** When the search began that is under way, or that has just failed. */
   #searchingSince: number | undefined;
+  /** The shards for which this worker is the stand-in, cached while `version` stays the same. */
   #standIns: { readonly version: string; readonly shards: Set<ShardToRead> } | undefined;
 
   constructor(deps: HelpingDeps, wake: () => void) {
@@ -90,34 +109,43 @@ export class Helping {
     this.#search = new ShardSearch(deps.store, deps.runtime.clock);
   }
 
-  /** Whether no search is due, and none has left a task that is not idle. */
+  /** Whether no ordinary task is known to wait in other shards, and that knowledge is fresh. */
   get nothingWaits(): boolean {
     if (this.#deps.following.others.length === 0) return true;
     const now = this.#now;
-    const waits = (hint: Hint) => hint.at <= now && !isIdleOrder(hint.order) && this.#isOpen(hint);
+    const waits = (hint: Hint) =>
+      hint.at <= now && !isIdleOrder(hint.order) && this.#mayStartAt(hint);
     return now < this.#dueAt && !this.#hints.some(waits);
   }
 
-  /** Whether a task must wait for a search, which may find one that goes before it. */
+  /**
+   * Called before the worker takes the task at `order`. Returns whether the take must wait for a
+   * search, which may find a more urgent task. That is so if a search is overdue, or if a hint goes
+   * before the task. Starts the search in that case.
+   */
   mayFindBefore(queue: string, order: string): boolean {
     const { following, arbiter } = this.#deps;
     this.delaysTake = false;
     if (following.others.length === 0) return false;
-    const late = this.#now - GRACE_MS;
-    if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= late) return false;
+    const graceAgo = this.#now - GRACE_MS;
+    // A search that has run for longer than the grace period no longer delays takes.
+    if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= graceAgo) return false;
     const isBefore = (hint: Hint) =>
-      hint.at <= late &&
+      hint.at <= graceAgo &&
       hint.queue === queue &&
       this.#mustGoBefore(hint, order) &&
-      this.#isOpen(hint);
-    if (this.#dueAt > late && !this.#hints.some(isBefore)) return false;
-    this.#begin();
-    arbiter.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
+      this.#mayStartAt(hint);
+    if (this.#dueAt > graceAgo && !this.#hints.some(isBefore)) return false;
+    this.#beginSearch();
+    arbiter.wakeAt((this.#searchingSince ?? graceAgo) + GRACE_MS);
     this.delaysTake = true;
     return true;
   }
 
-  /** Call this after taking. `hadCapacity`: the worker has taken tasks, or could have. */
+  /**
+   * Called after each round of taking. Stops following shards that are no longer needed, and starts
+   * or schedules the next search. `hadCapacity`: the worker has taken tasks, or could have.
+   */
   update(hadCapacity: boolean): void {
     const { following, arbiter } = this.#deps;
     if (following.others.length === 0) return;
@@ -125,13 +153,15 @@ export class Helping {
     this.#stopUnneeded(needed);
     if (!hadCapacity || this.#searchingSince !== undefined) return;
     if (this.#dueAt <= this.#now && following.areOthersQuiet) this.#scheduleAfter(this.#now);
+    // Search at once if a shard needs this worker as its stand-in and is not followed yet.
     let dueAt = needed.every(({ start }) => following.helped.has(start)) ? this.#dueAt : LONG_AGO;
-    const own = this.#hints.length > 0 ? this.#ownFirst() : undefined;
+    const own = this.#hints.length > 0 ? this.#firstOwnPositions() : undefined;
+    // Search earlier if a hint has a higher priority than all of the worker's own tasks.
     for (const hint of this.#hints) {
       const isAbove = readyLevel(hint.order) < readyLevel(own?.get(hint.queue) ?? NO_TASK);
-      if (isAbove && this.#isOpen(hint)) dueAt = Math.min(dueAt, hint.at);
+      if (isAbove && this.#mayStartAt(hint)) dueAt = Math.min(dueAt, hint.at);
     }
-    if (dueAt <= this.#now) this.#begin();
+    if (dueAt <= this.#now) this.#beginSearch();
     else arbiter.wakeAt(dueAt);
   }
 
@@ -139,34 +169,37 @@ export class Helping {
     return this.#deps.runtime.clock.monotonic();
   }
 
+  /** When the next regular search is due. If the set of shards has changed, it is due now. */
   get #dueAt(): number {
     return this.#searched?.others === this.#deps.following.others ? this.#searched.dueAt : LONG_AGO;
   }
 
   /** Whether this worker may start tasks at that position when it has a slot. */
-  #isOpen({ queue, order }: Omit<Hint, "at">): boolean {
+  #mayStartAt({ queue, order }: Omit<Hint, "at">): boolean {
     return freeSlotsIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasHeadroom());
   }
 
   /**
-   * Whether a hint is worth a search before a task at `order` is taken. In a long backlog, the
-   * worker passes the horizons of its last search at once, so their age can wait for the next one.
+   * Whether a hint is worth a search before a task at `order` is taken. A higher priority always
+   * is. Within a priority, the hint must be clearly older. In a long backlog, the worker soon
+   * passes the points at which its last search stopped reading, so those hints wait for the next
+   * regular search.
    */
   #mustGoBefore(hint: Hint, order: string): boolean {
     if (hint.order >= order) return false;
     if (readyLevel(hint.order) < readyLevel(order)) return true;
-    if (hint.isHorizon && this.#isLong(hint.queue)) return false;
+    if (hint.isHorizon && this.#hasUnreadTasks(hint.queue)) return false;
     return amongOwn(hint.order) < aheadOfOwn(order);
   }
 
   /** Whether this worker may have more tasks in a queue than it has read. */
-  #isLong(queue: string): boolean {
+  #hasUnreadTasks(queue: string): boolean {
     const { followers } = this.#deps.following;
     return followers.some((source) => source.queue === queue && source.window.knownBefore);
   }
 
   /** The position of the first task that this worker has, or may have, in each queue. */
-  #ownFirst(): Map<string, string> {
+  #firstOwnPositions(): Map<string, string> {
     const first = new Map<string, string>();
     for (const { queue, window } of this.#deps.following.followers) {
       const order = window.headOrder ?? window.knownBefore ?? NO_TASK;
@@ -175,7 +208,10 @@ export class Helping {
     return first;
   }
 
-  /** The shards for whose owners this worker stands in, if it has capacity and no task for it. */
+  /**
+   * The shards in which this worker is needed as a stand-in: it is next in line after a full owner,
+   * has capacity, and has no ordinary task of its own in that queue.
+   */
   #neededAsStandIn(): ShardToRead[] {
     const { slots, batches, arbiter, following, hasHeadroom, canPreempt } = this.#deps;
     if (slots.free === 0 && batches.remaining === 0 && !canPreempt()) return [];
@@ -186,13 +222,14 @@ export class Helping {
       this.#standIns = { version, shards: new Set(following.others.filter(standsIn)) };
     }
     if (this.#standIns.shards.size === 0) return [];
-    const own = this.#ownFirst();
+    const own = this.#firstOwnPositions();
     return [...this.#standIns.shards].filter(({ queue }) => {
       const first = own.get(queue);
       return (first === undefined || isIdleOrder(first)) && freeSlotsIn(queue, this.#deps) > 0;
     });
   }
 
+  /** Stops following shards that have not been needed for a while, and leaves a hint for each. */
   #stopUnneeded(needed: readonly ShardToRead[]): void {
     const { following, arbiter } = this.#deps;
     const now = this.#now;
@@ -208,7 +245,7 @@ export class Helping {
         arbiter.wakeAt(until);
         continue;
       }
-      // A search that is under way omits this shard, and would forget its hint.
+      // The search under way omits this shard, and would erase its hint when it ends.
       if (this.#searchingSince !== undefined) return;
       const order = follower.window.headOrder ?? follower.window.knownBefore;
       if (order !== undefined) this.#hints.push({ queue: shard.queue, order, at: LONG_AGO });
@@ -216,7 +253,7 @@ export class Helping {
     }
   }
 
-  #begin(): void {
+  #beginSearch(): void {
     if (this.#searchingSince !== undefined) return;
     const end = () => {
       this.#searchingSince = undefined;
@@ -231,13 +268,15 @@ export class Helping {
     });
   }
 
+  /** One search: reads the shards that are not followed, and follows each or keeps its hints. */
   async #searchAll(startedAt: number): Promise<void> {
     const { following, arbiter } = this.#deps;
     const { others } = following;
     const found = await this.#read(others.filter(({ start }) => !following.helped.has(start)));
+    // The shards were reassigned during the read, so the result is outdated.
     if (others !== following.others) return;
     if (others !== this.#searched?.others) this.#standIns = undefined;
-    const own = this.#ownFirst();
+    const own = this.#firstOwnPositions();
     const needed = new Set(this.#neededAsStandIn());
     this.#hints = [];
     for (const head of found) {
@@ -246,11 +285,12 @@ export class Helping {
       const first = own.get(head.shard.queue);
       const goesFirst = ({ at, order }: Hint) =>
         at <= this.#now && (first === undefined || order < aheadOfOwn(first));
-      const isWanted = hints.some((hint) => goesFirst(hint) && this.#isOpen(hint));
+      const isWanted = hints.some((hint) => goesFirst(hint) && this.#mayStartAt(hint));
       if (isWanted || needed.has(head.shard)) following.help(head);
       else this.#hints.push(...hints);
     }
-    // Without a read, nothing tells the next search which tasks are new.
+    // If nothing was read, the next search cannot tell which tasks are new. With an infinite
+    // revision, it treats all of them as having waited.
     this.#revision = found.length === 0 ? Number.POSITIVE_INFINITY : 0;
     for (const { revision } of found) this.#revision = Math.max(this.#revision, revision);
     if (found.length > 0) arbiter.storeTimes.read(this.#search.readMs);
@@ -266,11 +306,14 @@ export class Helping {
     this.#searched = { others: following.others, dueAt: searchedAt + periodMs };
   }
 
-  /** In a queue with a backlog, only what goes before this worker's own tasks is read. */
+  /**
+   * Reads the first tasks of these shards. In a queue in which this worker has a backlog of its
+   * own, it reads only the tasks that would go before that backlog.
+   */
   async #read(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
     const bounds = new Map<string, string>();
-    for (const [queue, first] of this.#ownFirst()) {
-      if (this.#isLong(queue) && first !== "") bounds.set(queue, aheadOfOwn(first));
+    for (const [queue, first] of this.#firstOwnPositions()) {
+      if (this.#hasUnreadTasks(queue) && first !== "") bounds.set(queue, aheadOfOwn(first));
     }
     const bounded = shards.filter(({ queue }) => bounds.has(queue));
     const found = await Promise.all([
@@ -280,7 +323,11 @@ export class Helping {
     return found.flat();
   }
 
-  /** The first task that is new since the last search, and the first one that may have waited. */
+  /**
+   * The hints for one shard: its first task, if that is new since the last search, and the first
+   * task that was there already. If there is no such old task and the read did not reach the
+   * shard's end, the last hint is the point where it stopped.
+   */
   #hintsIn({ shard, entries, horizon }: SearchedShard): Hint[] {
     const { runtime, knows } = this.#deps;
     const { queue, except } = shard;
@@ -291,7 +338,8 @@ export class Helping {
       if (except && isInShare(except, task.record.id)) continue;
       const order = readyOrder(task.key);
       if (task.modRevision <= this.#revision) return [...hints, { queue, order, at: LONG_AGO }];
-      // It may have been there ever since the last search.
+      // A new task may have arrived just after the last search. So it is left to its owner only
+      // until shortly after this search was due.
       if (hints.length === 0) hints.push({ queue, order, at: this.#dueAt + STAGGER_MS });
     }
     if (horizon < shard.end)

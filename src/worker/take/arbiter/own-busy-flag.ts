@@ -1,12 +1,15 @@
 /**
- * Writes the busy flag that tells other workers for which queues this one has no free slot.
+ * Writes this worker's *busy flag*: a key under `full/` that lists the queues for which it has no
+ * free slot. Other workers watch it, and take this worker's tasks while it is full. With `idle`,
+ * the flag also asks them to take its idle tasks (`when: "idle"`).
  *
- * A worker becomes full by a take and gets a free slot by an outcome. The busy flag is written in
- * the same turn of the event loop, so the group commit sends both together. Any other change costs
- * a commit, and is written only if it lasts for {@link STEADY_MS}.
+ * Usually a worker becomes full by taking a task, and gets a free slot by recording an outcome. The
+ * flag is then written in the same turn of the event loop, so the store client sends both in one
+ * commit. Any other change costs a commit of its own, and is written only if it lasts for
+ * {@link STEADY_MS}.
  *
- * The wanted busy flag is compared with the stored one, so a late copy of an earlier write is
- * corrected too.
+ * The wanted flag is always compared with the stored one, as the watch reports it. So if a delayed
+ * duplicate of an earlier write overwrites the flag, that is corrected too.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import type { Session } from "../../../coordination/session.ts";
@@ -19,7 +22,10 @@ import type { BusyFlags } from "./busy-flags.ts";
 
 const STEADY_MS = 30;
 const FAILED_PAUSE_MS = 1_000;
-/** By then the searches of the others have found the task, so they no longer need the busy flag. */
+/**
+ * For this long after the worker has seen an idle task, its flag may ask others to take idle tasks.
+ * By then their periodic reads of its shards have found the task without the flag.
+ */
 const IDLE_SEEN_MS = 120_000;
 
 interface OwnBusyFlagDeps {
@@ -31,7 +37,7 @@ interface OwnBusyFlagDeps {
   readonly busyFlags: BusyFlags;
 }
 
-/** The busy flag of one life of a worker. */
+/** The busy flag of one worker, for one registration in the store. */
 export class OwnBusyFlag {
   readonly #deps: OwnBusyFlagDeps;
   readonly #key: string;
@@ -57,13 +63,20 @@ export class OwnBusyFlag {
     return this.#deps.clock.monotonic() - this.#idleSeenAt < IDLE_SEEN_MS;
   }
 
-  /** Notes a waiting idle task. `isRefused`: this worker would not run it even with headroom. */
+  /**
+   * Notes that an idle task waits. `isRefused`: this worker would not run it even if its host had
+   * spare capacity.
+   */
   sawIdleTask(isRefused: boolean): void {
     this.#idleSeenAt = this.#deps.clock.monotonic();
     if (isRefused) this.#idleRefusedAt = this.#idleSeenAt;
   }
 
-  /** Whether the flag should ask others to take its idle tasks. False unless it saw one lately. */
+  /**
+   * Whether the flag should ask others to take this worker's idle tasks. It should if the worker
+   * has lately seen one that it will not run: any, unless `couldRunOne`, and otherwise a refused
+   * one.
+   */
   leavesIdleTasks(couldRunOne: boolean): boolean {
     const seenAt = couldRunOne ? this.#idleRefusedAt : this.#idleSeenAt;
     return this.#deps.clock.monotonic() - seenAt < IDLE_SEEN_MS;
@@ -73,7 +86,7 @@ export class OwnBusyFlag {
   set(wanted: FullRecord, joinsCommit = false): void {
     this.#wanted = wanted;
     if (this.#isWriting) return;
-    if (!this.#isDue()) this.#stopTimer();
+    if (!this.#needsWrite()) this.#stopTimer();
     else if (joinsCommit) void this.#write();
     else this.#writeAfter(STEADY_MS);
   }
@@ -89,7 +102,7 @@ export class OwnBusyFlag {
     this.#stopTimer();
   }
 
-  #isDue(): boolean {
+  #needsWrite(): boolean {
     const { busyFlags, worker, session } = this.#deps;
     if (this.#hasEnded || session.lost.aborted || !busyFlags.isShared) return false;
     const { queues, idle } = busyFlags.of(worker);
@@ -99,16 +112,16 @@ export class OwnBusyFlag {
   async #write(): Promise<void> {
     const { store, session, busyFlags, worker } = this.#deps;
     this.#stopTimer();
-    if (!this.#isDue()) return;
+    if (!this.#needsWrite()) return;
     const flag = this.#wanted;
     const writes = [put(this.#key, encodeRecord(flag), session.lease.id)];
     this.#isWriting = true;
-    // Takes and outcomes report what is wrong with the store.
+    // Errors are ignored: takes and outcomes will report what is wrong with the store.
     const [result] = await store.commit([{ guards: [session.alive()], writes }]).catch(() => []);
     this.#isWriting = false;
     if (result?.applied) busyFlags.note(worker, { ...flag, revision: result.revision });
     const isStored = busyFlags.of(worker).revision === result?.revision;
-    if (this.#isDue()) this.#writeAfter(isStored ? STEADY_MS : FAILED_PAUSE_MS);
+    if (this.#needsWrite()) this.#writeAfter(isStored ? STEADY_MS : FAILED_PAUSE_MS);
   }
 
   #writeAfter(ms: number): void {

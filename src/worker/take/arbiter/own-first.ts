@@ -1,6 +1,10 @@
 /**
- * Within a priority, a worker takes its own tasks before those of others, unless they are much
- * younger. If all workers took the oldest task of a backlog, they would race for each.
+ * Gives a worker's own tasks a head start over those that other workers own. If all workers took
+ * the oldest task of a backlog, they would race for each one. So within a priority, a worker takes
+ * another worker's task first only if that is more than 2 s older than its own.
+ *
+ * The functions shift a task's *order*: text that consists of its priority (the *level*) and its
+ * *sequence*, a ULID that begins with the time of enqueueing. A smaller order goes first.
  */
 import {
   readyLevel,
@@ -11,12 +15,12 @@ import {
 
 const HEAD_START_MS = 2_000;
 
-/** The position among this worker's tasks of another worker's task; see `readyOrder`. */
+/** The order by which another worker's task competes with this worker's own: 2 s later. */
 export function amongOwn(order: string): string {
   return shifted(order, HEAD_START_MS);
 }
 
-/** The position up to which the tasks of other workers go before this worker's task. */
+/** The order before which other workers' tasks beat this worker's own task: 2 s earlier. */
 export function aheadOfOwn(order: string): string {
   return shifted(order, -HEAD_START_MS);
 }

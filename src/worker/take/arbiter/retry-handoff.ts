@@ -1,20 +1,25 @@
 /**
- * Leaves the retry of a task that has failed in this worker to the other workers.
+ * Makes a worker leave the retry of a task that has failed in it to the other workers.
  *
- * The worker may be the cause, and would otherwise get every attempt, because a task keeps its
- * owner. So while another worker that can run the task has capacity, this one holds back, for a
- * bounded time. If no other worker can run the task, it does not wait.
+ * The worker itself may be the cause of the failure. It would normally get every attempt, because a
+ * task is always offered first to the same worker, its owner. So this class remembers the failures,
+ * and when the retry appears in the queue, {@link RetryHandoff.waitMs} tells the worker to hold
+ * back for a bounded time. If no other worker can run the task, there is no wait. The wait depends
+ * on where the retry is queued:
  *
- * - In a **shard**, the retry is skipped meanwhile. This worker's record says that it has left one,
- *   so the next candidate follows the shard.
- * - In a **subqueue or a strict queue**, the retry keeps its position and this worker takes nothing
- *   behind it. All workers watch these, so the wait is short.
+ * - `shard`: in a partition of the queue that only this worker watches. The worker skips the retry
+ *   and takes other tasks. It announces the handoff in its stored record, so that the next worker
+ *   in line begins to watch the shard.
+ * - `head`: at the front of a strict queue, or of the tasks with the same limits. The retry keeps
+ *   its position, and this worker takes nothing behind it. All workers watch these, so the wait is
+ *   short.
  *
- * A workflow may wake before the next try of its failed step is due. This worker leaves such a
- * wake-up to the others only if the workflow may stay awake until that try.
+ * A workflow whose step has failed may be woken before that step's next try is due. The worker
+ * leaves such a wake-up to the others only if the workflow could stay in memory until that try.
  *
- * A worker that has paused a task leaves every try to the others while that pause lasts. Otherwise
- * two workers of an old release would pass the task back and forth, beside one that can run it.
+ * A task is *paused* when a worker's code cannot continue it. That worker leaves every try to the
+ * others while the pause lasts. Otherwise two workers with outdated code would pass the task back
+ * and forth, beside one that can run it.
  */
 
 import { remember } from "../../../base/collections/remember.ts";
@@ -25,15 +30,21 @@ import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";
 import type { Arbiter } from "./arbiter.ts";
 
-/** How long a retry is left to the others, by where this worker has found it. */
+/** How long a retry is left to other workers that have a free slot, by where it is queued. */
 const WAIT_MS = { shard: 1_500, head: 500 };
-/** It is also left this long to workers that are full, and may have capacity in a moment. */
+/** How long it is left to them if all are full, because one may have a free slot in a moment. */
 const FULL_PEERS_MS = 150;
-/** After that, it asks this often whether a worker with capacity has become full. */
+/** After that time, the worker checks this often whether all others have become full. */
 const ASK_AGAIN_MS = 50;
-/** The others watch for further retries for longer than this after an announcement. */
+/**
+ * After an announcement, the others watch for further retries for longer than this. So only an
+ * announcement after a longer silence is urgent.
+ */
 const ANNOUNCED_MS = 3_500;
-/** If nobody took the head, the others count as full for this long, so that waits do not add up. */
+/**
+ * If no other worker took a retry at the `head`, later ones there are not left to the others for
+ * this long. Otherwise the waits would add up and stall the queue.
+ */
 const ASSUME_FULL_MS = 3_000;
 const FAILURES_MAX = 50_000;
 
@@ -42,26 +53,27 @@ interface RetryHandoffDeps {
   /** How long a workflow that waits stays in this worker's memory. */
   readonly awakeMs: number;
   readonly arbiter: Pick<Arbiter, "hasPeerFor" | "hasPeerWithCapacity" | "wakeAt">;
-  /** Tells the other workers how many retries this one has left in its shards so far. */
+  /** Stores in this worker's record how many retries it has left in its shards so far. */
   announce(count: number, isUrgent: boolean): void;
 }
 
 interface FailedAttempt {
-  /** The count of attempts in the ready entry of its retry. */
+  /** The count of attempts that the task's queue entry will show when it is retried. */
   readonly attempt: number;
   /** When the next try of a workflow's step is due; 0 for the retry of a whole task. */
   readonly dueAt: number;
   /** The attempt has paused the task, or refused its input. */
   readonly isPause: boolean;
-  /** Set when the task is first seen ready. */
+  /** Set when the retry is first seen in the queue. */
   wait?: Wait;
 }
 
-/** The time for which one ready entry is left to the others. */
+/** The wait during which one queue entry is left to the others. */
 interface Wait {
+  /** The revision of the entry. */
   readonly revision: Revision;
   readonly since: number;
-  /** A later entry is left to the others too: the retry was not due yet, or the task is paused. */
+  /** Whether the task's next entry gets a new wait: the retry was not due yet, or it is paused. */
   readonly repeats: boolean;
 }
 
@@ -84,19 +96,25 @@ export class RetryHandoff {
       remember(this.#failures, id, { attempt: count, dueAt, isPause }, FAILURES_MAX);
     if (outcome.kind === "retry") note(attempt);
     else if (outcome.kind === "asleep" && outcome.failing) {
-      // A sleep uses no attempt. If no step has failed in this one, an earlier note still holds.
+      // A workflow goes to sleep with a failing step. That uses no attempt, hence the - 1. Without
+      // `retryAt`, no step has failed in this attempt, and the earlier note still holds.
       if (outcome.retryAt !== undefined) note(attempt - 1, outcome.retryAt);
     } else if (isPause) note(attempt - 1);
     else this.#failures.delete(id);
   }
 
-  /** For how long this worker leaves the task to the others before it asks again; 0: not at all. */
+  /**
+   * For how long to leave the task to the others before calling this again. 0: the worker may take
+   * it now.
+   */
   waitMs(entry: ReadyEntry, where: "shard" | "head"): number {
     const { id, attempt, pausedAt } = entry.record;
     const failure = attempt === undefined ? undefined : this.#failures.get(id);
     if (!failure || failure.attempt !== attempt || !this.#deps.arbiter.hasPeerFor(entry)) return 0;
+    // The pause has ended.
     if (failure.isPause && pausedAt === undefined) return 0;
     const { clock, awakeMs, arbiter } = this.#deps;
+    // The workflow would go to sleep again before the next try of its step.
     if (clock.now() + awakeMs < failure.dueAt) return 0;
     const now = clock.monotonic();
     const { modRevision: revision } = entry;

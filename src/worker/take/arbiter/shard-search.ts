@@ -1,3 +1,11 @@
+/**
+ * Reads the first waiting tasks of shards that other workers own. A *shard* is a partition of a
+ * queue, stored as one key range. `helping.ts` makes such a *search* every few seconds, to find
+ * tasks that their owners leave waiting.
+ *
+ * The result for each shard is its *head*: the first entries, and the *horizon*, the key up to
+ * which the shard was read.
+ */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { groupBy } from "../../../base/collections/group-by.ts";
 import { remember } from "../../../base/collections/remember.ts";
@@ -7,20 +15,22 @@ import type { Entry, RangeOptions, Store } from "../../../store/store.ts";
 import { headIn, type ShardHead } from "../shard-follower.ts";
 import type { Share } from "./shares.ts";
 
-/** Most tasks in a read of several queues, of several shards, and of one. */
+/**
+ * The most entries in a read that spans `queues`, `several` shards of one queue, or `one` shard.
+ */
 const READ_MAX = { queues: 8, several: 32, one: 8 };
 /** Most pages that are remembered. */
 const PAGES_MAX = 256;
-/** A slower read may have passed many keys of other queues in between. */
+/** A slower read may have visited many keys of other queues that lie between the wanted ones. */
 const SLOW_MS = 50;
-/** How long reads cover only one queue each after that. */
+/** How long each read covers only one queue, after slow searches. */
 const PER_QUEUE_MS = 60_000;
 
 /** A shard with tasks of other workers. */
 export interface ShardToRead extends KeyRange {
   readonly queue: string;
   readonly shard: number;
-  /** The share that this worker owns. */
+  /** The share of the shard's tasks that this worker owns itself, if any. */
   readonly except?: Share | undefined;
 }
 
@@ -30,20 +40,26 @@ export interface SearchedShard extends ShardHead {
 }
 
 /**
- * Reads the first tasks of many shards in few reads. One read spans adjacent shards, so a single
- * read shows that all are empty. A read that spans queues also passes keys that are not wanted, so
- * it asks only for keys. So does the read of a range whose tasks were the same twice in a row.
+ * Searches many shards with few reads. One read spans adjacent shards, so in the usual case a
+ * single read shows that all are empty. Shards that a full page does not reach get further reads.
+ *
+ * Two kinds of reads fetch only keys. One is a read that spans queues, because it also returns
+ * tasks of unwanted queues in between. The other is the read of a range that had the same tasks
+ * twice in a row, because their values are cached.
  *
  * On etcd, a read costs all keys of its range, including those of queues that are not the worker's.
- * So after two slow searches in a row, each read covers only one queue for a while, if that helps.
+ * So after two slow searches in a row, each read covers only one queue for a while.
  */
 export class ShardSearch {
   /** How long the last read has lasted. */
   readMs = 0;
   readonly #store: Store;
   readonly #clock: Clock;
-  /** The last page of each read that found tasks, and whether the one before was the same. */
-  readonly #pages = new Map<string, { entries: readonly Entry[]; isSteady: boolean }>();
+  /**
+   * By the start of its range, the last page of each read that found tasks. `isSteady`: the page
+   * before it had the same tasks.
+   */
+  readonly #lastPages = new Map<string, { entries: readonly Entry[]; isSteady: boolean }>();
   /** The longest read of the current search. */
   #slowestMs = 0;
   #wasSlow = false;
@@ -63,13 +79,17 @@ export class ShardSearch {
     const found = await this.#readEach(isPerQueue ? byQueue(sorted) : [sorted]);
     const now = this.#clock.monotonic();
     const isSlow = this.#slowestMs > SLOW_MS;
+    // Reading queue by queue ends early if it turns out to be slow as well.
     if (isSlow && isPerQueue) this.#perQueueUntil = now;
     else if (isSlow && this.#wasSlow) this.#perQueueUntil = now + PER_QUEUE_MS;
     this.#wasSlow = isSlow && !isPerQueue;
     return found;
   }
 
-  /** Reads only the tasks before a position in taking order, which is cheap in a long backlog. */
+  /**
+   * Reads only the tasks whose keys sort before `order` (a priority and an age), which is cheap
+   * even in a long backlog.
+   */
   async before(shard: ShardToRead, order: string): Promise<SearchedShard> {
     const range = { start: shard.start, end: `${shard.start}${order}` };
     return { shard, ...(await this.#readTasks(range, READ_MAX.one)) };
@@ -84,33 +104,37 @@ export class ShardSearch {
     return isOneQueue ? this.#readQueue(shards) : this.#readQueues(shards);
   }
 
-  /** The shards that have tasks, and those that one read does not reach, are read by queue. */
+  /**
+   * Reads the keys of several queues at once, to find the empty shards. The shards that have tasks,
+   * and those that the page does not reach, are then read queue by queue.
+   */
   async #readQueues(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
     const page = await this.#read(spanOf(shards), { limit: READ_MAX.queues, keysOnly: true });
     const reached = headsIn(page, shards);
     const empty = reached.filter(({ entries }) => entries.length === 0);
     const filled = reached.filter(({ entries }) => entries.length > 0).map(({ shard }) => shard);
     const rest = shards.slice(reached.length);
-    // The page was filled by a queue in between.
-    const isBlocked = filled.length === 0 && rest.length > 0;
-    const groups = isBlocked ? [rest] : byQueue([...filled, ...rest]);
+    // The page was filled by an unwanted queue in between, so the rest is still read as a whole.
+    const isCrowdedOut = filled.length === 0 && rest.length > 0;
+    const groups = isCrowdedOut ? [rest] : byQueue([...filled, ...rest]);
     return [...empty, ...(await this.#readEach(groups))];
   }
 
-  /** The shards that one read does not reach are read one by one. */
+  /** Reads shards of one queue at once. Those that the page does not reach are read one by one. */
   async #readQueue(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
     const limit = shards.length === 1 ? READ_MAX.one : READ_MAX.several;
     const found = headsIn(await this.#readTasks(spanOf(shards), limit), shards);
     const rest = shards.slice(found.length);
     if (rest.length === 0) return found;
-    // The page was filled by a shard in between.
-    const isBlocked = found.every(({ entries }) => entries.length === 0);
-    const groups = isBlocked ? [rest] : rest.map((shard) => [shard]);
+    // The page was filled by an unwanted shard in between, so the rest is still read as a whole.
+    const isCrowdedOut = found.every(({ entries }) => entries.length === 0);
+    const groups = isCrowdedOut ? [rest] : rest.map((shard) => [shard]);
     return [...found, ...(await this.#readEach(groups))];
   }
 
+  /** Reads a range with its values. If it is steady and its keys are unchanged, uses the cache. */
   async #readTasks(range: KeyRange, limit: number): Promise<ShardHead> {
-    const last = this.#pages.get(range.start);
+    const last = this.#lastPages.get(range.start);
     if (last?.isSteady) {
       const keys = await this.#read(range, { limit, keysOnly: true });
       if (areSame(keys.entries, last.entries)) return { ...keys, entries: last.entries };
@@ -118,8 +142,8 @@ export class ShardSearch {
     const head = await this.#read(range, { limit });
     const { entries } = head;
     const isSteady = last !== undefined && areSame(entries, last.entries);
-    if (entries.length === 0) this.#pages.delete(range.start);
-    else remember(this.#pages, range.start, { entries, isSteady }, PAGES_MAX);
+    if (entries.length === 0) this.#lastPages.delete(range.start);
+    else remember(this.#lastPages, range.start, { entries, isSteady }, PAGES_MAX);
     return head;
   }
 
@@ -136,7 +160,7 @@ function spanOf(shards: readonly ShardToRead[]): KeyRange {
   return { start: shards[0]?.start ?? "", end: shards.at(-1)?.end ?? "" };
 }
 
-/** The heads of the shards that a page reaches. */
+/** Splits a page that spans several shards into the heads of the shards that it reaches. */
 function headsIn(page: ShardHead, shards: readonly ShardToRead[]): SearchedShard[] {
   return shards
     .filter(({ start }) => start < page.horizon)
@@ -148,10 +172,10 @@ function headsIn(page: ShardHead, shards: readonly ShardToRead[]): SearchedShard
     }));
 }
 
-function areSame(some: readonly Entry[], others: readonly Entry[]): boolean {
+function areSame(entries: readonly Entry[], others: readonly Entry[]): boolean {
   const isAt = ({ key, modRevision }: Entry, index: number) =>
     key === others[index]?.key && modRevision === others[index].modRevision;
-  return some.length === others.length && some.every(isAt);
+  return entries.length === others.length && entries.every(isAt);
 }
 
 function byQueue(shards: readonly ShardToRead[]): (readonly ShardToRead[])[] {

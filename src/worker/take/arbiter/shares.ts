@@ -1,5 +1,8 @@
 /**
- * Divides the shards of a queue among its workers.
+ * Divides the eight *shards* of a queue (the partitions of its waiting tasks) among its workers. A
+ * worker watches the shards that it owns, and gets the first chance to take their tasks. With 3
+ * workers, two own three shards and one owns two. With 16 workers, each shard has two owners, and
+ * each of them has a *share* of half its tasks.
  *
  * This is rendezvous hashing with a bound: every pair of a worker and a shard has a weight, and the
  * heaviest pairs are linked first, as long as both have links left. With more shards than workers,
@@ -32,27 +35,28 @@ export function partOf(id: string, count: number): number {
   return count === 1 ? 0 : Math.floor(hash(id) / QUEUE_SHARDS) % count;
 }
 
-/** For each shard, the owners of its shares. */
+/** For each shard, the workers that own its shares, in the order of the shares. */
 export function ownersOf(workers: readonly string[], queue: string): readonly string[][] {
+  // A link assigns one worker to one shard. Every worker and every shard needs at least one.
   const links = Math.max(workers.length, QUEUE_SHARDS);
-  const ofWorkers = new Quotas<string>(links, workers.length);
-  const ofShards = new Quotas<number>(links, QUEUE_SHARDS);
+  const workerQuotas = new Quotas<string>(links, workers.length);
+  const shardQuotas = new Quotas<number>(links, QUEUE_SHARDS);
   const owners = Array.from({ length: QUEUE_SHARDS }, (): string[] => []);
   for (const pair of pairsByWeight(workers, queue)) {
-    if (!ofWorkers.free(pair.worker) || !ofShards.free(pair.shard)) continue;
-    ofWorkers.use(pair.worker);
-    ofShards.use(pair.shard);
+    if (!workerQuotas.free(pair.worker) || !shardQuotas.free(pair.shard)) continue;
+    workerQuotas.use(pair.worker);
+    shardQuotas.use(pair.shard);
     owners[pair.shard]?.push(pair.worker);
   }
   return owners.map((each) => each.sort());
 }
 
 /**
- * The weight of `worker` for `subject`, a whole number below 2^32.
+ * A pseudo-random weight of `worker` for `subject`, a whole number below 2^32.
  *
- * Shards differ only in their last character, which FNV-1a hardly spreads. Without the finalizer of
- * MurmurHash3 (https://github.com/aappleby/smhasher), one worker would outweigh another at nearly
- * all shards.
+ * The names of shards differ only in their last character, which `hash` (FNV-1a) hardly spreads. So
+ * the result is mixed by the finalizer of MurmurHash3 (https://github.com/aappleby/smhasher).
+ * Without it, one worker would outweigh another at nearly all shards.
  */
 export function weigh(worker: string, subject: string): number {
   let weight = hash(`${worker}/${subject}`);
@@ -79,7 +83,7 @@ function pairsByWeight(workers: readonly string[], queue: string): readonly Pair
   });
 }
 
-/** Divides `links` among `owners`, so that none has two more than another. */
+/** Divides `links` evenly among `owners`: their numbers differ by at most one. */
 class Quotas<Owner> {
   readonly #each: number;
   /** How many owners may have one more. */
@@ -91,6 +95,7 @@ class Quotas<Owner> {
     this.#extra = links % owners;
   }
 
+  /** Whether an owner may get another link. */
   free(owner: Owner): boolean {
     const used = this.#used.get(owner) ?? 0;
     return used < this.#each || (used === this.#each && this.#extra > 0);

@@ -3,6 +3,7 @@ import type { Revision } from "../../../store/store.ts";
 
 /** Revisions that are seen within this time share one entry. */
 const GRAIN_MS = 5;
+/** The most entries. Beyond that, the older half is dropped. */
 const KEPT_MAX = 4_096;
 
 interface Sighting {
@@ -11,8 +12,9 @@ interface Sighting {
 }
 
 /**
- * When this worker first saw the store at each revision. That tells for how long a task has at
- * least been ready, without trusting the clock of another host.
+ * Remembers when this worker first saw each revision of the store, by its own monotonic clock.
+ * Given the revision at which a task was queued, that tells for how long the task has waited at
+ * least, without trusting the clock of another host.
  */
 export class Sightings {
   readonly #clock: Clock;
@@ -31,9 +33,10 @@ export class Sightings {
     else if (this.#seen.push({ revision, at }) > KEPT_MAX) this.#seen.splice(0, KEPT_MAX / 2);
   }
 
-  /** The monotonic time at which a revision was first known. */
+  /** The monotonic time at which the worker first saw this revision or a later one. */
   timeOf(revision: Revision): number {
     if (revision > (this.#seen.at(-1)?.revision ?? -1)) this.note(revision);
+    // Binary search for the first sighting at or after the revision.
     let low = 0;
     let high = this.#seen.length - 1;
     while (low < high) {

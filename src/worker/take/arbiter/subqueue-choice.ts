@@ -1,15 +1,25 @@
 /**
- * Decides which worker takes from a subqueue of tasks with limits. All workers of a queue follow
- * all its subqueues, so they use the candidate lists of `arbiter.ts` to avoid racing.
+ * Decides whether this worker or another one takes the next task from a subqueue. A *subqueue*
+ * holds the waiting tasks of a queue that have the same limits and keys, and its first task is its
+ * *head*. To start, a task needs a *permit* of each limit; a *semaphore* names the permits of one
+ * limit and key.
  *
- * While a limit has permits for all known tasks of a subqueue, each task has its own candidates.
- * Otherwise permits are *scarce*: only the head may start, and the whole subqueue has one list. So
- * do all subqueues that wait for the last permits of a limit that they share.
+ * All workers of a queue watch all its subqueues, so they would race for the same tasks. To avoid
+ * that, each task has a list of *candidate* workers, and a later candidate becomes *eligible* only
+ * after the earlier ones have had their time (`arbiter.ts`). While a limit has permits for all
+ * known tasks of a subqueue, each task has its own list. Otherwise permits are *scarce*: only the
+ * head may start, and the whole subqueue has one list. Subqueues that wait for the last permits of
+ * a shared limit all have the same list.
  *
- * A subqueue without a task for this worker is *left* to the others, until this one is eligible or
- * the busy flags change. In a backlog, all workers are full and any may take any task. While others
- * are taking, the worker then prefers subqueues with a task that it owns, for a short time. It
- * skips no subqueue without keys that has permits, because such tasks start by age.
+ * If this worker is eligible for no task of a subqueue, the subqueue is *left* to the others, until
+ * the worker becomes eligible or some worker becomes full or free. The worker may also *claim* a
+ * left subqueue, if it has nothing else to do or would otherwise take a lower priority.
+ *
+ * In a backlog, all workers are full and any may take any task. While others are taking, this
+ * worker then briefly *passes* subqueues for which it is not the first candidate. It never passes a
+ * subqueue without keys that has enough permits, because such tasks must start by age.
+ *
+ * A *level* is a priority as text; smaller means more urgent.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
@@ -30,16 +40,20 @@ import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { RetryHandoff } from "./retry-handoff.ts";
 
-/** Up to this many free permits of a limit that several subqueues share go to one worker. */
+/**
+ * If a limit that several subqueues share has at most this many free permits, one worker is first
+ * in line for all of them.
+ */
 const LAST_PERMITS = 4;
 
 /** Dependencies of a {@link SubqueueChoice}. */
 export interface SubqueueChoiceDeps {
   readonly runtime: Runtime;
   readonly arbiter: Arbiter;
+  /** Tells for how long to leave the retry of a task that has failed here to other workers. */
   readonly retries: Pick<RetryHandoff, "waitMs">;
   readonly permits: Pick<PermitView, "available" | "hasSpare" | "obstacle" | "revision">;
-  /** Whether every worker takes the first task of the queue. */
+  /** Whether the queue has strict order. Then every worker tries for its first task. */
   isStrict(): boolean;
 }
 
@@ -55,10 +69,13 @@ export class SubqueueChoice {
   watchedFrom: Revision = 0;
   readonly #deps: SubqueueChoiceDeps;
   readonly #left = new Map<CachedSubqueue, ChosenTask>();
-  /** The left subqueues need another look at this time, or with another version of the arbiter. */
+  /**
+   * The left subqueues need another look at this time, or when the arbiter's version differs from
+   * `#leftVersion`.
+   */
   #leftUntil = Number.POSITIVE_INFINITY;
   #leftVersion = 0;
-  /** No left subqueue is more urgent than this. */
+  /** The most urgent level among the left subqueues, or a more urgent one. */
   #leftLevel: string | undefined;
   #takenByOtherAt = Number.NEGATIVE_INFINITY;
 
@@ -72,28 +89,34 @@ export class SubqueueChoice {
   }
 
   /**
-   * The task to take now from a subqueue whose `head` may start; `undefined`: the subqueue is left.
+   * Called for a subqueue whose `head` has its permits available. Returns the task to take now. If
+   * there is none for this worker, records the subqueue as left and returns `undefined`.
    */
   choose(subqueue: CachedSubqueue, head: ReadyEntry): ChosenTask | undefined {
     const { arbiter, runtime, permits, isStrict } = this.#deps;
     const now = runtime.clock.monotonic();
+    // The subqueue has waited for a permit, so the candidates' waits count from now.
     if (subqueue.wasBlocked) {
       subqueue.wasBlocked = false;
       subqueue.since = { at: now, revision: permits.revision };
       subqueue.claimed = undefined;
     }
     const isShared = arbiter.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
-    let chosen = isShared ? this.#next(subqueue, head, now) : { entry: head, eligible: AT_ONCE };
+    let chosen = isShared
+      ? this.#bestTask(subqueue, head, now)
+      : { entry: head, eligible: AT_ONCE };
     if (givesBack(head) && subqueue.since && chosen.eligible.at < subqueue.since.at + YIELD_MS) {
-      // A task of another queue may wait for the freed permit, and would stop this one for it.
+      // The head is an idle task that could be preempted. An ordinary task of another queue may
+      // wait for the same freed permit, and would stop the idle one for it. So that task gets a
+      // moment to go first.
       const at = subqueue.since.at + YIELD_MS;
       chosen = { entry: chosen.entry, eligible: { ...chosen.eligible, at } };
     }
     const { entry, eligible } = chosen;
     const mayPass = subqueue.isKeyed || subqueue.isScarce;
     let until = eligible.at;
-    if (this.#isLeftRetry(entry)) until = now + YIELD_MS;
-    else if (until <= now && !eligible.isFirst && mayPass && this.#isContested(now)) {
+    if (this.#isRetryForOthers(entry)) until = now + YIELD_MS;
+    else if (until <= now && !eligible.isFirst && mayPass && this.#areOthersTaking(now)) {
       if (subqueue.passed?.key !== head.key) subqueue.passed = { key: head.key, at: now };
       until = subqueue.passed.at + arbiter.contestedMs;
     }
@@ -113,7 +136,10 @@ export class SubqueueChoice {
     return limit && limit.kind !== "starts" ? subqueue.lacked : undefined;
   }
 
-  /** The semaphore of one of these limits whose free permits are all needed by left subqueues. */
+  /**
+   * Returns the semaphore of one of these limits if the left subqueues will use up its free
+   * permits. Only limits without a key are considered.
+   */
   usedUpByLeft(limits: readonly LimitRecord[]): string | undefined {
     for (const limit of limits) {
       if (limit.key !== undefined || this.#left.size === 0) continue;
@@ -126,7 +152,10 @@ export class SubqueueChoice {
     return undefined;
   }
 
-  /** The one of several limits that the subqueue has lacked last, if it has few permits left. */
+  /**
+   * For a subqueue with several limits: the limit that it last had to wait for, if only a few of
+   * its permits are free.
+   */
   #contestedLimit({ lacked }: CachedSubqueue, head: ReadyEntry): LimitRecord | undefined {
     const limits = lacked === undefined ? [] : limitsNeeded(head);
     if (limits.length < 2) return undefined;
@@ -164,13 +193,18 @@ export class SubqueueChoice {
     return subqueues;
   }
 
-  /** Picks a left subqueue to take from after all; see `TakingWindow.claimAbove`. */
+  /**
+   * Chooses a left subqueue to take from after all. With a `level`, the worker is about to take a
+   * task of that level, and the subqueue must have a more urgent one for which the worker is
+   * eligible or which is overdue. Without one, the worker has found no other task, and must be
+   * eligible.
+   */
   claimAbove(level: string | undefined): CachedSubqueue | undefined {
     const { arbiter, runtime } = this.#deps;
     if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
     const now = runtime.clock.monotonic();
     const mayClaim = ({ entry, eligible }: ChosenTask, { feed, claimed }: CachedSubqueue) => {
-      // It was left again although it is claimed, so another claim would change nothing.
+      // This task was claimed before and left again, so another claim would change nothing.
       if (entry === claimed) return false;
       if (level === undefined) return eligible.at <= now;
       // An old task may wait behind a new one of a higher priority.
@@ -180,17 +214,17 @@ export class SubqueueChoice {
       return eligible.at <= now || feed.window.entries.some(isOverdue);
     };
     const subqueues = [...this.#left].filter(
-      ([subqueue, chosen]) => mayClaim(chosen, subqueue) && !this.#isLeftRetry(chosen.entry),
+      ([subqueue, chosen]) => mayClaim(chosen, subqueue) && !this.#isRetryForOthers(chosen.entry),
     );
     if (subqueues.length === 0) return undefined;
-    // Other workers are choosing among the same subqueues.
-    const [subqueue, { entry }] = this.#anyOf(subqueues);
+    // At random, because other workers are choosing among the same subqueues.
+    const [subqueue, { entry }] = this.#randomOf(subqueues);
     subqueue.claimed = entry;
     return subqueue;
   }
 
   /** The best task of the subqueue for this worker: one that it may take now, or else soonest. */
-  #next(subqueue: CachedSubqueue, head: ReadyEntry, now: number): ChosenTask {
+  #bestTask(subqueue: CachedSubqueue, head: ReadyEntry, now: number): ChosenTask {
     const { arbiter, permits } = this.#deps;
     const { entries } = subqueue.feed.window;
     const limits = limitsNeeded(head);
@@ -201,14 +235,15 @@ export class SubqueueChoice {
       const mayPassHead = !subqueue.isScarce && this.#mayStartBeside(head, claimed);
       return { entry: mayPassHead ? claimed : head, eligible: AT_ONCE };
     }
+    // This worker holds an unused permit, for which no other worker can compete.
     if (subqueue.isScarce && permits.hasSpare(limits)) return { entry: head, eligible: AT_ONCE };
     if (since && since.revision > permits.revision && now < since.at + YIELD_MS) {
-      // The permit that another worker's take has used is not in the view yet.
+      // Another worker has just taken a task, and the permit that it used still looks free here.
       return { entry: head, eligible: { at: since.at + YIELD_MS, isFirst: false } };
     }
-    if (!subqueue.isScarce) return this.#among(entries, since, now);
-    // Tasks that have only the contested limit wait for it too, so all use the list of their
-    // subqueue.
+    if (!subqueue.isScarce) return this.#bestAmong(entries, since, now);
+    // Subqueues that share the contested limit must agree on one list. They all use that of the
+    // subqueue whose tasks have only this limit.
     const { queue } = head.position;
     const contested = this.#contestedLimit(subqueue, head);
     const key = contested ? subqueuePrefix(queue, subqueueOf([contested])) : subqueue.key;
@@ -216,7 +251,12 @@ export class SubqueueChoice {
     return { entry: head, eligible: arbiter.eligibility(head, candidates, since) };
   }
 
-  #among(
+  /**
+   * Chooses among tasks that all have permits: preferably one for which this worker is the first
+   * candidate, else any for which it is eligible, else the one for which it will be eligible
+   * soonest.
+   */
+  #bestAmong(
     entries: readonly ReadyEntry[],
     since: StartableSince | undefined,
     now: number,
@@ -224,27 +264,30 @@ export class SubqueueChoice {
     const { arbiter } = this.#deps;
     const head = entries[0] as ReadyEntry;
     const shares = arbiter.candidates.ofLimited(head.position.queue);
-    const open: ChosenTask[] = [];
+    const eligibleNow: ChosenTask[] = [];
     let soonest: ChosenTask | undefined;
-    /** The last position that may pass the oldest open task. */
-    let last: string | undefined;
+    /** Only tasks up to this order may be preferred to the oldest eligible one: 2 s younger. */
+    let latestOrder: string | undefined;
     for (const entry of entries) {
-      if (!this.#mayStartBeside(head, entry) || this.#isLeftRetry(entry)) continue;
+      if (!this.#mayStartBeside(head, entry) || this.#isRetryForOthers(entry)) continue;
       const eligible = arbiter.eligibility(entry, listFor(entry, shares), since);
       if (eligible.at > now) {
         if (!soonest || eligible.at < soonest.eligible.at) soonest = { entry, eligible };
         continue;
       }
-      if (last !== undefined && last < readyOrder(entry.key)) break;
+      if (latestOrder !== undefined && latestOrder < readyOrder(entry.key)) break;
       if (eligible.isFirst) return { entry, eligible };
-      last ??= amongOwn(readyOrder(entry.key));
-      open.push({ entry, eligible });
+      latestOrder ??= amongOwn(readyOrder(entry.key));
+      eligibleNow.push({ entry, eligible });
     }
-    if (open.length > 1 && this.#isContested(now)) return this.#anyOf(open);
-    return open[0] ?? soonest ?? { entry: head, eligible: AT_ONCE };
+    if (eligibleNow.length > 1 && this.#areOthersTaking(now)) return this.#randomOf(eligibleNow);
+    return eligibleNow[0] ?? soonest ?? { entry: head, eligible: AT_ONCE };
   }
 
-  /** The tasks of a subqueue may differ in their priorities and costs. */
+  /**
+   * Whether `entry` may start ahead of `head`. It must have the same priority, and if it has a
+   * cost, that must fit its budgets.
+   */
   #mayStartBeside(head: ReadyEntry, entry: ReadyEntry): boolean {
     if (entry === head) return true;
     const { position, record } = entry;
@@ -255,15 +298,15 @@ export class SubqueueChoice {
     return !hasCost || !this.#deps.permits.obstacle(limitsNeeded(entry), entry);
   }
 
-  #isLeftRetry(entry: ReadyEntry): boolean {
+  #isRetryForOthers(entry: ReadyEntry): boolean {
     return this.#deps.retries.waitMs(entry, "head") > 0;
   }
 
-  #isContested(now: number): boolean {
+  #areOthersTaking(now: number): boolean {
     return now - this.#takenByOtherAt < this.#deps.arbiter.contestedMs;
   }
 
-  #anyOf<Item>(items: readonly Item[]): Item {
+  #randomOf<Item>(items: readonly Item[]): Item {
     return items[Math.floor(this.#deps.runtime.random.next() * items.length)] as Item;
   }
 }

@@ -1,12 +1,14 @@
 /**
- * Divides a worker's starts in one queue between keyed and plain tasks of the same priority.
+ * Divides a worker's slots in one queue between keyed and plain tasks of the same priority.
  *
- * Keyed tasks have a limit with a key or with `ready`, and are served round-robin
- * (`round-robin.ts`). All others are plain, and start by age. While any keyed task is older than
- * the first plain one, the two kinds alternate, so a flood of either does not hold up the other.
- * Otherwise the plain one starts.
+ * *Keyed* tasks have a limit with a key, such as a customer, or a `ready` limit, and their keys are
+ * served round-robin (`round-robin.ts`). All other tasks are *plain*, and start by age. The two
+ * orders cannot be merged, so this rule chooses between them: while any keyed task is older than
+ * the first plain one, the two kinds alternate. Otherwise the plain one starts. So a flood of
+ * either kind does not hold up the other.
  *
- * Only slots are counted, so a task that joins a batch does not count.
+ * Only slots are counted, so a task that joins a batch does not count. A position (`order`) is text
+ * that sorts by priority and then by age, and a *level* is its priority part.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { levelOf } from "../../../task/keys/ready-keys.ts";
@@ -14,7 +16,10 @@ import { openLimits } from "../../../task/records/index-entries.ts";
 import type { KindAlternation, NextTask } from "../taking-source.ts";
 import { areKeyed } from "./round-robin.ts";
 
-/** The position of keyed tasks unless they are next: after all plain tasks of their priority. */
+/**
+ * The position that keyed tasks report: after all plain tasks of their priority, because `z` sorts
+ * after every age. They go earlier only if {@link Alternation.choose} prefers them.
+ */
 export function behindPlain(level: string): string {
   return `${level}z`;
 }
@@ -25,7 +30,7 @@ interface AlternationDeps {
   keyed(): NextTask | undefined;
   /** The position of the oldest keyed task of a level. */
   oldestIn(level: string): string | undefined;
-  /** Whether a plain task waits for a permit. */
+  /** Whether a plain task waits because one of its limits is exhausted. */
   isPlainBlocked(): boolean;
 }
 
@@ -41,6 +46,11 @@ export class Alternation implements KindAlternation {
     this.#deps = deps;
   }
 
+  /**
+   * Returns `first`, the queue's first task, whose position is `order`, or the next keyed task if
+   * that goes before it. When both kinds compete, a task that joins a batch goes first, and
+   * otherwise the kind that has had fewer slots.
+   */
   choose(
     first: NextTask | undefined,
     order: string,
@@ -50,15 +60,17 @@ export class Alternation implements KindAlternation {
     const keyed = this.#deps.keyed();
     if (!keyed?.head) return first;
     const level = levelOf(keyed.head.position);
+    // The first task is the keyed one already.
     if (order === behindPlain(level)) return first;
     this.#isContested = (this.#deps.oldestIn(level) ?? order) < order;
     if (!this.#isContested || (first?.head && joinsBatch(first.head))) return first;
     return this.#surplusIn(level) <= 0 || joinsBatch(keyed.head) ? keyed : first;
   }
 
+  /** Notes that the chosen task gets a slot. Returns a function that undoes this. */
   count({ record, position }: ReadyEntry): () => void {
     const level = levelOf(position);
-    const step = this.#stepOf(level, areKeyed(openLimits(record, record)));
+    const step = this.#surplusChange(level, areKeyed(openLimits(record, record)));
     this.#surpluses.set(level, this.#surplusIn(level) + step);
     return () => {
       this.#surpluses.set(level, this.#surplusIn(level) - step);
@@ -69,9 +81,12 @@ export class Alternation implements KindAlternation {
     return this.#surpluses.get(level) ?? 0;
   }
 
-  #stepOf(level: string, isKeyed: boolean): number {
+  /** How a start changes the surplus of keyed tasks. */
+  #surplusChange(level: string, isKeyed: boolean): number {
     if (this.#isContested) return isKeyed ? 1 : -1;
-    // A blocked plain task stays next, or keyed tasks would get every permit of a shared limit.
+    // Without competition, the start of a plain task only works off an existing surplus. While
+    // another plain task waits for a limit, the surplus stays, so that this task is next. Otherwise
+    // keyed tasks would get every start of a limit that both kinds share.
     return isKeyed || this.#surplusIn(level) <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
   }
 }

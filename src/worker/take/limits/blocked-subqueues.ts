@@ -3,11 +3,11 @@ import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import type { KeyRange } from "../../../store/range.ts";
 import { idlePrefix } from "../../../task/keys/ready-keys.ts";
 
-/** Longest timer. What is still blocked then gets another one. */
+/** The longest timer. A subqueue that is still blocked after it gets another one. */
 const WAKE_MS_MAX = 86_400_000;
 /** Most semaphores opened in one turn of the event loop, which takes about 10 ms. */
 const OPENED_MAX = 2_048;
-/** The range of everything that is not idle. */
+/** The positions of all tasks that are not idle (`when: "idle"`). */
 const ORDINARY = { start: "", end: idlePrefix("") };
 /** The range of all positions. */
 export const ALL_ORDERS: KeyRange = { start: "", end: "\x7f" };
@@ -18,55 +18,69 @@ interface Alarm {
   readonly cancel: CancelTimer;
 }
 
-/** Items of a semaphore that may have a permit again, and the position of the first. */
-interface Freed<Waiting> {
+/** The items of an opened semaphore, and the position (`at`) of the first. */
+interface Opened<Waiting> {
   readonly items: OrderedMap<Waiting>;
   readonly at: string;
 }
 
 /**
- * Subqueues (the items) that wait for a permit, in order, grouped by the semaphore that has none
- * left. A semaphore is *opened* when it may have a permit again, and only then are its items
- * offered. So blocked items cost nothing when other tasks are taken, however many there are.
+ * Parks the subqueues that cannot start a task because a limit is exhausted, so that they cost
+ * nothing while other tasks are taken, however many there are.
+ *
+ * A *subqueue* (an *item* here) holds the waiting tasks with the same limits and keys. Each blocked
+ * item waits for one *semaphore*: the permits of one limit and key, such as one customer's three
+ * running tasks. It has a position (`order`), text that sorts in the order of starts.
+ *
+ * A semaphore is either *lacking* or *opened*. `put` adds an item and marks its semaphore as
+ * lacking. `unblock`, or a timer of `wakeAt`, opens it when a permit may be free again. Only the
+ * items of opened semaphores are offered, by `first`. If the caller finds that there is no permit
+ * after all, it calls `put` again, which parks all items of that semaphore at once.
  */
 export class BlockedSubqueues<Waiting> {
   readonly #clock: Clock;
   readonly #changed: (due?: readonly string[]) => void;
-  /** Items by semaphore that has no permit. */
+  /** The items of each lacking semaphore, by position. */
   readonly #lacking = new Map<string, OrderedMap<Waiting>>();
-  /** Items by semaphore that may have a permit again. */
-  readonly #opened = new Map<string, Freed<Waiting>>();
-  /** These semaphores by the position of their first item. */
-  readonly #freed = new OrderedMap<string>();
-  /** By the time at which they open: a pause ends for many thousand semaphores at once. */
+  /** The items of each opened semaphore. */
+  readonly #opened = new Map<string, Opened<Waiting>>();
+  /** The opened semaphores, by the position of their first item. */
+  readonly #openedByPosition = new OrderedMap<string>();
+  /**
+   * The timers, by their time. Semaphores share a timer, because the end of a pause may open many
+   * thousands at once.
+   */
   readonly #alarms = new Map<number, Alarm>();
-  /** The same time by semaphore. */
+  /** For each semaphore with a timer, the time of that timer. */
   readonly #wakesAt = new Map<string, number>();
-  /** Semaphores still to be opened, after many may have got a permit. */
+  /**
+   * Semaphores that are still to be opened in later turns of the event loop, the last one first.
+   */
   #toOpen: string[] = [];
 
   /**
-   * `changed` is called when an item may start because time has passed, with the `due` semaphores.
+   * `changed` is called when semaphores were opened in the background. If a timer has opened them,
+   * `due` lists them.
    */
   constructor(clock: Clock, changed: (due?: readonly string[]) => void) {
     this.#clock = clock;
     this.#changed = changed;
   }
 
-  /** Number of semaphores that may have a permit again. */
+  /** The number of opened semaphores. */
   get freed(): number {
-    return this.#freed.size;
+    return this.#openedByPosition.size;
   }
 
   /**
-   * Items of a semaphore that are not idle, in order. The semaphore must not change during the
+   * The items of a semaphore that are not idle, in order. The items must not change during the
    * iteration.
    */
   *ordinary(semaphore: string): Iterable<Waiting> {
     for (const [, waiting] of this.#itemsOf(semaphore)?.within(ORDINARY) ?? []) yield waiting;
   }
 
-  /** Whether items of this semaphore can start only when one of its permits is given back. */
+  /** Whether this semaphore is lacking and has items. */
   waitsFor(semaphore: string): boolean {
     return (this.#lacking.get(semaphore)?.size ?? 0) > 0;
   }
@@ -77,7 +91,7 @@ export class BlockedSubqueues<Waiting> {
     return items?.size === 1 ? items.first?.[1] : undefined;
   }
 
-  /** Whether any item can start only when a permit is given back. */
+  /** Whether any lacking semaphore has items. */
   get isShort(): boolean {
     for (const [semaphore, { size }] of this.#lacking) {
       if (size > 0) return true;
@@ -90,19 +104,20 @@ export class BlockedSubqueues<Waiting> {
   /** Adds an item. All items of its semaphore wait until that may have a permit again. */
   put(semaphore: string, order: string, waiting: Waiting): void {
     const items = this.#itemsOf(semaphore) ?? new OrderedMap<Waiting>();
-    this.#close(semaphore);
+    this.#removeFromOpened(semaphore);
     this.#lacking.set(semaphore, items);
     items.set(order, waiting);
   }
 
   delete(semaphore: string, order: string): void {
     this.#itemsOf(semaphore)?.delete(order);
+    // If this was the first item of an opened semaphore, file the semaphore under its next one.
     if (this.#opened.get(semaphore)?.at === order) this.#open(semaphore);
   }
 
   /**
-   * Notes that a semaphore may have a permit again; `undefined`: any semaphore. Returns whether
-   * items wait.
+   * Opens a semaphore, because it may have a permit again; `undefined` opens all. Returns whether
+   * any items wait for it.
    */
   unblock(semaphore: string | undefined): boolean {
     if (semaphore !== undefined) {
@@ -138,9 +153,9 @@ export class BlockedSubqueues<Waiting> {
     });
   }
 
-  /** The first item that may start again. */
+  /** The first item of all opened semaphores. */
   get first(): readonly [order: string, waiting: Waiting] | undefined {
-    const [, semaphore] = this.#freed.first ?? [];
+    const [, semaphore] = this.#openedByPosition.first ?? [];
     return semaphore === undefined ? undefined : this.#itemsOf(semaphore)?.first;
   }
 
@@ -149,7 +164,7 @@ export class BlockedSubqueues<Waiting> {
    * iteration.
    */
   *upcoming(): Iterable<readonly [order: string, waiting: Waiting]> {
-    for (const [, semaphore] of this.#freed.within(ALL_ORDERS)) {
+    for (const [, semaphore] of this.#openedByPosition.within(ALL_ORDERS)) {
       yield* this.#itemsOf(semaphore)?.within(ALL_ORDERS) ?? [];
     }
   }
@@ -158,30 +173,30 @@ export class BlockedSubqueues<Waiting> {
     return this.#lacking.get(semaphore) ?? this.#opened.get(semaphore)?.items;
   }
 
-  /** Files a semaphore under its first item. An empty one is forgotten. */
+  /** Opens a semaphore, and files it under the position of its first item. Drops an empty one. */
   #open(semaphore: string): void {
     const items = this.#itemsOf(semaphore);
-    this.#close(semaphore);
+    this.#removeFromOpened(semaphore);
     this.#lacking.delete(semaphore);
     const [at] = items?.first ?? [];
     if (!items || at === undefined) return;
-    this.#freed.set(at, semaphore);
+    this.#openedByPosition.set(at, semaphore);
     this.#opened.set(semaphore, { items, at });
   }
 
-  #close(semaphore: string): void {
+  #removeFromOpened(semaphore: string): void {
     const known = this.#opened.get(semaphore);
     if (!known) return;
-    this.#freed.delete(known.at);
+    this.#openedByPosition.delete(known.at);
     this.#opened.delete(semaphore);
   }
 
   /**
-   * Opens a semaphore at the time `until`, unless that is infinite or the semaphore is opened
-   * sooner.
+   * Opens a semaphore at the wall-clock time `until`. Does nothing if that is infinite, or if the
+   * semaphore has an earlier timer.
    */
   wakeAt(semaphore: string, until: number): void {
-    // An obstacle may end earlier than expected: a pause was ended, or a limit was raised.
+    // An earlier time replaces a later one: a pause may have been ended, or a limit raised.
     const known = this.#wakesAt.get(semaphore);
     if ((known ?? Number.POSITIVE_INFINITY) <= until) return;
     if (known !== undefined) this.#cancelWake(semaphore, known);

@@ -1,15 +1,18 @@
 /**
- * The order in which tasks get capacity in a budget. Without it, cheap tasks would use all capacity
+ * Keeps expensive tasks from starving under a budget. A *budget* limits the total cost of the tasks
+ * that start in a period. Without an order among waiting tasks, cheap ones would use all capacity
  * as soon as it appears, and an expensive one would wait forever.
  *
- * 1. When the first task of a subqueue finds no capacity, it gets a rank: its priority, then that
- *    moment. It keeps the rank until it leaves its subqueue. Ranks exist only in the worker's
- *    memory.
- * 2. The stored budget keeps capacity for the task with the best rank, so that other subqueues,
- *    queues and workers leave its cost unused (`broker/limits/budget.ts`).
- * 3. So a task waits either for capacity, or behind that task.
- * 4. A task with several budgets asks only the first one that is short to keep capacity. Those that
- *    keep capacity for it already go on doing so.
+ * Tasks with the same limits and keys wait in one *subqueue*, and only its first task matters here.
+ *
+ * 1. When that task does not fit a budget, it gets a *rank*: its priority, then the current time.
+ *    It keeps the rank until it leaves its subqueue. Ranks exist only in the worker's memory.
+ * 2. The budget's record in the store reserves capacity for the task with the best rank, so that
+ *    other subqueues, queues and workers leave its cost unused (`broker/limits/budget.ts`).
+ * 3. So a task waits either for capacity, or behind the task that has the reservation. A
+ *    `PermitLack` describes this: the name under which its subqueue is blocked, and until when.
+ * 4. A task with several budgets asks for a reservation only in the first one that it does not fit.
+ *    Reservations that it has in the others are extended.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Budget, Waiter } from "../../../broker/limits/budget.ts";
@@ -22,14 +25,18 @@ import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 /** Most ranks that are remembered; the oldest is dropped first. */
 const RANKS_MAX = 100_000;
 
-/** The name under which subqueues wait until a budget has capacity for them. */
+/**
+ * The name under which subqueues are blocked until a budget has capacity for them. `semaphore`
+ * identifies the budget: its limit and key.
+ */
 export function waitForCapacity(semaphore: string): string {
   return `${semaphore}#room`;
 }
 
 /**
- * The name under which subqueues wait behind the task for which a budget keeps capacity. Only the
- * first subqueue of a name is checked, so these must not share a name with that task's subqueue.
+ * The name under which subqueues are blocked behind the task that has a budget's reservation. It
+ * differs from {@link waitForCapacity}, because only the first subqueue under each name is checked,
+ * and that task's own subqueue must not be hidden behind them.
  */
 export function waitForRank(semaphore: string): string {
   return `${semaphore}#behind`;
@@ -39,7 +46,7 @@ export function waitForRank(semaphore: string): string {
 export class BudgetRanks {
   readonly #writer: BudgetWriter;
   readonly #clock: Clock;
-  /** By the key of the ready entry. */
+  /** The ranks, by the key of each task's queue entry. */
   readonly #ranks = new Map<string, string>();
   /** Orders the ranks that are given within one millisecond. */
   #rankCount = 0;
@@ -49,13 +56,14 @@ export class BudgetRanks {
     this.#clock = clock;
   }
 
-  /** The position in taking order of a task that has found no capacity. */
+  /** The rank of a task, as text that sorts; `undefined` unless it has had to wait for a budget. */
   rankOf({ key }: ReadyEntry): string | undefined {
     return this.#ranks.get(key);
   }
 
   /**
-   * A task with its rank, which is the last of its priority unless it has found no capacity before.
+   * Describes a task to a budget, with its rank. A task that has not had to wait yet ranks last in
+   * its priority.
    */
   waiterOf(entry: ReadyEntry): Waiter {
     const waiter = waiterOf(entry, this.#clock.now(), this.#rankCount);
@@ -71,25 +79,25 @@ export class BudgetRanks {
     return undefined;
   }
 
-  /** Ranks a task that has this `lack`, and makes its budgets keep capacity for it. */
+  /** Ranks a task that must wait, and reserves capacity for it in the budget that `lack` names. */
   wait(limits: readonly BudgetLimit[], entry: ReadyEntry, lack: PermitLack): void {
-    const waiter = this.#rank(entry);
+    const waiter = this.#assignRank(entry);
     for (const limit of limits) {
       this.#change(limit, (budget) => {
         // The task may have left its subqueue while this change waited for an earlier write.
         if (!this.#ranks.has(entry.key)) return;
-        if (limit.name === lack.budget?.name) keepCapacity(budget, waiter, limit.cost);
-        else extendKeptCapacity(budget, waiter, limit.cost, lack.until);
+        if (limit.name === lack.budget?.name) reserveCapacity(budget, waiter, limit.cost);
+        else extendReservation(budget, waiter, limit.cost, lack.until);
       });
     }
   }
 
-  /** Forgets the rank of a ready entry that was deleted. */
+  /** Drops the rank of a task whose queue entry was deleted. */
   forget(key: string): void {
     this.#ranks.delete(key);
   }
 
-  /** Keeps no more capacity for a task that has left its subqueue. */
+  /** Cancels the reservations of a task that has left its subqueue. */
   left(limits: readonly BudgetLimit[], { record }: ReadyEntry): void {
     for (const limit of limits) this.#change(limit, (budget) => budget.forget(record.id));
   }
@@ -101,13 +109,13 @@ export class BudgetRanks {
     const semaphore = semaphoreOf(limit);
     const ahead = budget.ahead(waiter);
     if (!ahead) return { semaphore: waitForCapacity(semaphore), until: fitsAt, budget: limit };
-    // If the task ahead lets its time pass, this one may be next.
+    // A reservation expires. If the task ahead has not started by then, this one may be next.
     const until = Math.min(fitsAt, ahead.until);
     return { semaphore: waitForRank(semaphore), until, budget: limit };
   }
 
   /** Gives a task a rank, unless it has one. */
-  #rank(entry: ReadyEntry): Waiter {
+  #assignRank(entry: ReadyEntry): Waiter {
     const waiter = this.waiterOf(entry);
     this.#rankCount += 1;
     this.#ranks.set(entry.key, waiter.rank);
@@ -118,19 +126,24 @@ export class BudgetRanks {
     return waiter;
   }
 
-  /** A failure affects only the order, and the next look at the subqueue makes up for it. */
+  /**
+   * Changes a stored budget in the background. A failure affects only the order, and the change is
+   * made again at the next look at the subqueue.
+   */
   #change(limit: BudgetLimit, change: BudgetChange<void>): void {
     this.#writer.change(limit, change).catch(() => {});
   }
 }
 
-/** Keeps capacity for a task until it fits, unless it does by now. */
-function keepCapacity(budget: Budget, waiter: Waiter, cost: number): void {
+/** Reserves capacity for a task until the time at which it fits, unless it fits already. */
+function reserveCapacity(budget: Budget, waiter: Waiter, cost: number): void {
   const fitsAt = budget.fitsAt(cost);
   if (fitsAt > budget.now) budget.keepFor(waiter, cost, fitsAt);
 }
 
-/** If the budget keeps capacity for a task, it goes on while the task waits for another budget. */
-function extendKeptCapacity(budget: Budget, waiter: Waiter, cost: number, until: number): void {
+/**
+ * If the task has this budget's reservation, extends it while the task waits for another budget.
+ */
+function extendReservation(budget: Budget, waiter: Waiter, cost: number, until: number): void {
   if (budget.next?.id === waiter.id) budget.keepFor(waiter, cost, until);
 }

@@ -1,8 +1,13 @@
 /**
- * A keys-only entry stands for a waiting task of which only the key was read. The key has the
- * task's position, and the names and keys of its limits. Their kinds are those of the tasks that
- * were read under the same names. That is enough to order a subqueue in the round-robin, or to let
- * it wait for a permit. A keys-only entry is never taken: `subqueue-loader.ts` replaces it first.
+ * Lets a worker list many subqueues without reading their tasks' values. A *subqueue* holds the
+ * waiting tasks with the same limits and keys, and with a limit per customer there may be very
+ * many.
+ *
+ * A *keys-only entry* stands for a waiting task of which only the store key was read. That key
+ * contains the task's priority and age, and the names and keys of its limits. The rest of each
+ * limit, such as its kind, is copied from a *template*: a fully read task whose limits have the
+ * same names. That is enough to order the subqueue among the others, or to let it wait for a limit.
+ * A keys-only entry is never taken: `subqueue-loader.ts` reads its value first.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { afterKey } from "../../../store/range.ts";
@@ -21,14 +26,15 @@ export interface EntryTemplate {
   readonly limits: readonly LimitRecord[];
 }
 
-/** Whether only the key of this task was read. */
+/** Whether only the key of this task was read. A real entry never has a size of 0. */
 export function isKeysOnly({ bytes }: ReadyEntry): boolean {
   return bytes === 0;
 }
 
 /**
- * The template of these entries; `undefined` if their limits differ in kind or have no keys. Tasks
- * with costs have none either, because each one's cost decides whether it can start.
+ * Derives a template from fully read entries whose limits have the same names. There is none if
+ * their limits differ in kind or have no keys. There is none for tasks with costs either, because
+ * each task's own cost decides whether it can start.
  */
 export function templateOf(entries: readonly Entry[]): EntryTemplate | undefined {
   const tasks = entries
@@ -49,6 +55,7 @@ export function keysOnlyEntries(
   template: EntryTemplate,
 ): readonly ReadyEntry[] | undefined {
   const keys = limitKeysIn(entries[0]?.key ?? "");
+  // Each limit must have a key exactly if the template's limit has one.
   if (!keys || template.limits.some(({ key }, at) => !key !== !keys[at])) return undefined;
   const limits = template.limits.map((limit, at) => {
     const key = keys[at];
@@ -65,15 +72,19 @@ export function keysOnlyEntries(
 }
 
 /**
- * Whether a keys-only entry may have permits. Only limits whose number is stored can say no:
- * otherwise the number is in the task's value, which is unread.
+ * Whether the limits of a keys-only entry may let it start now. Only limits whose settings are in
+ * the store are checked. For the others, the allowed number is in the task's unread value.
  */
 export function mayHavePermits(task: ReadyEntry, permits: PermitView): boolean {
+  // `numberOf` returns its argument if the store has no settings for the limit.
   const stored = limitsNeeded(task).filter((limit) => permits.numberOf(limit) !== limit);
   return !permits.obstacle(stored, task);
 }
 
-/** Reads the entries of keys-only entries that are in key order, and all between them. */
+/**
+ * Reads the values of keys-only entries, which must be sorted by key. It reads their whole range,
+ * so the result also has the entries between them.
+ */
 export async function readValues(
   store: Store,
   tasks: readonly ReadyEntry[],

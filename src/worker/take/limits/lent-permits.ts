@@ -1,16 +1,19 @@
 /**
- * Permits that a worker holds itself and lends to its tasks, one after the other.
+ * Saves writes to the store by reusing the permits of a limit for one task after another.
  *
- * A permit doubles what a task costs the store: it is written with the take and deleted with the
- * end. So if a worker takes several tasks at once under a limit that is mostly free, it gets
- * permits of its own for them. These name no task, and the tasks name no permits: each permit
- * covers one task of the worker at a time. It is spare when its task has left the worker and the
- * handler has ended. A spare permit is given back if it was not needed for a while, or, while the
- * limit fills up, if it is not needed at once. So no other task waits for an unused permit.
+ * A limit of `running: 100` has 100 numbered *permits* for each key, and a *semaphore* names that
+ * set. Normally a permit is written when its task is taken and deleted when the task ends, which
+ * doubles what a task costs the store. So if a worker takes several tasks at once under a limit
+ * that is mostly free, it stores permits in its own name, and *lends* each to one task at a time.
  *
- * While a worker lives, no other process touches its permits, and each of its takes is guarded by
- * its session. The permits of a dead worker are left to the rescuer, and `hand/{worker}/permits`
- * says that there may be some.
+ * A permit is *spare* when its task has left the worker and the handler has ended. This class keeps
+ * the spare permits. It *gives back* (deletes from the store) those that were not needed for a
+ * while, and does so almost at once while the limit is *crowded*, that is, nearly full. So no other
+ * task waits for an unused permit.
+ *
+ * While a worker lives, no other process touches its permits, and it can take tasks only while its
+ * lease is valid. If it dies, the worker that rescues its tasks frees the permits; the key
+ * `hand/{worker}/permits` tells it that there may be some.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import { freePart } from "../../../broker/moves/permits.ts";
@@ -20,15 +23,15 @@ import type { LentPermit } from "../../../task/attempts/attempt.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 
-/** Time until an unused permit is given back; it may take twice as long. */
+/** The period of the check for unused permits. One is given back after one to two periods. */
 const SPARE_MS = 100;
-/** The same time while other tasks may wait for the permit. */
+/** The time after which spare permits of a crowded limit are given back. */
 const CROWDED_MS = 5;
 
 /** The spare permits of one limit and key. */
 interface Spare {
   readonly permits: LentPermit[];
-  /** How many were not needed since the last check. */
+  /** How many of them have been spare ever since the last check. */
   unused: number;
 }
 
@@ -40,12 +43,12 @@ export class LentPermits {
   readonly #spare = new Map<string, Spare>();
   /** Permits that are being given back, or could not be. */
   readonly #leaving = new Set<LentPermit>();
-  #giving: Promise<void> | undefined;
+  #givingBack: Promise<void> | undefined;
   #cancelTimer: CancelTimer | undefined;
   #cancelCrowded: CancelTimer | undefined;
-  /** Number of permits that the worker has. */
+  /** The number of permits that the worker has in the store, lent or spare. */
   #count = 0;
-  #wasLent = false;
+  #everHadPermits = false;
   #isClosed = false;
 
   /** `isCrowded` says whether a limit is so full that other tasks may wait. */
@@ -60,7 +63,10 @@ export class LentPermits {
     return (this.#spare.get(semaphore)?.permits.at(-1)?.number ?? end) < end;
   }
 
-  /** Removes and returns a spare permit with a number below `end`. */
+  /**
+   * Removes and returns a spare permit. Its number must be below `end`, the limit's current count,
+   * which may have been lowered.
+   */
   take(semaphore: string, end: number): LentPermit | undefined {
     const spare = this.#spare.get(semaphore);
     if (!spare || !this.has(semaphore, end)) return undefined;
@@ -73,7 +79,7 @@ export class LentPermits {
   /** Notes that the worker has got another permit, for a task that needs it. */
   got(): void {
     this.#count += 1;
-    this.#wasLent = true;
+    this.#everHadPermits = true;
   }
 
   /** Takes back permits that their tasks no longer need. */
@@ -89,7 +95,7 @@ export class LentPermits {
     this.#checkLater();
   }
 
-  /** Notes that fewer permits of a semaphore are free. */
+  /** Called when a semaphore may have become crowded. If so, its spare permits go back soon. */
   fills(semaphore: string): void {
     if (this.#cancelCrowded || this.#isClosed) return;
     const limit = this.#spare.get(semaphore)?.permits[0]?.limit;
@@ -110,18 +116,19 @@ export class LentPermits {
   }
 
   /**
-   * Gives back what it can, unless the worker has `lost` its lease. Returns whether there were
-   * permits and all are given back, so that no rescuer has to look for them.
+   * Called when the worker stops. Gives back all spare permits, unless the worker has `lost` its
+   * lease. Returns true if it has had permits and none is left, so that no other worker has to look
+   * for them.
    */
   async close(lost: boolean): Promise<boolean> {
     this.#cancelTimer?.();
     this.#cancelCrowded?.();
     this.#isClosed = true;
     if (lost) return false;
-    await this.#giving;
+    await this.#givingBack;
     this.#giveBackWhere(() => true);
-    await this.#giving;
-    return this.#wasLent && this.#count === 0;
+    await this.#givingBack;
+    return this.#everHadPermits && this.#count === 0;
   }
 
   #checkLater(): void {
@@ -138,10 +145,11 @@ export class LentPermits {
     });
   }
 
+  /** Deletes the leaving permits from the store, unless such a commit is under way. */
   #flush(): void {
-    if (this.#leaving.size === 0 || this.#giving) return;
-    this.#giving = this.#commit([...this.#leaving]).finally(() => {
-      this.#giving = undefined;
+    if (this.#leaving.size === 0 || this.#givingBack) return;
+    this.#givingBack = this.#commit([...this.#leaving]).finally(() => {
+      this.#givingBack = undefined;
     });
   }
 
@@ -150,7 +158,8 @@ export class LentPermits {
     const parts = permits.map(({ key, revision }) => freePart(key, revision));
     const { outcomes } = await commitBulk(this.#store, parts);
     for (const [index, permit] of permits.entries()) {
-      // A refused part counts as well: the permit is gone, because an earlier answer was lost.
+      // A deletion whose condition failed is "done" too: the permit is gone already, by an earlier
+      // commit whose answer was lost.
       if (outcomes[index]?.kind !== "done") continue;
       this.#leaving.delete(permit);
       this.#count -= 1;

@@ -9,9 +9,13 @@ import type { SpecRecord } from "../../../task/records/records.ts";
 const PAUSE_MS_MIN = 10;
 
 /**
- * Pauses a limit if `thrown` says that the called service wants a pause, so that all tasks with
- * this limit and key wait and not only this one; `FailureHints` says which limit. Resolves to
- * whether it is paused now. Never rejects: without the pause, the service will ask for it again.
+ * Called with the error of a failed task or step. If the error says that the called service wants a
+ * pause (`pausesLimit` and `retryAfterMs`), pauses one of the task's limits, so that all tasks with
+ * that limit and key wait and not only this one.
+ *
+ * `pausesLimit` is the name of the limit, or `true` for the task's last rate limit (`starts`), or
+ * else its last limit. Resolves to whether the limit is paused now. Never rejects: without the
+ * pause, the service will ask for it again.
  */
 export async function pauseLimit(
   store: Store,

@@ -1,5 +1,7 @@
 /**
- * Asks idle tasks to give back permits that other tasks need.
+ * Asks idle tasks (`when: "idle"`) to stop when ordinary tasks wait for their permits. A *permit*
+ * is one unit of a limit, which a task holds while it runs, and a *semaphore* names the permits of
+ * one limit and key. Tasks wait in *windows*, the worker's in-memory copies of its queues.
  *
  * The permits that a task waits for may be held by idle tasks, here or on other workers. A worker
  * with a slot for the task writes down which permits it wants, under `permit//…` on the lease of
@@ -51,7 +53,10 @@ interface PermitAsksDeps {
   wake(): void;
 }
 
-/** What a semaphore has to offer, and the number of waiting tasks that would get a permit of it. */
+/**
+ * The supply of a semaphore: how many permits are `free`, and which ones idle tasks would give back
+ * (`givenBack`). `tasks` is the number of waiting tasks that would get one.
+ */
 interface Demand extends Supply {
   tasks: number;
 }
@@ -59,39 +64,43 @@ interface Demand extends Supply {
 /** The requests of one worker. */
 export class PermitAsks {
   readonly #deps: PermitAsksDeps;
-  /** The semaphores whose requests stay. */
+  /** The semaphores for which the last {@link update} has found a need, so their requests stay. */
   readonly #needed = new Set<string>();
-  /** Permits requested a moment ago, whose request may not be in the view yet. */
-  readonly #asking = new Set<string>();
+  /** Permits requested a moment ago, whose request the watch may not have reported yet. */
+  readonly #justRequested = new Set<string>();
   /** Permits for which this worker may have a request in the store. */
-  readonly #own = new Set<string>();
+  readonly #ownRequests = new Set<string>();
   #cancelTimer: CancelTimer | undefined;
 
   constructor(deps: PermitAsksDeps) {
     this.#deps = deps;
-    // Every request that names this worker is its own, also one that was written late.
+    // Adopt every stored request that names this worker. One may have been written late, after the
+    // worker had given up on it, and must be withdrawn too.
     deps.permits.listen(() => {
       if (!deps.permits.wants.any()) return;
-      for (const permit of deps.permits.wants.of(deps.worker)) this.#own.add(permit);
+      for (const permit of deps.permits.wants.of(deps.worker)) this.#ownRequests.add(permit);
       this.#withdrawLater();
     });
   }
 
-  /** Requests the permits that `slots` more tasks from the open windows need, and no others. */
+  /**
+   * Requests the permits that `slots` more tasks need, and withdraws other requests soon.
+   * `openWindows` returns the windows of the queues from which the worker could take a task.
+   */
   update(slots: number, openWindows: () => readonly TakingWindow[]): void {
     const { preemptible, wants } = this.#deps.permits;
     if (this.#needed.size > 0) this.#needed.clear();
-    if (this.#own.size === 0 && (preemptible.size === 0 || slots === 0)) return;
+    if (this.#ownRequests.size === 0 && (preemptible.size === 0 || slots === 0)) return;
     const windows = slots === 0 ? [] : openWindows();
     for (const [semaphore, demand] of this.#demands(slots, windows)) {
       if (demand.tasks === 0) continue;
       this.#needed.add(semaphore);
-      for (const given of this.#lacking(demand)) {
-        if (!wants.has(given.key) && !this.#asking.has(given.key)) this.#ask(given);
+      for (const given of this.#permitsToRequest(demand)) {
+        if (!wants.has(given.key) && !this.#justRequested.has(given.key)) this.#ask(given);
       }
     }
-    if (this.#own.size > 0)
-      for (const semaphore of this.#awaited(windows)) this.#needed.add(semaphore);
+    if (this.#ownRequests.size > 0)
+      for (const semaphore of this.#stillNeeded(windows)) this.#needed.add(semaphore);
     this.#withdrawLater();
   }
 
@@ -102,7 +111,9 @@ export class PermitAsks {
   }
 
   /**
-   * By semaphore. Only tasks count that could start once idle tasks have given their permits back.
+   * Counts, by semaphore, the waiting tasks that could start once idle tasks have given their
+   * permits back. It counts at most `slots` tasks, and only those for which all limits have a
+   * supply.
    */
   #demands(slots: number, windows: readonly TakingWindow[]): ReadonlyMap<string, Demand> {
     const { permits } = this.#deps;
@@ -113,26 +124,27 @@ export class PermitAsks {
       supplies.set(semaphore, supply);
       return supply;
     };
-    let left = slots;
+    let slotsLeft = slots;
     for (const semaphore of permits.preemptible) {
       let looked = 0;
       for (const limits of waitingFor(semaphore, windows)) {
-        if (left === 0 || looked === SCANNED_MAX) break;
+        if (slotsLeft === 0 || looked === SCANNED_MAX) break;
         looked += 1;
         const needed = limits.map(supplyOf);
         if (needed.some(({ free, givenBack, tasks }) => tasks >= free + givenBack.length)) continue;
         for (const supply of needed) supply.tasks += 1;
-        left -= 1;
+        slotsLeft -= 1;
       }
     }
     return supplies;
   }
 
   /**
-   * The semaphores of tasks that wait for a requested permit, for the arbiter, or for their take.
+   * The semaphores whose requests must stay although no further idle task has to stop: a task still
+   * waits for the requested permit, is being left to another worker, or is being taken.
    */
-  *#awaited(windows: readonly TakingWindow[]): Iterable<string> {
-    for (const semaphore of [...this.#own].map(semaphoreIn)) {
+  *#stillNeeded(windows: readonly TakingWindow[]): Iterable<string> {
+    for (const semaphore of [...this.#ownRequests].map(semaphoreIn)) {
       const [first] = waitingFor(semaphore, windows);
       if (first) yield semaphore;
     }
@@ -145,29 +157,31 @@ export class PermitAsks {
   }
 
   /** The permits that idle tasks must give back to meet a demand. */
-  #lacking({ free, givenBack, tasks }: Demand): readonly GivenBack[] {
+  #permitsToRequest({ free, givenBack, tasks }: Demand): readonly GivenBack[] {
     if (tasks <= free) return [];
     const isWanted = ({ key }: GivenBack) => this.#deps.permits.wants.has(key);
     const rest = givenBack.filter((given) => !isWanted(given));
-    // Requested permits come first: other workers may want them for the same tasks.
+    // Permits that are requested already come first, so that no further idle task is stopped: other
+    // workers may have requested them for the same tasks.
     return [...givenBack.filter(isWanted), ...rest].slice(0, tasks - free);
   }
 
+  /** Stores a request, provided that the same idle task still holds the permit. */
   #ask({ key, revision }: GivenBack): void {
     const { store, clock, worker, session, wake } = this.#deps;
     const want = wantKey(key);
     const guards = [session.alive(), keyUnchanged(key, revision), keyAbsent(want)];
     const writes = [put(want, encodeRecord({ worker }), session.lease.id)];
-    this.#asking.add(key);
-    this.#own.add(key);
+    this.#justRequested.add(key);
+    this.#ownRequests.add(key);
     const answered = ([result]: readonly PartResult[]) => {
-      if (!result?.applied) this.#own.delete(key);
+      if (!result?.applied) this.#ownRequests.delete(key);
     };
-    // Without an answer, the request may have been written.
+    // After an error the request may have been written, so it stays in `#ownRequests`.
     const asked = store.commit([{ guards, writes, witness: want }]).then(answered, () => {});
     asked.then(() => {
       clock.after(AGAIN_MS, () => {
-        this.#asking.delete(key);
+        this.#justRequested.delete(key);
         wake();
       });
     });
@@ -179,7 +193,7 @@ export class PermitAsks {
   }
 
   #unneeded(): string[] {
-    return [...this.#own].filter((permit) => !this.#needed.has(semaphoreIn(permit)));
+    return [...this.#ownRequests].filter((permit) => !this.#needed.has(semaphoreIn(permit)));
   }
 
   #withdraw(): void {
@@ -187,16 +201,17 @@ export class PermitAsks {
     this.#cancelTimer = undefined;
     for (const permit of this.#unneeded()) {
       // Removed before the answer, because the permit may be requested again meanwhile.
-      this.#own.delete(permit);
+      this.#ownRequests.delete(permit);
       const part = { guards: [], writes: [del(wantKey(permit))] };
       this.#deps.store.commit([part]).catch(() => {
-        this.#own.add(permit);
+        this.#ownRequests.add(permit);
         this.#withdrawLater();
       });
     }
   }
 }
 
+/** The limits of each ordinary task in these windows that waits for the semaphore. */
 function* waitingFor(
   semaphore: string,
   windows: readonly TakingWindow[],

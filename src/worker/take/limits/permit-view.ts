@@ -1,10 +1,23 @@
 /**
- * A live view of limits and permits, the keys under `limit/` and `permit/`.
+ * A worker's single access to limits: it knows which tasks may start, and reserves what they need.
  *
- * A take that gets permits is guarded by everything that this view relied on. So an outdated view
- * costs a refused take, and never runs one task too many. The refusal returns what was found, which
- * is noted here. All permits of the store are followed: there are no more of them than tasks that
- * run or have started lately.
+ * A limit has numbered *permits* for each key, and a task needs one of each of its limits. A
+ * *semaphore* names the permits of one limit and key. A *budget* is a rate limit on costs, and has
+ * no permits: its costs are charged to a stored record. This class keeps a live copy of the limits'
+ * settings (`limit/`) and of all permits (`permit/`). That is affordable, because there are no more
+ * permits than tasks that run or have started lately.
+ *
+ * For one task, the worker calls `obstacle` to check it, `reserve` to set its permits aside in
+ * memory, and `charge` if it has a budget. Then it commits the *take*, which starts the task and
+ * writes its permits, and calls `taken`, or `release` if the take was refused.
+ *
+ * The take applies only if everything that this view relied on is unchanged. So an outdated view
+ * costs a refused take, and never runs one task too many. The refusal returns the current values,
+ * which are passed to `note`.
+ *
+ * Two special cases have their own files. A worker may hold permits itself and *lend* them to one
+ * task after another (`lent-permits.ts`). And ordinary tasks may *want* permits that idle tasks
+ * hold, which then have to stop (`permit-asks.ts`).
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
@@ -47,6 +60,7 @@ export type PermitListener = (semaphore: string | undefined) => void;
 export class PermitView {
   /** The permits that idle tasks should give back. */
   readonly wants: PermitWants = new PermitWants();
+  /** How long a rate-limited task may take from being chosen to reaching its handler. */
   readonly margins: StartMargins;
   readonly #deps: BudgetWriterDeps;
   readonly #cache: PermitCache;
@@ -95,8 +109,10 @@ export class PermitView {
   followLimits(store: Store, signal: AbortSignal): Promise<void> {
     let removedBy: Revision = 0;
     const sink = {
-      // A list does not tell when settings were removed, but each removal also wrote this key. The
-      // watch of permits is sure to reach its revision, and may never reach that of the list.
+      // The cache needs the revision at which missing settings were removed, which a listing does
+      // not tell. Each removal also writes the heartbeat key of `permit/`, so that key's revision
+      // is used. The watch of permits is sure to reach it, whereas it may never reach the revision
+      // of the listing.
       prepare: async (revision: Revision) => {
         const heartbeat = await store.get(heartbeatOf(PERMITS_RANGE));
         removedBy = Math.min(revision, heartbeat?.modRevision ?? 0);
@@ -132,6 +148,7 @@ export class PermitView {
       apply: ({ events, revision }: WatchBatch) => {
         this.#permitsSeen = revision;
         for (const event of events) {
+          // The range has three kinds of keys: budgets, requests for permits, and permits.
           const wanted = this.wants.note(event);
           const budget = budgetSemaphore(event.key);
           if (budget !== undefined) {
@@ -139,28 +156,31 @@ export class PermitView {
             this.#cache.budgets.note(budget, entry, event.modRevision);
             this.#notifyBudgets([budget]);
           } else if (wanted !== undefined) this.#notify(wanted);
-          else if (event.type === "put") this.#taken(event.entry);
+          else if (event.type === "put") this.#notePermit(event.entry);
           else this.#notifyFreed(this.#cache.freed(event.key, event.modRevision));
         }
+        // Changed settings take effect only once the permits are known up to their revision.
         if (this.#cache.seen(revision)) this.#notify(undefined);
       },
     };
     return follow(store, PERMITS_RANGE, sink, signal);
   }
 
-  /** How many tasks with such a limit may run now, start in a period, or start per round. */
+  /** The number in force for a limit: from its stored settings, or else from `limit` itself. */
   numberOf(limit: LimitRecord): LimitNumber {
     return this.#cache.numberOf(limit);
   }
 
   /**
-   * The lack of a permit that keeps a task with these limits from starting; `undefined`: none. An
-   * idle task gets no permit of a semaphore from which other tasks want one.
+   * Returns the semaphore that keeps a task with these limits from starting, and until when;
+   * `undefined` if it may start. An idle task gets no permit of a semaphore from which other tasks
+   * want one.
    */
   obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitLack | undefined {
     const semaphore = entry.position.idle && this.wants.among(limits);
     if (semaphore) return { semaphore, until: Number.POSITIVE_INFINITY };
     const lack = this.#cache.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
+    // Budgets are checked again with the task's rank, because one may reserve capacity for it.
     return lack && !lack.budget ? lack : this.#ranks.lack(this.#cache.budgetsOf(limits), entry);
   }
 
@@ -169,24 +189,30 @@ export class PermitView {
     return this.#cache.isOverBudget(limit);
   }
 
-  /** Notes that the first task of a subqueue waits for a budget; see `budget-ranks.ts`. */
+  /** Notes that a task waits for a budget, so that the budget reserves capacity for it in turn. */
   waits(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
     this.#ranks.wait(this.#cache.budgetsOf(limits), entry, lack);
   }
 
-  /** See {@link BudgetRanks.rankOf}. */
+  /** The rank of a task among those that wait for budgets; `undefined` if it has not waited. */
   rankOf(entry: ReadyEntry): string | undefined {
     return this.#ranks.rankOf(entry);
   }
 
-  /** Notes that a ready entry was deleted; `entry` is given unless this worker took it. */
+  /**
+   * Notes that a task has left its queue, so it no longer waits for a budget. `entry` is given
+   * unless this worker took the task.
+   */
   deleted(key: string, entry: ReadyEntry | undefined): void {
     this.#ranks.forget(key);
     if (!entry) return;
     this.#ranks.left(this.#cache.budgetsOf(openLimits(entry.record, entry.record)), entry);
   }
 
-  /** Charges the reserved costs of a task. Returns whether they fit; throws what the store does. */
+  /**
+   * Charges the reserved costs of a task to its budgets in the store. Returns whether they fit.
+   * Throws what the store throws.
+   */
   async charge(entry: ReadyEntry): Promise<boolean> {
     const { costs } = entry.permits ?? {};
     if (!costs) return true;
@@ -195,7 +221,10 @@ export class PermitView {
     return fits;
   }
 
-  /** Charges a try of a step; `undefined` if it must wait. Throws what the store does. */
+  /**
+   * Charges one try (one call of the function) of a step to the task's budgets. The result is
+   * `undefined` if the try must wait. Throws what the store throws.
+   */
   chargeTry(attempt: Attempt, cost: number): Promise<TryCosts | undefined> | undefined {
     const budgets = this.budgetsOf(attempt);
     if (budgets.some((limit) => this.#cache.isPaused(limit, this.#clock.now()))) return undefined;
@@ -205,7 +234,7 @@ export class PermitView {
     );
   }
 
-  /** The costs of a try that has begun without an estimate. */
+  /** Tracks the costs of a try that has begun without an estimate, and so was not charged. */
   unchargedTry(attempt: Attempt): TryCosts {
     const costs = reserveTry(this.#budgets, this.budgetsOf(attempt), 0);
     costs.begin();
@@ -216,17 +245,17 @@ export class PermitView {
     return this.#cache.budgetsOf(ready.limits ?? []);
   }
 
-  /** The semaphores of which idle tasks have permits that they would give back. */
+  /** The semaphores of which idle tasks hold permits that they would give back on request. */
   get preemptible(): ReadonlySet<string> {
     return this.#cache.preemptible;
   }
 
-  /** The permits of a limit that are available to tasks that are not idle. */
+  /** How many permits of a limit are free, and which ones idle tasks would give back. */
   supply(limit: LimitRecord): Supply {
     return this.#cache.supply(limit, this.#clock.now());
   }
 
-  /** Whether this worker has a spare permit for a task with these limits. */
+  /** Whether this worker holds an unused permit that it could lend to a task with these limits. */
   hasSpare(limits: readonly LimitRecord[]): boolean {
     return limits.some((limit) => this.#lent.has(semaphoreOf(limit), this.numberOf(limit).count));
   }
@@ -245,14 +274,18 @@ export class PermitView {
   }
 
   /**
-   * An idle task that would give a permit back needs its own, so that all workers see it. So does a
-   * task that may go on at a node after this worker has ended.
+   * The stock from which a task may borrow permits; `undefined` if it needs permits in its own
+   * name. A preemptible idle task does, so that other workers can see and request them. So does a
+   * task that calls an agent, because the call may go on after this worker has ended.
    */
   #lenderTo(entry: ReadyEntry): LentPermits | undefined {
     return givesBack(entry) || this.#callsAgent(entry.record.name) ? undefined : this.#lent;
   }
 
-  /** See {@link PermitCache.passed}. */
+  /**
+   * For a limit of one: the permit `key`, which its holder has had since `revision`, prepared for
+   * the task that takes it over without its being free in between.
+   */
   passed(limit: LimitRecord, key: string, revision: Revision): Permits | undefined {
     return this.#cache.passed(limit, key, revision, this.#clock.now());
   }
@@ -262,12 +295,12 @@ export class PermitView {
     if (!permits) return;
     this.#cache.settle(permits);
     this.back(permits.lent);
-    this.#notifyWanted(permits);
+    this.#notifySemaphoresOf(permits);
     const { costs } = permits;
     if (costs) this.#trackRefund(costs.close().then(() => this.#notifyBudgets(costs.semaphores)));
   }
 
-  /** Frees the permits that count the start of an attempt whose handler never began. */
+  /** Refunds the start that rate limits have counted for an attempt whose handler never began. */
   freeStart(attempt: Attempt): void {
     if (attempt.start) this.#trackRefund(freeUnusedStart(this.#deps, attempt));
   }
@@ -284,9 +317,11 @@ export class PermitView {
 
   /** Notes that a task got its permits at `revision`. */
   taken(permits: Permits, revision: Revision): void {
-    // The view may already have seen these permits come and go.
+    // If the watch is past this revision, it has reported these permits, and perhaps their deletion
+    // too. They must not be added again.
     const isNew = revision > (this.#permitsSeen ?? 0);
-    if (this.#cache.settle(permits, isNew ? revision : undefined)) this.#notifyWanted(permits);
+    if (this.#cache.settle(permits, isNew ? revision : undefined))
+      this.#notifySemaphoresOf(permits);
     for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.got();
   }
 
@@ -296,12 +331,15 @@ export class PermitView {
     for (const { limit } of lent) this.#notify(semaphoreOf(limit));
   }
 
-  /** See {@link LentPermits.close}. */
+  /**
+   * Gives back the worker's own permits, unless it has `lost` its lease. Returns true if it has had
+   * some and none is left.
+   */
   close(lost: boolean): Promise<boolean> {
     return this.#lent.close(lost);
   }
 
-  /** Notes what a refused take found at `revision`. */
+  /** Applies the permits and settings that a refused take has read, unless the view is newer. */
   note(found: ReadonlyMap<string, Entry | undefined>, revision: Revision): void {
     for (const [key, entry] of found) {
       if (parsePermitKey(key)) {
@@ -315,14 +353,15 @@ export class PermitView {
     }
   }
 
-  #taken(permit: Entry): void {
+  /** Applies a permit that the watch reports as written. */
+  #notePermit(permit: Entry): void {
     const semaphore = this.#cache.taken(permit) ?? "";
     this.#lent.fills(semaphore);
     // A task that waits for the semaphore may request this permit, or no longer count on it.
     if (this.preemptible.has(semaphore) || this.wants.any(semaphore)) this.#notify(semaphore);
   }
 
-  #notifyWanted({ wanted }: Permits): void {
+  #notifySemaphoresOf({ wanted }: Permits): void {
     for (const { semaphore } of wanted) this.#notify(semaphore);
   }
 

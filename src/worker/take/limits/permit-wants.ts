@@ -4,9 +4,16 @@ import { parsePermitKey, semaphoreOf, wantedPermit } from "../../../task/keys/li
 import { readOr } from "../../../task/read/task-reader.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 
-/** The permits that idle tasks should give back, as requested in the store by `permit-asks.ts`. */
+/**
+ * A worker's copy of the stored requests that ask idle tasks to give up their permits.
+ *
+ * A *permit* is one unit of a limit, identified by its key in the store, and a *semaphore* names
+ * the permits of one limit and key. When an ordinary task waits for a permit that an idle task
+ * holds, its worker stores a request (`permit-asks.ts`), and the permit is then *wanted*. The idle
+ * task's worker stops that task, and meanwhile no idle task gets a permit of the semaphore.
+ */
 export class PermitWants {
-  /** By semaphore: their keys, each with the worker that has requested it. */
+  /** By semaphore: the keys of the wanted permits, each with the worker that has requested it. */
   readonly #wanted = new Map<string, Map<string, unknown>>();
 
   /** Whether any permit is wanted, of one semaphore or of all. */
@@ -24,17 +31,15 @@ export class PermitWants {
     return all.filter(([, by]) => by === worker).map(([permit]) => permit);
   }
 
-  /**
-   * The first semaphore that a task with these limits needs and from which others want a permit.
-   */
+  /** The first semaphore of these limits that has a wanted permit, if any. */
   among(limits: readonly LimitRecord[]): string | undefined {
     if (!this.any()) return undefined;
     return limits.map(semaphoreOf).find((semaphore) => this.any(semaphore));
   }
 
   /**
-   * Applies a change. Returns the semaphore of the request; `undefined` if the key is not a
-   * request.
+   * Applies an event of the watch of `permit/`. Returns the semaphore of the request; `undefined`
+   * if the key is not a request.
    */
   note(event: WatchEvent): string | undefined {
     return this.#note(event.key, event.type === "put" ? event.entry : undefined);
@@ -51,6 +56,7 @@ export class PermitWants {
     return semaphore;
   }
 
+  /** Replaces all requests with those in a fresh listing of `permit/`. */
   reset(entries: readonly Entry[]): void {
     this.#wanted.clear();
     for (const entry of entries) this.#note(entry.key, entry);

@@ -1,12 +1,17 @@
 /**
- * Serves keyed subqueues round-robin: one that was served goes behind all that waited by then.
- * Plain subqueues are not affected.
+ * Lets the keys of a limit take turns, so that one customer's backlog does not delay the others.
  *
- * The order is not stored, so a new worker cannot know which keys of a backlog were served last. By
- * age, each deploy would serve the same ones first. So a key with several waiting tasks starts at a
- * random position, its `lot`. A key with a single task cannot be served twice, and keeps its
- * position by age. Each worker puts all lots either before or behind those, so neither kind always
- * waits.
+ * A *subqueue* holds the waiting tasks with the same limits and keys. It is *keyed* if a limit has
+ * a key or is a `ready` limit. Subqueues are sorted by a *position*, text that {@link sortKeyOf}
+ * builds from the priority and the *sequence* (a ULID, so the age) of their first task. When a
+ * keyed subqueue is *served*, that is, starts a task, its position moves to the current time,
+ * behind all that waited by then. Other subqueues are not affected.
+ *
+ * The order is not stored, so a new worker cannot know which keys of a backlog were served last. If
+ * it went by age, each deploy would serve the same keys first. So a key with several old tasks
+ * starts at a random position, its `lot`. A key with a single task cannot be served twice, and
+ * keeps its position by age. Each worker decides at random whether all lots go before or behind
+ * those single tasks, so neither kind always waits.
  *
  * Two workers may take from a subqueue before either sees the other's take. The subqueue is then
  * skipped once, so that it does not get more than its share.
@@ -16,26 +21,32 @@ import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 
-/** The round-robin state that all subqueues with the same first key share. */
+/**
+ * The round-robin state of one key. Subqueues share it if they take turns by the same limit and
+ * key, and differ only in their other limits.
+ */
 interface Rotation {
+  /** That limit and key. A subqueue that is not keyed is a group of its own. */
   readonly group: string;
-  /** The position that it got when it was last served. */
+  /** The position that it got when it was last served; "" if it has not been served. */
   after: string;
   /** Its random position until it is first served, if one was drawn. */
   lot?: string;
   /** The serial number and the monotonic time of its last service. */
   last?: { readonly number: number; readonly at: number };
-  /** It was served twice in this round. */
+  /** It was served twice in this round, and will be skipped once. */
   isAhead?: boolean;
+  /** The tasks that it has started in its current turn. `ready: 5` allows five in a row. */
   served: number;
+  /** The number of subqueues that share it. */
   subqueues: number;
 }
 
 /** A subqueue, and the rotation that it shares with others. */
 export interface SubqueueName {
-  /** Prefix of the keys of all its tasks. */
+  /** The prefix of the store keys of all its tasks. */
   readonly key: string;
-  /** Distinguishes it from every other subqueue. */
+  /** Appended to its position, so that no two subqueues have the same one. */
   readonly tieBreak: string;
   readonly rotation: Rotation;
   /** See {@link areKeyed}. */
@@ -43,7 +54,8 @@ export interface SubqueueName {
 }
 
 /**
- * Whether tasks with these limits go round-robin. A paid rate looks like `ready`, but has a cost.
+ * Whether tasks with these limits go round-robin. A `ready` limit with a cost does not count: it is
+ * only the placeholder for a rate limit or budget that a workflow has paid already.
  */
 export function areKeyed(limits: readonly LimitRecord[]): boolean {
   return limits.some(
@@ -63,13 +75,14 @@ export class RoundRobin {
   readonly #runtime: Runtime;
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
   readonly #rotations = new Map<string, Rotation>();
-  /** Sequences below this belong to the backlog that the worker has found. */
+  /** Sequences below this one belong to the backlog that was there when the worker started. */
   readonly #backlogEnd: string;
-  /** The time in the positions of all lots. */
+  /** The time with which all lots begin: 0 to go before the backlog, or its end to go behind it. */
   #lotsAt: string | undefined;
-  #named = 0;
+  #subqueuesAdded = 0;
+  /** Counts the turns, and orders those within one millisecond. */
   #serial = 0;
-  /** The time of the last service, encoded as in sequences. */
+  /** Caches the time of the last turn, encoded as in sequences. */
   #time = { ms: -1, text: "" };
 
   constructor(runtime: Runtime, numberOf: (limit: LimitRecord) => LimitNumber) {
@@ -80,6 +93,7 @@ export class RoundRobin {
 
   /** Adds a subqueue to the round-robin; `undefined` if its tasks have no limits. */
   begin(key: string, limits: readonly LimitRecord[]): SubqueueName | undefined {
+    // The limit whose keys take turns: a `ready` limit, or else the first one with a key.
     const first =
       limits.find(({ kind }) => kind === "ready") ??
       limits.find(({ key }) => key !== undefined) ??
@@ -90,18 +104,19 @@ export class RoundRobin {
     const rotation = this.#rotations.get(group) ?? { group, after: "", served: 0, subqueues: 0 };
     rotation.subqueues += 1;
     this.#rotations.set(group, rotation);
-    this.#named += 1;
-    return { key, tieBreak: this.#named.toString(36), rotation, isKeyed };
+    this.#subqueuesAdded += 1;
+    return { key, tieBreak: this.#subqueuesAdded.toString(36), rotation, isKeyed };
   }
 
-  /** Removes a subqueue that is empty or forgotten. */
+  /** Removes a subqueue from the round-robin. */
   end({ rotation }: SubqueueName): void {
     rotation.subqueues -= 1;
     if (rotation.subqueues === 0) this.#rotations.delete(rotation.group);
   }
 
   /**
-   * Notes a subqueue that was read with so many `tasks`, the first of which has this `sequence`.
+   * Called when a listing has found a subqueue with this many `tasks`, the first of which has this
+   * `sequence`. Draws a lot for it if it is part of the backlog and has more than one task.
    */
   found({ rotation, isKeyed }: SubqueueName, sequence: string, tasks: number): void {
     const isSingle = tasks === 1 && rotation.subqueues === 1;
@@ -111,13 +126,17 @@ export class RoundRobin {
     rotation.lot ??= `${this.#lotsAt}${SERIAL_MIN + Math.floor(random.next() * SERIAL_MIN)}`;
   }
 
-  /** Like {@link had}, for a take that may be refused. Returns a function that undoes it. */
+  /**
+   * Counts a start like {@link had}, before the store has confirmed that this worker gets the task.
+   * Returns a function that undoes it.
+   */
   tries(subqueue: SubqueueName, limits: readonly LimitRecord[]): () => void {
     const { rotation } = subqueue;
     const { after, served } = rotation;
     this.had(subqueue, limits);
     return () => {
-      // Of several refused takes, the first one counts.
+      // If several takes are refused, the state from before the first one must win. So do nothing
+      // if the rotation has been set back further already.
       if (rotation.after < after || (rotation.after === after && rotation.served < served)) return;
       delete rotation.last;
       rotation.isAhead = false;
@@ -126,7 +145,11 @@ export class RoundRobin {
     };
   }
 
-  /** Like {@link had}, for another worker's take while `others` subqueues could start a task. */
+  /**
+   * Counts a start by another worker, like {@link had}. `others` is the number of other subqueues
+   * that could start a task. If this subqueue's last turn was only a moment ago, and fewer than
+   * half of the others have been served since, it was served twice and will be skipped once.
+   */
   hadElsewhere(subqueue: SubqueueName, limits: readonly LimitRecord[], others: number): void {
     const { last } = subqueue.rotation;
     this.had(subqueue, limits);
@@ -145,12 +168,15 @@ export class RoundRobin {
     return true;
   }
 
-  /** Notes a start from the subqueue. It goes to the back, unless its `ready` limit allows more. */
+  /**
+   * Counts a start from the subqueue. The subqueue then goes to the back, unless its `ready` limit
+   * allows more starts in a row.
+   */
   had({ rotation, isKeyed }: SubqueueName, limits: readonly LimitRecord[] = []): void {
     if (!isKeyed) return;
-    const fair = limits.find(({ kind }) => kind === "ready");
+    const readyLimit = limits.find(({ kind }) => kind === "ready");
     rotation.served += 1;
-    if (fair && rotation.served < this.#numberOf(fair).count) return;
+    if (readyLimit && rotation.served < this.#numberOf(readyLimit).count) return;
     rotation.served = 0;
     this.#serial += 1;
     rotation.last = { number: this.#serial, at: this.#runtime.clock.monotonic() };
@@ -161,8 +187,10 @@ export class RoundRobin {
 }
 
 /**
- * The position of a subqueue: that of its first task (`order`), or of its last service if later, or
- * its lot. Within a rotation, the subqueue with the oldest task is first.
+ * The position of a subqueue, given the priority and age (`order`) of its first task. The priority
+ * always comes first. Then comes the lot, if the subqueue has one and was not served yet. Otherwise
+ * it is the age of the task, or the time of the last turn if that is later. Among subqueues that
+ * share a rotation, the one with the oldest task is first.
  */
 export function sortKeyOf(
   order: string,

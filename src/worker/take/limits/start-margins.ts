@@ -1,10 +1,16 @@
 /**
- * A start under a rate limit or a budget is recorded with the take, before the handler begins. So
- * it is dated ahead by a *margin*, which this file estimates.
+ * Estimates how long a rate-limited task needs from being chosen by a worker to reaching its
+ * handler.
  *
- * A handler must begin by that time, or its task is given back. But the start counts until a period
- * after that time, so a margin that is too long lowers the rate. The margin is twice what the last
- * handlers of the same task type have needed: a batch or a slow schema delays no other type.
+ * A rate limit or a budget must count a task from the moment its handler begins. But the start is
+ * recorded earlier, in the *take*, the commit that moves the task to the worker. So the recorded
+ * time is set into the future by a *margin*.
+ *
+ * If the margin is too short, the handler misses the recorded time, and its task is requeued. If it
+ * is too long, the start counts against the limit for longer than necessary, which lowers the rate.
+ * So the margin is twice what the last tasks of the same type have needed. It rises at once and
+ * decays over time. Each type has its own, so that a batch or a slow input schema delays no other
+ * type.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { Clock } from "../../../base/time/clock.ts";
@@ -15,14 +21,17 @@ const MARGIN_MS_MIN = 25;
 export const MARGIN_MS_MAX = 10_000;
 /** An earlier measurement loses half of its weight in this time. */
 const HALF_LIFE_MS = 200;
-/** Delays up to this time recur. A margin for them keeps this share after each quick start. */
+/**
+ * Delays up to this time are ordinary jitter, and will recur. The part of a margin that covers them
+ * decays more slowly: each further start keeps at least {@link JITTER_KEPT} of it.
+ */
 const JITTER_MS = 75;
 const JITTER_KEPT = 0.9;
 const LATE_TASKS_MAX = 10_000;
 
 type Task = Pick<ReadyRecord, "id" | "name">;
 
-/** The way of one task from its pick to its handler. */
+/** How long one task needed from being chosen to reaching its handler. */
 export interface StartTimes {
   /** The margin that it was given. */
   readonly marginMs: number;
@@ -37,25 +46,31 @@ export interface StartTimes {
 /** The margins of one worker, by task type. */
 export class StartMargins {
   readonly #clock: Clock;
+  /** By task type, the margin and the time at which it was computed. */
   readonly #margins = new Map<string, { readonly ms: number; readonly at: number }>();
-  /** By id. Otherwise quicker tasks of its type would make a late task late every time. */
-  readonly #ofLateTasks = new Map<string, number>();
+  /**
+   * By id, the margins of tasks that were late. A task that is slower than the rest of its type
+   * would otherwise be late every time.
+   */
+  readonly #lateTaskMargins = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
+  /** The margin for a task, in milliseconds. */
   of({ id, name }: Task): number {
-    const ofType = this.#margins.get(name)?.ms ?? MARGIN_MS_MIN;
-    return Math.ceil(Math.max(ofType, this.#ofLateTasks.get(id) ?? 0));
+    const typeMargin = this.#margins.get(name)?.ms ?? MARGIN_MS_MIN;
+    return Math.ceil(Math.max(typeMargin, this.#lateTaskMargins.get(id) ?? 0));
   }
 
   /** Learns from a task that has reached its handler, in time or not. */
   measured({ id, name }: Task, { marginMs, takeMs, setupMs, batchMs = 0 }: StartTimes): void {
-    // A take during an outage says little about the next one, so slow takes count step by step.
+    // A take during an outage is no guide to the next one. So a take counts with at most twice the
+    // margin that it had, and the margin grows step by step.
     const wantedMs = Math.min(MARGIN_MS_MAX, 2 * (Math.min(takeMs, 2 * marginMs) + setupMs));
-    if (takeMs + setupMs < marginMs) this.#ofLateTasks.delete(id);
-    else remember(this.#ofLateTasks, id, wantedMs, LATE_TASKS_MAX);
+    if (takeMs + setupMs < marginMs) this.#lateTaskMargins.delete(id);
+    else remember(this.#lateTaskMargins, id, wantedMs, LATE_TASKS_MAX);
 
     const at = this.#clock.monotonic();
     const last = this.#margins.get(name) ?? { ms: 0, at };

@@ -1,9 +1,14 @@
 /**
- * Keeps the subqueues of one queue up to date: reads the head of each (`subqueue-heads.ts`), and
- * meanwhile watches all of them from the revision of the first page.
+ * Keeps a worker's view of one queue's tasks with limits up to date. These tasks wait in
+ * *subqueues*, one for each combination of limits and keys. The follower *lists* the first tasks
+ * (the *head*) of every subqueue, page by page. Meanwhile it watches all subqueues, from the
+ * revision of the first page. Both go into `window`, from which the worker takes tasks.
  *
- * The subqueues are read again only for a reason: the watch has failed, or skipped tasks may start
- * now. The worker goes on taking during that read, and the subqueues keep their order.
+ * It also listens to the worker's view of the limits. When a *semaphore* (the permits of one limit
+ * and key) may have a free permit again, it unblocks the subqueues that wait for it.
+ *
+ * The subqueues are listed again only if the watch has failed, or if tasks that were skipped may
+ * start now. The worker goes on taking during that listing, and the subqueues keep their order.
  */
 import { Breather } from "../../../base/async/breather.ts";
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
@@ -20,10 +25,10 @@ import type { SubqueuesDeps } from "./subqueue-table.ts";
 import { Subqueues } from "./subqueues.ts";
 
 /**
- * How long a part of a page may block the event loop. A task that starts meanwhile needs about ten
- * turns of the event loop, so it is hardly delayed.
+ * How long the processing of a page may block the event loop before it yields. A task that starts
+ * meanwhile needs about ten turns of the event loop, so it is hardly delayed.
  */
-const HELD_MS = 3;
+const BLOCKING_MS_MAX = 3;
 
 interface SubqueueFollowerDeps extends Omit<SubqueuesDeps, "clock"> {
   readonly store: Store;
@@ -34,6 +39,7 @@ interface SubqueueFollowerDeps extends Omit<SubqueuesDeps, "clock"> {
 export class SubqueueFollower implements TakingSource {
   readonly queue: string;
   readonly window: Subqueues;
+  /** The revision that the watch has reached. */
   revision: Revision = 0;
   readonly #deps: SubqueueFollowerDeps;
   readonly #range: KeyRange;
@@ -62,11 +68,13 @@ export class SubqueueFollower implements TakingSource {
     const { permits, changed } = this.#deps;
     if (permits.known) this.#permitsKnown.resolve();
     const unlisten = permits.listen((semaphore) => {
+      // `undefined` means that anything may have changed, including the settings of limits.
       if (semaphore === undefined && permits.known) this.#permitsKnown.resolve();
+      // A task that was skipped for costing more than its whole budget may fit now.
       if (semaphore === undefined && this.window.selector.missesTasks) this.rescan();
       if (this.window.unblock(semaphore) || semaphore === undefined) changed();
     });
-    // After an error, nobody has listened for permits.
+    // If this is a restart after an error, permits may have been freed while nobody listened.
     if (this.window.unblock(undefined)) changed();
     try {
       await this.#follower.run(this.#range, signal, (ends) => this.#readAndWatch(ends));
@@ -76,6 +84,7 @@ export class SubqueueFollower implements TakingSource {
     }
   }
 
+  /** Resolves to whether the watch reaches `revision` within `ms`. */
   async reaches(revision: Revision, ms: number): Promise<boolean> {
     const { clock } = this.#deps.runtime;
     const until = clock.monotonic() + ms;
@@ -87,11 +96,12 @@ export class SubqueueFollower implements TakingSource {
     return true;
   }
 
+  /** Ends the current listing and watch, and starts them again. */
   rescan(): void {
     this.#follower.relist();
   }
 
-  /** Reads more in the background; after a failure, `changed` is called to ask again. */
+  /** Reads more in the background. After a failure, `changed` is called so the worker retries. */
   refillSoon(): void {
     for (const refill of this.window.refill()) refill.catch(this.#retrySoon);
   }
@@ -102,23 +112,25 @@ export class SubqueueFollower implements TakingSource {
     if (signal.aborted) return;
     this.window.selector.overBudget.clear();
     this.window.updates.beginListing(first.revision);
-    // Events that arrive meanwhile do not wait for the end of this.
+    // The listing runs beside the watch, so that events need not wait for its end.
     const reading = this.#readAll(first, signal);
     reading.catch(() => this.rescan());
     try {
       await this.#watch(first.revision, signal);
     } finally {
+      // Aborts `signal`, which stops the listing if the watch has failed.
       this.rescan();
       await reading;
     }
   }
 
+  /** Lists the heads of all subqueues, beginning with the page `first`. */
   async #readAll(first: RangePage, signal: AbortSignal): Promise<void> {
     const { store, runtime, changed } = this.#deps;
     const pages =
       first.entries.length > 0 ? readSubqueueHeads(store, runtime, this.queue, first) : [];
     for await (const heads of pages) {
-      const breather = new Breather(runtime.clock, HELD_MS);
+      const breather = new Breather(runtime.clock, BLOCKING_MS_MAX);
       for (const head of heads) {
         if (breather.isDue) await breather.breathe();
         if (signal.aborted) return;
@@ -130,8 +142,8 @@ export class SubqueueFollower implements TakingSource {
       changed();
     }
     this.window.updates.endListing();
-    // Subqueues that got their first event meanwhile are unread. A full worker would read them only
-    // when it has a slot again, and give that slot to a less urgent task.
+    // A subqueue that got an event before its page is still unread, so read it now. A full worker
+    // would read it only when it has a slot again, and give that slot to a less urgent task.
     this.refillSoon();
     this.#firstHeads.resolve();
   }
@@ -139,7 +151,7 @@ export class SubqueueFollower implements TakingSource {
   async #watch(after: Revision, signal: AbortSignal): Promise<void> {
     const { store, arbiter, changed } = this.#deps;
     for await (const { events, revision } of store.watch(this.#range, { after, signal })) {
-      // The next read covers this batch.
+      // The listing that follows the abort covers this batch.
       if (signal.aborted) return;
       this.revision = revision;
       arbiter.sightings.note(revision);

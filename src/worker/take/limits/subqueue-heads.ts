@@ -1,15 +1,20 @@
 /**
- * Reads the first tasks of all subqueues of a queue.
+ * Lists the first tasks (the *head*) of every subqueue of a queue, without reading whole backlogs.
+ * A *subqueue* holds the waiting tasks with the same limits and limit keys. Its tasks are stored
+ * under `{limit names}/{bucket}/{limit keys}/`, where the *bucket* is a hash of the limit keys,
+ * modulo 64.
  *
- * The subqueues of a few keys fit into one page. Of a limit with more, each read covers only one of
- * the buckets over which subqueues are spread, because on etcd it costs all keys of its range. The
- * next read skips the rest of a long subqueue, and is shorter if most of a page was not needed.
- * Where keys suffice (`keys-only.ts`), buckets are read without values.
+ * The listing has two phases. First it reads pages across all subqueues, which is enough if they
+ * are few and short. If a page ends among the subqueues of some limit names, those names are
+ * *large*, and the rest of their range is skipped. Then the large names are read bucket by bucket,
+ * because on etcd a read costs all keys of its range. Each further read of a bucket skips the rest
+ * of a long subqueue, and is shorter if most of the last page was not needed. Where store keys
+ * suffice (`keys-only.ts`), buckets are read without values.
  *
- * A starting worker fills its slots from the subqueues that it reads first. So it begins at a
- * random bucket, and gets the subqueues of several buckets together. A long subqueue without keys
- * does not wait for its bucket if a page has shown its head: newer tasks of other subqueues would
- * pass it.
+ * A starting worker fills its slots from the subqueues that it reads first. For fairness, it begins
+ * at a random bucket, and gets the subqueues of several buckets together. A long subqueue without
+ * limit keys is not held back until its bucket is read, if the first phase has shown its head:
+ * newer tasks of other subqueues would pass it.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
@@ -30,10 +35,10 @@ import { type EntryTemplate, keysOnlyEntries, templateOf } from "./keys-only.ts"
 /** Most entries in one read of subqueues. */
 export const SUBQUEUES_PAGE = 256;
 /** Tasks kept of each subqueue at first. */
-const HEAD = 8;
+const HEAD_SIZE = 8;
 /**
- * Extra entries in a read of a bucket, so that it shows the end of a short subqueue that begins
- * within its limit. A subqueue of unknown length would be read in steps, as a long one
+ * Extra entries in a read of a bucket, so that a short subqueue near the end of the page is seen to
+ * its end. A subqueue of unknown length would later be read in many steps, like a long one
  * (`ready-scan.ts`).
  */
 const OVERLAP = 16;
@@ -46,18 +51,20 @@ export interface SubqueueHead {
    * Number of further tasks in the subqueue; `undefined` if the page ended before the subqueue did.
    */
   readonly rest: number | undefined;
-  /** One for each entry, if these have no values. */
+  /** If the entries were read without values: a stand-in task for each, made from its key. */
   readonly keysOnly?: readonly ReadyEntry[];
   /**
-   * With keys-only entries: the keys of all subqueues of its page, if they are short enough to read
-   * together.
+   * Only with `keysOnly`: the prefixes of all subqueues on the same page, if they are short enough
+   * for their values to be read together.
    */
   readonly neighbours?: readonly string[] | undefined;
 }
 
-interface Read {
+/** A planned read of a bucket, or of its rest. */
+interface BucketRead {
   readonly range: KeyRange;
   readonly limit: number;
+  /** If set, only keys are read, and the other fields of the tasks are copied from this. */
   readonly template: EntryTemplate | undefined;
 }
 
@@ -74,8 +81,9 @@ export async function* readSubqueueHeads(
   queue: string,
   first: RangePage,
 ): AsyncGenerator<readonly SubqueueHead[], void> {
-  const large: ({ names: string } & Omit<Read, "range">)[] = [];
+  const large: ({ names: string } & Omit<BucketRead, "range">)[] = [];
   const early = new EarlyHeads();
+  // First phase: pages across all subqueues. `names` are the limit names at which a page ends.
   for (let page = first; ; ) {
     const heads = headsIn(page);
     const last = page.more ? page.entries.at(-1) : undefined;
@@ -93,6 +101,7 @@ export async function* readSubqueueHeads(
     page = await source.range({ start, end: subqueuesRange(queue).end }, { limit: SUBQUEUES_PAGE });
   }
   if (large.length === 0) return;
+  // Second phase: the buckets of the large names.
   const offset = Math.floor(runtime.random.next() * SUBQUEUE_BUCKETS);
   const bucketAt = (index: number) => (offset + index) % SUBQUEUE_BUCKETS;
   const buckets = Array.from({ length: SUBQUEUE_BUCKETS }, (_, index) => bucketAt(index));
@@ -104,8 +113,9 @@ export async function* readSubqueueHeads(
 }
 
 /**
- * Heads that are known before their buckets are read. They go with the next other heads, because
- * alone they would fill all slots before any subqueue of a higher priority is known.
+ * Holds the heads of subqueues without limit keys that the first phase has seen among large names.
+ * They are yielded together with the next other heads. Alone, they would fill all slots before any
+ * subqueue of a higher priority is known.
  */
 class EarlyHeads {
   readonly #subqueues = new Set<string>();
@@ -116,6 +126,7 @@ class EarlyHeads {
     this.#waiting.push(...heads);
   }
 
+  /** Adds the held heads to `heads`, and drops those that their buckets show a second time. */
   addTo(heads: readonly SubqueueHead[]): readonly SubqueueHead[] {
     if (heads.length === 0 || this.#subqueues.size === 0) return heads;
     const others = heads.filter((head) => !this.#subqueues.has(prefixOf(head)));
@@ -131,13 +142,14 @@ function firstKeyOf({ entries }: SubqueueHead): string {
   return entries[0]?.key ?? "";
 }
 
+/** Makes the reads, several at a time. A bucket with more pages adds a read to the list. */
 async function* readBuckets(
   source: RangeSource,
   { clock }: Runtime,
-  reads: Read[],
+  reads: BucketRead[],
 ): AsyncGenerator<readonly SubqueueHead[], void> {
   let previous = Promise.resolve();
-  const read = async ({ range, limit, template }: Read) => {
+  const read = async ({ range, limit, template }: BucketRead) => {
     // Reads of the embedded store block this thread, so each gets its own turn of the event loop.
     previous = previous.then(() => nextTurn(clock));
     await previous;
@@ -158,7 +170,9 @@ async function* readBuckets(
 }
 
 /**
- * Reads a page of a bucket. A last subqueue that begins in the overlap is left to the next page.
+ * Reads a page of a bucket, with {@link OVERLAP} extra entries. If the last subqueue is cut off and
+ * begins within the regular limit, the next page skips its rest. If it begins in the overlap, it is
+ * left to the next page.
  */
 async function readPage(
   source: RangeSource,
@@ -174,6 +188,7 @@ async function readPage(
   return { ...page, entries: page.entries.slice(0, at), more: false, next: subqueue.start };
 }
 
+/** Groups the entries of a page by subqueue, and keeps the first few of each. */
 function headsIn({ entries, more }: RangePage): SubqueueHead[] {
   const subqueues = new Map<string, Entry[]>();
   for (const entry of entries) {
@@ -184,7 +199,7 @@ function headsIn({ entries, more }: RangePage): SubqueueHead[] {
   }
   return Array.from(subqueues.values(), (subqueue, at) => {
     const mayGoOn = more && at === subqueues.size - 1;
-    const head = subqueue.slice(0, HEAD);
+    const head = subqueue.slice(0, HEAD_SIZE);
     return { entries: head, rest: mayGoOn ? undefined : subqueue.length - head.length };
   });
 }
@@ -194,7 +209,7 @@ function keysOnlyHeadsIn(page: RangePage, template: EntryTemplate): SubqueueHead
   const heads = headsIn(page);
   // A store may return the values all the same.
   if (page.entries.some(({ value }) => value.byteLength > 0)) return heads;
-  const areShort = page.entries.length <= HEAD * heads.length;
+  const areShort = page.entries.length <= HEAD_SIZE * heads.length;
   const neighbours = areShort ? heads.map(prefixOf) : undefined;
   const fromKeys: SubqueueHead[] = [];
   for (const head of heads) {

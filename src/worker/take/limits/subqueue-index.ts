@@ -1,9 +1,15 @@
+/**
+ * Keeps subqueues sorted, so that a worker quickly finds the one to start a task from. A *subqueue*
+ * holds the waiting tasks of a queue with the same limits and keys, and its *position* is text that
+ * sorts in the order of starts. It is `ready` if its first task may be able to start, and `blocked`
+ * while it waits for a *semaphore*, the permits of one limit and key.
+ */
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import type { ChosenTask } from "../arbiter/subqueue-choice.ts";
 import type { BlockedSubqueues } from "./blocked-subqueues.ts";
 import type { CachedSubqueue, Subqueue, SubqueueState } from "./subqueue.ts";
 
-/** The task to take next, with its subqueue and the position of that. */
+/** The task to take next, with its subqueue and that subqueue's position. */
 export interface NextChoice extends ChosenTask {
   readonly subqueue: CachedSubqueue;
   readonly position: string;
@@ -11,11 +17,12 @@ export interface NextChoice extends ChosenTask {
 
 /** Subqueues by their state and position. */
 export class SubqueueIndex<Item extends Subqueue> {
+  /** The ready subqueues, by position. */
   readonly ready: OrderedMap<Item> = new OrderedMap();
   readonly blocked: BlockedSubqueues<Item>;
-  /** Number of subqueues in the state `reloading`. */
+  /** The number of subqueues that were evicted from memory and are being read again. */
   reloading = 0;
-  /** The result of the last search for a task, until something changes. */
+  /** The cached result of the last search for a task; `undefined` after any change. */
   next: NextChoice | "none" | undefined;
 
   constructor(blocked: BlockedSubqueues<Item>) {
@@ -25,10 +32,12 @@ export class SubqueueIndex<Item extends Subqueue> {
   /** The first subqueue that is ready, or whose semaphore may have a permit again. */
   get first(): Item | undefined {
     const ready = this.ready.first;
+    // Both are pairs of a position and a subqueue. The smaller position wins.
     const unblocked = this.blocked.first;
     return (unblocked && !(ready && ready[0] <= unblocked[0]) ? unblocked : ready)?.[1];
   }
 
+  /** Gives a subqueue a new state, and files it accordingly. */
   move(subqueue: Item, state: SubqueueState): void {
     const old = subqueue.state;
     if (old.name === "ready") this.ready.delete(old.position);

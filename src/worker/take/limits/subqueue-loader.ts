@@ -1,13 +1,19 @@
 /**
- * Reads the tasks of subqueues: more of a subqueue whose cache runs low, and the values of a
- * subqueue of which only the keys were listed (`keys-only.ts`), shortly before it is next.
+ * Reads tasks into the in-memory caches of subqueues. A *subqueue* holds the waiting tasks with the
+ * same limits and keys. Callers mark a subqueue with `want`, and `read` starts the reads. There are
+ * two kinds:
+ *
+ * - a refill, when a subqueue's cache runs low;
+ * - the values of a *keys-only* subqueue, of which the listing has read only the store keys
+ *   (`keys-only.ts`). They are read shortly before the subqueue is next.
  *
  * Subqueues that are served one after the other are far apart in the store, so each costs a read.
- * That would slow down a worker that drains many short subqueues. Once it is so fast that it will
- * soon need all of them, it reads each together with its neighbours in the store.
+ * That would slow down a worker that drains many short subqueues. Once the worker is so *fast* that
+ * it will soon need all of them, it reads each together with its neighbours in the store.
  *
- * While subqueues are being listed, new ones keep passing those that were read ahead. Reads then
- * say nothing about the worker's speed, so its takes are counted instead.
+ * Its speed is normally measured by the number of subqueues whose values it needs. But while the
+ * listing is under way, newly listed subqueues keep passing those that were read ahead, which
+ * inflates that number. So during a listing, the tasks that it takes are counted instead.
  */
 import { type Clock, nextTurn } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -23,9 +29,12 @@ import type { SubqueueIndex } from "./subqueue-index.ts";
 const CAPACITY_MAX = 512;
 /** Number of subqueues that are read before they are next. */
 const SUBQUEUES_AHEAD = 128;
-/** Most subqueues checked to find them. */
+/** The most subqueues that are checked to find those to read ahead. */
 const CHECKED_MAX = 4 * SUBQUEUES_AHEAD;
-/** A worker is fast if it needs this share of the subqueues in one period, and at least so many. */
+/**
+ * A worker is fast if, in one period, it needs more than this share of the keys-only subqueues, and
+ * more than {@link FAST_SUBQUEUES_MIN}.
+ */
 const FAST_SHARE = 0.05;
 const FAST_SUBQUEUES_MIN = 4 * SUBQUEUES_AHEAD;
 const PERIOD_MS = 3_000;
@@ -34,8 +43,11 @@ interface SubqueueLoaderDeps {
   readonly store: Store;
   readonly clock: Clock;
   readonly permits: PermitView;
+  /** Makes other tasks wait for a subqueue whose read is under way. */
   readonly waits: LoadWaits;
+  /** The subqueues that have a cache, by the prefix of their store keys. */
   readonly cached: ReadonlyMap<string, CachedSubqueue>;
+  /** The subqueues that are served round-robin by their limit keys, in order. */
   readonly keyed: SubqueueIndex<CachedSubqueue>;
   /** Called after the values of a subqueue were read, with the tasks that were no longer stored. */
   loaded(subqueue: CachedSubqueue, gone: readonly ReadyEntry[]): void;
@@ -49,13 +61,17 @@ export class SubqueueLoader {
   readonly #wanted = new Set<CachedSubqueue>();
   #keysOnlyCount = 0;
   #takes = 0;
+  /** The current period of the speed measurement, and the subqueues that were needed in it. */
   #period = { until: 0, subqueues: 0 };
 
   constructor(deps: SubqueueLoaderDeps) {
     this.#deps = deps;
   }
 
-  /** Notes that only the keys of a new subqueue were read; see `SubqueueHead.neighbours`. */
+  /**
+   * Marks a new subqueue as keys-only. `neighbours` are the prefixes of the subqueues on its page,
+   * if their values can be read together.
+   */
   setKeysOnly(subqueue: CachedSubqueue, neighbours: readonly string[] | undefined): void {
     subqueue.keysOnly = { neighbours, isReading: false };
     this.#keysOnlyCount += 1;
@@ -68,7 +84,10 @@ export class SubqueueLoader {
     this.#wanted.delete(subqueue);
   }
 
-  /** Adds a subqueue to the next {@link read}. Returns false if that is done or not needed. */
+  /**
+   * Adds a subqueue to the next {@link read}. Returns false if it is wanted already, its values are
+   * being read, or it was removed.
+   */
   want(subqueue: CachedSubqueue): boolean {
     if (this.#wanted.has(subqueue) || subqueue.keysOnly?.isReading) return false;
     if (subqueue.state.name === "removed") return false;
@@ -76,7 +95,7 @@ export class SubqueueLoader {
     return true;
   }
 
-  /** Wants the values of the first keyed subqueues that could start a task. */
+  /** Marks the keys-only subqueues that will soon be next, and could start a task, as wanted. */
   readAhead(): void {
     if (this.#keysOnlyCount === 0) return;
     this.#wantFirst(this.#deps.keyed.ready.within(ALL_ORDERS));
@@ -106,7 +125,7 @@ export class SubqueueLoader {
       this.#deps.waits.readBegins(subqueue);
       if (!subqueue.keysOnly) reads.push(this.#refill(subqueue));
       else if (!subqueue.keysOnly.isReading) {
-        const subqueues = this.#readWith(subqueue);
+        const subqueues = this.#subqueuesToReadWith(subqueue);
         // Reads of the embedded store block this thread, so other work runs before a long one.
         if (subqueues.length > 1) pause = pause.then(() => nextTurn(this.#deps.clock));
         reads.push(this.#loadValues(subqueues, pause));
@@ -115,24 +134,24 @@ export class SubqueueLoader {
     return reads;
   }
 
-  /** Notes that this worker takes a task from a keyed subqueue. */
+  /** Notes that this worker takes a task from a keyed subqueue, and reads ahead now and then. */
   noteTake(): void {
-    if (this.isListing) this.#count(1);
+    if (this.isListing) this.#countNeeded(1);
     this.#takes += 1;
     if (this.#takes % (SUBQUEUES_AHEAD / 4) === 0) this.readAhead();
   }
 
   /** Counts needed subqueues, and returns their number in this period. */
-  #count(subqueues: number): number {
+  #countNeeded(subqueues: number): number {
     const now = this.#deps.clock.monotonic();
     if (now >= this.#period.until) this.#period = { until: now + PERIOD_MS, subqueues: 0 };
     this.#period.subqueues += subqueues;
     return this.#period.subqueues;
   }
 
-  /** Returns the subqueues that are read together with a needed one, in key order. */
-  #readWith(subqueue: CachedSubqueue): readonly CachedSubqueue[] {
-    const needed = this.#count(this.isListing ? 0 : 1);
+  /** The subqueues to read when this one is needed: itself, or for a fast worker its whole page. */
+  #subqueuesToReadWith(subqueue: CachedSubqueue): readonly CachedSubqueue[] {
+    const needed = this.#countNeeded(this.isListing ? 0 : 1);
     const isFast = needed > Math.max(FAST_SUBQUEUES_MIN, FAST_SHARE * this.#keysOnlyCount);
     const neighbours = subqueue.keysOnly?.neighbours;
     if (!isFast || !neighbours) return [subqueue];
@@ -141,6 +160,7 @@ export class SubqueueLoader {
       .filter(({ keysOnly }) => keysOnly && !keysOnly.isReading);
   }
 
+  /** Doubles the capacity of a subqueue's cache, and fills it. */
   async #refill(subqueue: CachedSubqueue): Promise<void> {
     subqueue.feed.window.grow(Math.min(CAPACITY_MAX, 2 * subqueue.feed.window.capacity));
     try {
@@ -151,7 +171,11 @@ export class SubqueueLoader {
     }
   }
 
-  /** This only replaces or removes tasks that are still cached, so it cannot undo an event. */
+  /**
+   * Replaces the keys-only entries of these subqueues with the real tasks, once `pause` resolves.
+   * It touches only entries that are still cached after the read, so it cannot bring back a task
+   * whose deletion the watch has reported meanwhile.
+   */
   async #loadValues(subqueues: readonly CachedSubqueue[], pause: Promise<void>): Promise<void> {
     for (const { keysOnly } of subqueues) if (keysOnly) keysOnly.isReading = true;
     try {
@@ -162,6 +186,7 @@ export class SubqueueLoader {
         if (!subqueue.keysOnly) continue;
         const gone: ReadyEntry[] = [];
         for (const task of withoutValues(subqueue)) {
+          // `remove` drops only an entry that is older than the given revision.
           subqueue.feed.window.remove(task.key, task.modRevision + 1);
           const entry = stored.get(task.key);
           if (entry) subqueue.feed.insert(entry);
@@ -171,6 +196,7 @@ export class SubqueueLoader {
         this.#deps.loaded(subqueue, gone);
       }
     } finally {
+      // Subqueues are still keys-only here only if the read has failed.
       for (const subqueue of subqueues) {
         if (!subqueue.keysOnly) continue;
         subqueue.keysOnly.isReading = false;

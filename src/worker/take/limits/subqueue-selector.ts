@@ -1,9 +1,19 @@
 /**
- * Finds the next task: that of the first subqueue, by position, whose limits let it start here.
+ * Finds the next task with limits that this worker can start in one queue.
  *
- * Subqueues that cannot start a task are blocked on the way, and cost nothing until their semaphore
- * may have a permit again. A task that costs more than a whole budget is skipped, and listed again
- * when the budget is raised.
+ * Such tasks wait in *subqueues*, one for each combination of limits and keys, which are sorted by
+ * *position*. *Keyed* subqueues (with a limit key, or a `ready` limit) and *plain* ones are in
+ * separate indexes. The search checks the first task (the *head*) of an index's first subqueue. If
+ * that task cannot be taken, the subqueue is moved out of the way, and the search goes on:
+ *
+ * - If a limit is exhausted, the subqueue is *blocked*. It costs nothing until its *semaphore* (the
+ *   permits of that limit and key) may have a permit again.
+ * - If another worker should take the task, the subqueue is *left* to the others.
+ * - If the task has expired, or costs more than a whole budget, it is dropped from memory. When the
+ *   budget is raised, the subqueues are listed again.
+ *
+ * The search stops without a result at a subqueue of which only the store keys were read
+ * (`keysOnly`), until its values are loaded.
  */
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
@@ -15,14 +25,17 @@ import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
 import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
 
-/** Most subqueues checked at once, so that the process can do other work. */
+/** The most subqueues that one search checks. It continues in the next turn of the event loop. */
 const CHECKS_MAX = 256;
 /** Most semaphores whose skipped tasks are remembered. */
 const OVER_BUDGET_MAX = 20_000;
 
 /** Searches the subqueues of one queue. */
 export class SubqueueSelector {
-  /** By semaphore: the limit of the cheapest task that was skipped since the last listing. */
+  /**
+   * For each budget that a task has exceeded as a whole since the last listing: the limit, with its
+   * cost, of the cheapest such task. By semaphore.
+   */
   readonly overBudget: Map<string, LimitRecord> = new Map();
   readonly #deps: SubqueuesDeps;
   readonly #table: SubqueueTable;
@@ -32,16 +45,20 @@ export class SubqueueSelector {
     this.#table = table;
   }
 
-  /** The next task; within a priority, the plain one. */
+  /**
+   * The next task of both indexes: that of the higher priority, and at equal ones the plain one.
+   */
   next(): NextChoice | undefined {
     const plain = this.nextIn(this.#table.plain);
     const keyed = this.nextIn(this.#table.keyed);
     if (!plain) return keyed;
-    // A subqueue that has yet to be checked may need the same permit more urgently.
+    // If the keyed search has no result yet, its first unchecked subqueue counts. That one may have
+    // a higher priority and need the same permit, so the plain task waits for it.
     const position = keyed?.position ?? this.#table.keyed.first?.state.position;
     return position !== undefined && position < readyLevel(plain.position) ? keyed : plain;
   }
 
+  /** The next task of one index. The result is cached until the index changes. */
   nextIn(index: SubqueueIndex<CachedSubqueue>): NextChoice | undefined {
     index.next ??= this.#search(index) ?? "none";
     return index.next === "none" ? undefined : index.next;
@@ -74,12 +91,16 @@ export class SubqueueSelector {
     return undefined;
   }
 
-  /** The task to take from the first subqueue; `undefined` if the search must wait for its read. */
+  /**
+   * Checks the first subqueue. Returns its task to take, or `"continue"` to go on searching, or
+   * `undefined` if the search must wait until the subqueue's values are read.
+   */
   #check(subqueue: CachedSubqueue): NextChoice | "continue" | undefined {
     const { permits, clock } = this.#deps;
     const table = this.#table;
     const { head } = subqueue.feed.window;
     const position = table.positionOf(subqueue);
+    // The subqueue is empty, is filed under an outdated position, or must skip a turn.
     if (!head || position !== subqueue.state.position || table.roundRobin.skips(subqueue)) {
       table.update(subqueue);
       return "continue";
@@ -97,7 +118,8 @@ export class SubqueueSelector {
       table.block(subqueue, obstacle);
       return "continue";
     }
-    // Its rate limit has got a permit since the check above.
+    // `mayHavePermits` has just said no, but a rate limit has freed a permit since. A task without
+    // its value cannot be taken, so check the subqueue again.
     if (subqueue.keysOnly) return "continue";
     const chosen = table.choice.choose(subqueue, head);
     if (chosen) return { subqueue, position, entry: chosen.entry, eligible: chosen.eligible };
@@ -105,6 +127,7 @@ export class SubqueueSelector {
     return "continue";
   }
 
+  /** Requests the values of a keys-only subqueue that is next, unless it can be blocked instead. */
   #awaitValues(subqueue: CachedSubqueue, head: ReadyEntry): "continue" | undefined {
     const table = this.#table;
     // If the subqueues that are left to other workers will use up a shared limit, this worker would
@@ -121,7 +144,11 @@ export class SubqueueSelector {
     return undefined;
   }
 
-  /** The subqueues that wait behind it for the same permits are left with it, for a moment. */
+  /**
+   * Leaves a subqueue to other workers. If it competes with other subqueues for the last permits of
+   * a semaphore, it is blocked on that semaphore for a moment instead. That also holds back the
+   * subqueues behind it, which would otherwise use those permits first.
+   */
   #leaveToOthers(subqueue: CachedSubqueue, position: string, head: ReadyEntry): void {
     const index = this.#table.indexOf(subqueue);
     const semaphore = this.#table.choice.contestedSemaphore(subqueue, head);

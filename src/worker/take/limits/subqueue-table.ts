@@ -1,9 +1,18 @@
 /**
- * All subqueues of one queue that a worker knows, each in the state that its tasks call for.
+ * Holds all subqueues of one queue that a worker knows, and keeps each in the right index and
+ * state. A *subqueue* is the waiting tasks with the same limits and keys. It is *keyed* if a limit
+ * has a key or is a `ready` limit; keyed subqueues are served round-robin. The others are *plain*,
+ * and go by age. A subqueue's *position* is text that sorts in the order of starts, and begins with
+ * the priority, its *level*.
+ *
+ * Normally a subqueue is *cached*: its first tasks are in memory, in `feed.window`. It is `ready`
+ * while its first task may be able to start, `blocked` while it waits for a *semaphore* (the
+ * permits of one limit and key), `loading` while no task is in memory, and `removed` once it is
+ * empty.
  *
  * There may be any number of keyed subqueues. Beyond {@link CACHED_MAX}, those that are blocked or
- * last in order are evicted: only their state is kept, and they are read again when they are next.
- * Their tasks may be gone by then, so other subqueues do not wait for that read.
+ * last in order are *evicted*: only their state is kept, and they are read again when they are
+ * next. Their tasks may be gone by then, so other subqueues do not wait for that read.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
@@ -31,7 +40,10 @@ import { SubqueueLoader } from "./subqueue-loader.ts";
 const CAPACITY_MIN = 8;
 /** Most subqueues with cached tasks. */
 const CACHED_MAX = 20_000;
-/** At least this many of them may be ready, even if all others are blocked. */
+/**
+ * A ready subqueue is evicted only while more than this many are ready, so that blocked ones cannot
+ * crowd them out.
+ */
 const READY_MIN = 1_000;
 /** Most evicted subqueues that are read at the same time. */
 const RELOADING_MAX = 64;
@@ -45,30 +57,38 @@ export interface SubqueuesDeps extends FeedDeps, SubqueueChoiceDeps {
 
 /** The subqueues of one queue. */
 export class SubqueueTable {
-  /** Each subqueue is in one of these two, under the prefix of its tasks' keys. */
+  /** Each subqueue is either `cached` or `evicted`, under the prefix of its tasks' store keys. */
   readonly cached: Map<string, CachedSubqueue> = new Map();
   readonly evicted: Map<string, Subqueue> = new Map();
-  /** And in one of these three indexes. */
+  /** Each subqueue is also in one of these three indexes, which sort it by state and position. */
   readonly plain: SubqueueIndex<CachedSubqueue>;
   readonly keyed: SubqueueIndex<CachedSubqueue>;
   readonly evictedIndex: SubqueueIndex<Subqueue>;
   readonly indexes: readonly SubqueueIndex<Subqueue>[];
-  /** Kept here, because a subqueue is removed with its cache when its last task is picked. */
+  /**
+   * The tasks that this worker is trying to take. They are tracked here, because a subqueue and its
+   * cache are removed as soon as its last task is chosen.
+   */
   readonly picked: PickedEntries = new PickedEntries();
   readonly roundRobin: RoundRobin;
+  /** Decides which worker takes from a subqueue. */
   readonly choice: SubqueueChoice;
+  /** Makes other tasks wait while a subqueue's next task is being read. */
   readonly waits: LoadWaits;
   readonly loader: SubqueueLoader;
   readonly #deps: SubqueuesDeps;
-  /** The {@link Subqueue.age} of all keyed subqueues. */
+  /** For each keyed subqueue, the position of its first task by priority and age alone; sorted. */
   readonly #ages = new OrderedMap<true>();
 
   constructor(deps: SubqueuesDeps) {
     this.#deps = deps;
-    const createIndex = <Item extends Subqueue>(rival?: () => SubqueueIndex<CachedSubqueue>) => {
+    const createIndex = <Item extends Subqueue>(
+      otherIndex?: () => SubqueueIndex<CachedSubqueue>,
+    ) => {
       const blocked = new BlockedSubqueues<Item>(deps.clock, (due = []) => {
-        // Otherwise the index whose timer fires first would get every start of a shared rate.
-        if (rival) for (const semaphore of due) rival().blocked.unblock(semaphore);
+        // A timer of one index unblocks the same semaphores in the other. Otherwise the index whose
+        // timer fires first would get every start of a rate limit that both share.
+        if (otherIndex) for (const semaphore of due) otherIndex().blocked.unblock(semaphore);
         this.reconsider();
         deps.changed();
       });
@@ -82,10 +102,10 @@ export class SubqueueTable {
     this.choice = new SubqueueChoice(deps);
     this.waits = new LoadWaits(deps.clock, deps.arbiter);
     const { waits, cached, keyed } = this;
-    this.loader = new SubqueueLoader({ ...deps, waits, cached, keyed, loaded: this.#loaded });
+    this.loader = new SubqueueLoader({ ...deps, waits, cached, keyed, loaded: this.#onLoaded });
   }
 
-  /** Forgets which tasks are next. */
+  /** Discards the cached choices of the next task. */
   reconsider(): void {
     this.plain.next = undefined;
     this.keyed.next = undefined;
@@ -96,7 +116,8 @@ export class SubqueueTable {
   }
 
   /**
-   * The position of a subqueue: that of its first task, unless a budget or round-robin moves it.
+   * The position of a subqueue: normally that of its first task, moved back by the round-robin. A
+   * keyed subqueue whose first task has had to wait for a budget keeps that task's rank instead.
    */
   positionOf(subqueue: CachedSubqueue): string {
     const { head, headOrder = "" } = subqueue.feed.window;
@@ -116,16 +137,16 @@ export class SubqueueTable {
   add(task: ReadyEntry | undefined): CachedSubqueue | undefined {
     const name = task && this.roundRobin.begin(subqueueRange(task.key).start, limitsNeeded(task));
     if (!name) return undefined;
-    const subqueue = this.#cache({ ...name, state: LOADING, age: undefined });
-    // An unknown subqueue was empty, unless it has yet to be listed.
+    const subqueue = this.#addCached({ ...name, state: LOADING, age: undefined });
+    // Outside of a listing, an unknown subqueue was empty, so its cache is complete without a read.
     if (!this.loader.isListing) subqueue.feed.window.extend(subqueue.feed.window.range.end);
     return subqueue;
   }
 
-  /** Replaces a subqueue with one that has an empty cache. */
+  /** Replaces a subqueue with a new object for it, whose cache is empty. */
   clear(subqueue: CachedSubqueue): CachedSubqueue {
     this.#remove(subqueue);
-    return this.#cache(subqueue);
+    return this.#addCached(subqueue);
   }
 
   /** Gives a subqueue its state after a change of its tasks: `ready`, `loading` or `removed`. */
@@ -142,7 +163,8 @@ export class SubqueueTable {
     if (subqueue.feed.isLow && !subqueue.keysOnly) this.loader.want(subqueue);
     if (!head) {
       this.indexOf(subqueue).move(subqueue, LOADING);
-      // If its cached tasks were all skipped, no take will ask for the next ones.
+      // If its cached tasks were all skipped, no take follows that would start the refill. So wake
+      // the worker.
       this.#deps.changed();
       return;
     }
@@ -154,7 +176,8 @@ export class SubqueueTable {
   }
 
   /**
-   * Blocks a subqueue until its semaphore may have a permit again, at the latest `until` this time.
+   * Blocks a subqueue until its semaphore may have a permit again, or at the latest until the time
+   * `until`. Evicts a keyed one if the cache is full.
    */
   block(
     subqueue: CachedSubqueue,
@@ -170,7 +193,10 @@ export class SubqueueTable {
     (evicts ? this.evictedIndex : this.indexOf(subqueue)).blocked.wakeAt(semaphore, until);
   }
 
-  /** Whether the subqueue of a task is evicted. If so, the task may move it forward. */
+  /**
+   * Called with the store key of a waiting task. Returns whether its subqueue is evicted. If so,
+   * and the task goes before the subqueue's position, the subqueue moves forward.
+   */
   noteIfEvicted(key: string): boolean {
     const subqueue = this.evicted.get(subqueueRange(key).start);
     if (!subqueue) return false;
@@ -180,13 +206,17 @@ export class SubqueueTable {
     const position = sortKeyOf(order, subqueue);
     if (state.position === undefined || state.position <= position) return true;
     const { blocked } = this.evictedIndex;
+    // Moving a blocked subqueue blocks its semaphore again, so an earlier unblock is repeated.
     const wasUnblocked = state.name === "blocked" && !blocked.waitsFor(state.semaphore);
     this.evictedIndex.move(subqueue, { ...state, position });
     if (wasUnblocked) blocked.unblock(state.semaphore);
     return true;
   }
 
-  /** Reads the evicted subqueues before position `next`, and more if the cache is half empty. */
+  /**
+   * Brings back the evicted subqueues that go before the position `next`, and more of them while
+   * the cache is less than half full.
+   */
   reloadBefore(next: string | undefined): void {
     while (this.keyed.reloading < RELOADING_MAX) {
       const first = this.evictedIndex.first;
@@ -195,7 +225,7 @@ export class SubqueueTable {
       if (!isNext && this.cached.size >= CACHED_MAX / 2) return;
       this.evictedIndex.move(first, { name: "removed" });
       this.evicted.delete(first.key);
-      const subqueue = this.#cache(first);
+      const subqueue = this.#addCached(first);
       this.keyed.move(subqueue, { name: "reloading" });
       this.loader.want(subqueue);
     }
@@ -209,9 +239,10 @@ export class SubqueueTable {
     this.evictedIndex.move(subqueue, state);
   }
 
-  #cache({ key, tieBreak, rotation, isKeyed, age }: Subqueue): CachedSubqueue {
+  /** Creates a subqueue object with an empty cache, and adds it to {@link cached}. */
+  #addCached({ key, tieBreak, rotation, isKeyed, age }: Subqueue): CachedSubqueue {
     const { store, knows } = this.#deps;
-    const changed = () => this.#loaded(subqueue, []);
+    const changed = () => this.#onLoaded(subqueue, []);
     const feed = new ReadyFeed({ store, knows, changed }, prefixRange(key), CAPACITY_MIN);
     feed.restart();
     const subqueue: CachedSubqueue = {
@@ -235,8 +266,12 @@ export class SubqueueTable {
     this.waits.end(subqueue);
   }
 
-  /** Other workers have taken the tasks that are `gone`, and the events are still under way. */
-  readonly #loaded = (subqueue: CachedSubqueue, gone: readonly ReadyEntry[]): void => {
+  /**
+   * Called after a read of a subqueue. `gone` are tasks that were no longer stored: other workers
+   * have taken them, and the watch has not reported that yet. They count as turns in the
+   * round-robin.
+   */
+  readonly #onLoaded = (subqueue: CachedSubqueue, gone: readonly ReadyEntry[]): void => {
     for (const task of gone) this.roundRobin.had(subqueue, limitsNeeded(task));
     this.waits.end(subqueue);
     if (subqueue.state.name !== "removed") this.update(subqueue);

@@ -1,9 +1,16 @@
 /**
- * Applies a listing of all subqueues and the events of the watch to the table of subqueues.
+ * Feeds what a worker reads from the store into its table of subqueues. A *subqueue* holds the
+ * waiting tasks of a queue with the same limits and keys. There are two inputs: a *listing*, which
+ * delivers a page with the first tasks of each subqueue, and the events of a watch. A deletion
+ * usually means that some worker has taken the task, so it also counts as the subqueue's turn in
+ * the round-robin (`roundRobin.had`).
  *
- * The watch runs during the listing, so an event may be newer than the page that comes after it. A
- * new subqueue that gets an event first ignores its page, and is read separately. A subqueue from
- * an earlier listing stays in use until its page replaces it, and then replays its events.
+ * The watch runs during the listing, so an event may be newer than a page that arrives after it.
+ * There are two cases. A new subqueue that gets an event first ignores its page, and is read
+ * separately. A subqueue from an earlier listing stays in use and records its events; when its page
+ * arrives, the page replaces its tasks, and the events are applied again.
+ *
+ * An *evicted* subqueue has no tasks in memory, so only its position is updated.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { afterKey } from "../../../store/range.ts";
@@ -20,7 +27,7 @@ const SERVED_UNLISTED_MAX = 20_000;
 export class SubqueueUpdates {
   readonly #deps: SubqueuesDeps;
   readonly #table: SubqueueTable;
-  /** The keys of subqueues from which a task was taken before they were listed. */
+  /** The prefixes of subqueues from which a task was taken before the listing reached them. */
   readonly #servedUnlisted = new Set<string>();
 
   constructor(deps: SubqueuesDeps, table: SubqueueTable) {
@@ -46,7 +53,7 @@ export class SubqueueUpdates {
     this.#deps.changed();
   }
 
-  /** Adds the first tasks of a subqueue. */
+  /** Applies the listing's page for one subqueue. */
   listed(page: SubqueueHead): void {
     const table = this.#table;
     const [first] = page.entries;
@@ -70,6 +77,7 @@ export class SubqueueUpdates {
     table.update(subqueue);
   }
 
+  /** Applies an event of the watch. */
   apply(event: WatchEvent): void {
     const table = this.#table;
     const { start } = subqueueRange(event.key);
@@ -87,9 +95,13 @@ export class SubqueueUpdates {
     table.update(subqueue);
   }
 
-  /** Another worker's take counts in the round-robin, even if its task was not cached. */
+  /**
+   * Removes a task that has left the subqueue with the prefix `start`. If another worker has taken
+   * it, that counts in the round-robin, even if the task was not in memory here.
+   */
   #applyDeletion({ key, modRevision }: WatchEvent, start: string, subqueue?: CachedSubqueue): void {
     const table = this.#table;
+    // Undefined if the task was not cached, or if this worker has removed it to take it.
     const gone = subqueue?.feed.window.remove(key, modRevision);
     table.picked.deleted(key, modRevision);
     this.#deps.permits.deleted(key, gone);
@@ -102,6 +114,7 @@ export class SubqueueUpdates {
       return;
     }
     const { head, horizon } = subqueue.feed.window;
+    // A deleted task beyond the cached ones is unknown, so the first task stands in for its limits.
     const task = gone ?? (key >= horizon ? head : undefined);
     if (!task) return;
     if (gone) {
@@ -109,6 +122,7 @@ export class SubqueueUpdates {
       table.waits.takenFrom(subqueue);
     }
     const hasPeer = this.#deps.arbiter.hasPeerFor(task);
+    // Without another worker for it, this deletion cannot be a take by someone else.
     if (!gone && !hasPeer) return;
     const others = hasPeer ? table.keyed.ready.size - 1 : 0;
     table.roundRobin.hadElsewhere(subqueue, limitsNeeded(task), others);
@@ -123,6 +137,7 @@ export class SubqueueUpdates {
   ): void {
     const { feed } = subqueue;
     const last = entries.at(-1);
+    // Marks how far the subqueue is known: to its end, or to the last entry of the page.
     feed.window.extend(rest === 0 || !last ? feed.window.range.end : afterKey(last.key), rest);
     if (keysOnly) {
       for (const entry of keysOnly) feed.window.insert(entry);
@@ -132,10 +147,11 @@ export class SubqueueUpdates {
     for (const entry of entries) feed.insert(entry, entry.key === first?.key ? first : undefined);
   }
 
+  /** Replaces the cached tasks of a subqueue with its new page, and applies its events again. */
   #replace(old: CachedSubqueue, page: SubqueueHead): void {
     const { head } = old.feed.window;
     const [first] = page.entries;
-    // Another worker has taken it unseen.
+    // The old first task is missing from the page, so another worker has taken it.
     if (head && first && head.key < first.key) this.#table.roundRobin.had(old, limitsNeeded(head));
     const subqueue = this.#table.clear(old);
     this.#fill(subqueue, page);

@@ -1,4 +1,12 @@
-/** A subqueue: the waiting tasks of one queue that have the same limits and keys. */
+/**
+ * The types of a *subqueue*: the waiting tasks of one queue that have the same limits and keys. If
+ * a task type has a limit for each customer, every customer has a subqueue. So a customer whose
+ * limit is exhausted can be skipped as a whole.
+ *
+ * The first task of a subqueue is its *head*. To start, a task needs a *permit* of each limit, and
+ * a *semaphore* names the permits of one limit and key. A subqueue is *keyed* if it is served
+ * round-robin with those of other keys. Its *position* is text that sorts in the order of starts.
+ */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { WatchEvent } from "../../../store/store.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
@@ -8,13 +16,13 @@ import type { ReadyFeed } from "../ready-feed.ts";
 import type { SubqueueName } from "./round-robin.ts";
 
 /**
- * Only `SubqueueIndex.move` changes the state of a subqueue. Positions sort in the order of starts.
+ * The state of a subqueue in one worker. Only `SubqueueIndex.move` changes it.
  *
  * - `ready`: its first task may be able to start.
  * - `blocked`: it waits for a permit of `semaphore`.
  * - `left`: another worker should take its first task.
  * - `loading`: it may have tasks, but none is in memory.
- * - `reloading`: the same, after it was evicted from the cache.
+ * - `reloading`: it was evicted from the cache, and its tasks are being read again.
  * - `removed`: this object is no longer in use, so late reads must ignore it.
  */
 export type SubqueueState =
@@ -31,29 +39,35 @@ export interface Subqueue extends SubqueueName {
 
 /** A subqueue with a cache of its first tasks. */
 export interface CachedSubqueue extends Subqueue {
+  /** Holds the cached tasks, in `feed.window`, and reads more. */
   readonly feed: ReadyFeed;
   /** Set while only the keys of its tasks were read (`keys-only.ts`). */
   keysOnly?: { readonly neighbours: readonly string[] | undefined; isReading: boolean } | undefined;
   /** The monotonic time until which other tasks wait for its read (`load-waits.ts`). */
   waitUntil?: number | undefined;
-  /** Set until a new listing reaches the subqueue: its events since that listing began. */
+  /**
+   * Set while all subqueues are being listed again, until the listing reaches this one: the watch
+   * events since the listing began, which must be applied on top of its page.
+   */
   eventsToReplay?: WatchEvent[];
-  // The rest is for `arbiter/subqueue-choice.ts`.
+  // The other fields serve `arbiter/subqueue-choice.ts`, which decides which worker takes a task.
   /** Its head lacked a permit when it was last checked. */
   wasBlocked?: boolean;
-  /** The semaphore of the permit that it has lacked last. */
+  /** The semaphore that it last had to wait for. */
   lacked?: string;
-  /** Since when its head may start. */
+  /**
+   * Since when its head has been able to start. Workers count their waits for each other from it.
+   */
   since?: StartableSince;
   /** It had fewer permits than tasks when it was last checked. */
   isScarce?: boolean;
-  /** The task that this worker has passed for its own, and when it first did. */
+  /** The key of a head that this worker has skipped in favour of its own tasks, and since when. */
   passed?: { readonly key: string; readonly at: number };
-  /** The task that this worker takes before it is eligible. */
+  /** A task that this worker takes without waiting any longer for other workers to take it. */
   claimed?: ReadyEntry | undefined;
 }
 
-/** The limits of which a task still needs permits. */
+/** The limits that a task must pass to start now, without those that it holds already. */
 export function limitsNeeded({ record }: ReadyEntry): readonly LimitRecord[] {
   return openLimits(record, record);
 }

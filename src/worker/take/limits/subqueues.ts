@@ -1,13 +1,20 @@
 /**
- * Offers a worker the tasks with limits of one queue, which wait in subqueues (`subqueue.ts`).
+ * Presents all tasks with limits of one queue to the worker as one *window*: a source with a next
+ * task (`head`) that can be taken or put back. `TakingWindow` documents the members.
  *
- * A subqueue is keyed if its limits have a key or `ready`. Keyed subqueues of one priority are
- * served round-robin (`round-robin.ts`), so a customer with 100,000 tasks does not delay one with
- * ten. The other subqueues are plain, and start by priority and age. Each kind has its own next
- * task, and `alternation.ts` chooses between them.
+ * The tasks wait in *subqueues*, one for each combination of limits and keys. To start, a task
+ * needs a *permit* of each limit, and a *semaphore* names the permits of one limit and key. A
+ * subqueue is `blocked` while it waits for a semaphore.
  *
- * All workers of a queue see all subqueues; `arbiter/subqueue-choice.ts` decides which worker takes
- * what.
+ * A subqueue is *keyed* if a limit has a key or is a `ready` limit. Keyed subqueues of one priority
+ * are served round-robin, so a customer with 100,000 tasks does not delay one with ten. The other
+ * subqueues are *plain*, and start by priority and age. Each kind has its own next task, and
+ * `alternation` chooses between them. A *position* or *order* is text that sorts in the order of
+ * starts, and a *level* is its priority part; smaller means more urgent.
+ *
+ * This class is a facade. `updates` applies what is read from the store to the table of subqueues,
+ * and `selector` searches that table. All workers of a queue see all subqueues, so the table's
+ * `choice` *leaves* some of them to other workers.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { subqueueRange } from "../../../task/keys/limit-keys.ts";
@@ -28,7 +35,10 @@ export class Subqueues implements TakingWindow {
   readonly selector: SubqueueSelector;
   readonly #deps: SubqueuesDeps;
   readonly #table: SubqueueTable;
-  /** For each take under way, by its permits: undoes its step of the round-robin. */
+  /**
+   * For each task that is being taken, a function that undoes its turn in the round-robin. The key
+   * is the task's reserved permits.
+   */
   readonly #undo = new WeakMap<object, () => void>();
 
   constructor(deps: SubqueuesDeps) {
@@ -44,11 +54,13 @@ export class Subqueues implements TakingWindow {
     });
   }
 
+  /** A rough count: the subqueues that may be able to start a task, not the tasks themselves. */
   get size(): number {
     const { plain, keyed } = this.#table;
     return plain.ready.size + plain.blocked.freed + keyed.ready.size + keyed.blocked.freed;
   }
 
+  /** A rough count of the tasks that are not idle and could start; 0 if there is none. */
   get ordinary(): number {
     const { head } = this;
     const { plain, keyed } = this.#table;
@@ -59,33 +71,46 @@ export class Subqueues implements TakingWindow {
     return this.selector.next()?.entry;
   }
 
+  /**
+   * The order of {@link head}. A keyed task reports the end of its priority, so it passes plain
+   * tasks only through {@link alternation}.
+   */
   get headOrder(): string | undefined {
     const next = this.selector.next();
     return next?.subqueue.isKeyed ? behindPlain(readyLevel(next.position)) : next?.position;
   }
 
+  /** Whether another worker is first in line for {@link head}. */
   get isHeadOfOthers(): boolean {
     return this.selector.next()?.eligible.isFirst === false;
   }
 
+  /**
+   * Takes back a subqueue that was left to other workers, if its task is more urgent than `level`,
+   * or if the worker has no other task (`undefined`). Returns whether the head is now such a task.
+   */
   claimAbove(level: string | undefined): boolean {
     const { choice } = this.#table;
     for (let subqueue = choice.claimAbove(level); subqueue; subqueue = choice.claimAbove(level)) {
       this.#table.update(subqueue);
       const next = this.selector.next();
-      // Otherwise the subqueue has lost its permit meanwhile.
+      // If this fails, the subqueue has lost its permit meanwhile, so try the next one.
       if (next && (level === undefined || next.position < level)) return true;
     }
     return false;
   }
 
-  /** Unread tasks count as starting later, unless `load-waits.ts` says otherwise. */
+  /**
+   * The position from which the worker must not take tasks, because a subqueue whose next task is
+   * being read may go first. `undefined` if no such read is waited for.
+   */
   get knownBefore(): string | undefined {
     const { waits } = this.#table;
     const emptied = waits.firstPosition;
     const subqueue = this.selector.unloaded;
     if (subqueue?.state.position === undefined || !waits.isAwaited(subqueue)) return emptied;
-    // Only plain tasks that are older than all keyed ones are sure to go first.
+    // The unread subqueue is keyed. Only plain tasks that are older than all keyed ones of its
+    // priority are sure to go before it.
     const oldest =
       this.#table.oldestIn(readyLevel(subqueue.state.position)) ?? subqueue.state.position;
     return emptied !== undefined && emptied < oldest ? emptied : oldest;
@@ -98,7 +123,7 @@ export class Subqueues implements TakingWindow {
 
   #take(next: NextChoice | undefined): ReadyEntry | undefined {
     const table = this.#table;
-    // If the permits are gone by now, another task is next.
+    // Discard the cached choice first: if the permits are gone by now, another task is next.
     table.reconsider();
     if (next?.subqueue.isKeyed) table.loader.noteTake();
     const permits = next && this.#deps.permits.reserve(limitsNeeded(next.entry), next.entry);
@@ -114,6 +139,7 @@ export class Subqueues implements TakingWindow {
     return { key, modRevision, record, bytes, position, permits };
   }
 
+  /** The next keyed task, for the case that the alternation prefers it to a plain {@link head}. */
   #nextKeyed(): NextTask | undefined {
     const next = this.selector.nextIn(this.#table.keyed);
     if (!next) return undefined;
@@ -142,19 +168,22 @@ export class Subqueues implements TakingWindow {
     table.update(subqueue);
   }
 
-  /** Forgets a task that was removed but is not for this worker. */
+  /** Drops a task that was chosen but is obsolete, and releases its permits. */
   pass({ permits }: ReadyEntry): void {
     this.#deps.permits.release(permits);
   }
 
+  /** Whether a subqueue is blocked until this semaphore has a free permit. */
   waitsFor(semaphore: string): boolean {
     return this.#table.indexes.some(({ blocked }) => blocked.waitsFor(semaphore));
   }
 
+  /** False only if it is certain that no task here would use a free permit of this semaphore. */
   mayNeed(semaphore: string): boolean {
     return !this.#areAllBlocked || this.waitsFor(semaphore);
   }
 
+  /** If exactly one subqueue would use a free permit of this semaphore, its first task. */
   onlyHeadFor(semaphore: string): ReadyEntry | undefined {
     if (!this.#areAllBlocked || this.#table.evictedIndex.blocked.waitsFor(semaphore))
       return undefined;
@@ -162,6 +191,7 @@ export class Subqueues implements TakingWindow {
     return subqueue && !subqueue.keysOnly ? subqueue.feed.window.head : undefined;
   }
 
+  /** Whether an earlier task of this task's subqueue, or another subqueue, wants the semaphore. */
   hasRivalOf({ key }: ReadyEntry, semaphore: string): boolean {
     // Called for its side effect: the search moves new subqueues without a permit to `blocked`.
     this.selector.next();
@@ -182,19 +212,21 @@ export class Subqueues implements TakingWindow {
     return !this.#table.loader.isListing && !this.selector.next() && this.size === 0;
   }
 
+  /** Whether any cached subqueue waits for a permit. */
   get lacksPermit(): boolean {
     return this.#table.plain.blocked.isShort || this.#table.keyed.blocked.isShort;
   }
 
   /**
-   * The limits of tasks that are not idle and wait for a permit of this semaphore, plain ones
-   * first.
+   * For each task that waits for this semaphore and is not idle, its limits; plain tasks first. The
+   * caller stops idle tasks to free permits for them.
    */
   *neededOf(semaphore: string): Iterable<readonly LimitRecord[]> {
     for (const { blocked } of [this.#table.plain, this.#table.keyed]) {
       for (const subqueue of blocked.ordinary(semaphore)) {
         if (subqueue.keysOnly) {
-          // No idle task is stopped for an unread task, which may have expired or be unknown here.
+          // Read the task first. It may have expired or be of an unknown type, and then no idle
+          // task should be stopped for it.
           if (this.#table.loader.want(subqueue)) this.#deps.changed();
           return;
         }
@@ -204,13 +236,18 @@ export class Subqueues implements TakingWindow {
     }
   }
 
+  /**
+   * The limits of ordinary tasks that had waited for a permit, and are now left to other workers.
+   */
   *leftToOthers(): Iterable<readonly LimitRecord[]> {
     for (const [{ lacked }, { entry }] of this.#table.choice.left) {
       if (lacked !== undefined && !entry.position.idle) yield limitsNeeded(entry);
     }
   }
 
-  /** Starts all reads that are due. */
+  /**
+   * Reconsiders the subqueues that were left to other workers, and starts all reads that are due.
+   */
   refill(): readonly Promise<void>[] {
     const table = this.#table;
     for (const subqueue of table.choice.due()) table.update(subqueue);
@@ -221,7 +258,10 @@ export class Subqueues implements TakingWindow {
     return table.loader.read();
   }
 
-  /** Notes that a semaphore may have a permit again; `undefined`: any semaphore. */
+  /**
+   * Unblocks the subqueues that wait for a semaphore, because it may have a permit again;
+   * `undefined` stands for all semaphores. Returns whether any subqueue waited.
+   */
   unblock(semaphore: string | undefined): boolean {
     const { indexes } = this.#table;
     const waited = indexes.map(({ blocked }) => blocked.unblock(semaphore)).includes(true);
