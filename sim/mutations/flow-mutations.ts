@@ -142,8 +142,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/signal.ts",
-        find: "guards: [...taskAsRead(task), once],",
-        replace: "guards: [...taskAsRead(task).slice(0, 1), once],",
+        find: "guards: [...taskAsRead(task), notSentSince],",
+        replace: "guards: [...taskAsRead(task).slice(0, 1), notSentSince],",
       },
     ],
     caughtBy: ["W4"],
@@ -168,9 +168,9 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue.ts",
-        find: 'movePart(spec, state, final, { guards, parent, seeds }), state: ends("failed") };',
+        find: "movePart(spec, state, final, { guards, parent, seeds }),",
         replace:
-          'movePart(spec, state, final, { guards, parent: parent && { ...parent, state: undefined }, seeds }), state: ends("failed") };',
+          "movePart(spec, state, final, { guards, parent: parent && { ...parent, state: undefined }, seeds }),",
       },
     ],
     caughtBy: ["W4"],
@@ -245,8 +245,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/forgotten.ts",
-        find: "    if (asleep?.modRevision === task.stateRevision) {",
-        replace: "    if (asleep) {",
+        find: "    if (stateNow?.modRevision === task.stateRevision) {",
+        replace: "    if (stateNow) {",
       },
     ],
     caughtBy: ["W4"],

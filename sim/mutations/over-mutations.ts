@@ -45,7 +45,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take.ts",
-        find: "  for (const end of ends) guards.push(keyAbsent(end));",
+        find: "  for (const stopKey of stopKeys) guards.push(keyAbsent(stopKey));",
         replace: "",
       },
     ],

@@ -78,9 +78,9 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: BEGIN_RUN,
-        find: "  const kept = isWorkflow",
-        replace: `  if (isAnew) await removeTree(store, { id, guards: taskAsRead(task) });
-  const kept = isWorkflow`,
+        find: "  const removalCheck = isWorkflow",
+        replace: `  if (discardsAllSteps) await removeTree(store, { id, guards: taskAsRead(task) });
+  const removalCheck = isWorkflow`,
       },
     ],
     caughtBy: ["R2"],

@@ -134,8 +134,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/move.ts",
-        find: "  const leavesSteps = isFinal(to.state) &&",
-        replace: '  const leavesSteps = id === "" &&',
+        find: "  const mayHaveOpenSteps = isFinal(to.state) &&",
+        replace: '  const mayHaveOpenSteps = id === "" &&',
       },
     ],
     caughtBy: ["W6"],
@@ -201,8 +201,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/retry/begin-run.ts",
-        find: "isWorkflow ? await notRemoved(store, task, isAnew) : NOTHING;",
-        replace: "NOTHING;",
+        find: "isWorkflow ? await notRemoved(store, task, discardsAllSteps) : EMPTY_PART;",
+        replace: "EMPTY_PART;",
       },
       {
         file: "src/task/changes/actions.ts",
@@ -288,8 +288,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/queues/purge.ts",
-        find: "    const stays = hasFamily(task.spec, task.state) ||",
-        replace: "    const stays =",
+        find: "    const mustStay = hasFamily(task.spec, task.state) ||",
+        replace: "    const mustStay =",
       },
     ],
     caughtBy: ["W7"],

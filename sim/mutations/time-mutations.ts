@@ -11,8 +11,8 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/promote.ts",
-        find: "  return movePart(spec, waits, ready, { guards });",
-        replace: `  const part = movePart(spec, waits, ready, { guards });
+        find: "  return movePart(spec, scheduled, ready, { guards });",
+        replace: `  const part = movePart(spec, scheduled, ready, { guards });
   return { ...part, writes: part.writes.filter(({ key }) => !key.startsWith("ready/")) };`,
       },
     ],
@@ -50,8 +50,9 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
       NO_FRESH_READS,
       {
         file: "src/broker/moves/promote.ts",
-        find: "  return { guards: asRead(due, read), writes: [del(due.key)] };",
-        replace: "  return { guards: asRead(due, read).slice(0, 1), writes: [del(due.key)] };",
+        find: "  return { guards: unchangedGuards(due, read), writes: [del(due.key)] };",
+        replace:
+          "  return { guards: unchangedGuards(due, read).slice(0, 1), writes: [del(due.key)] };",
       },
     ],
     caughtBy: ["I2"],

@@ -1,3 +1,23 @@
+/**
+ * The entry point for enqueuing tasks: `delay`, `enqueue` and their bulk forms all end up here.
+ *
+ * A call is validated, passes through the app's middleware, and is encoded as a *spec*, the stored
+ * description of a task. It then takes one of four ways:
+ *
+ * - A plain task is created by one conditional transaction (a `Part`). If its id exists already,
+ *   the call *joins* that task, which means that it returns the existing one.
+ * - A task with a *claim*, the key of `unique`, `throttle` or `debounce`, goes to `enqueueClaimed`.
+ * - A call of `signalOrStart` sends a signal, and creates the task only if necessary.
+ * - A call with `tx` inserts a row in the user's own database transaction. For a plain task, the
+ *   row is a ready-made *deposit*. Otherwise it is a *stored request*, which a process carries out
+ *   after the commit. A later call for the same id or claim must not overtake it (`RequestOrder`).
+ *
+ * An `EnqueueRequest` is just the arguments of one call. A *sequence* is a ULID that gives a task
+ * its position in the queue, and its id if it has none. *Extras* are guards and writes that a
+ * caller adds to the commit of an enqueue. A `BoundedStore` is a view of the store whose calls end
+ * when the caller stops waiting; its `until` bounds any other promise in the same way.
+ */
+
 import { Breather } from "../base/async/breather.ts";
 import { KeyedMutex } from "../base/async/keyed-mutex.ts";
 import type { Runtime } from "../base/async/loop.ts";
@@ -66,7 +86,9 @@ import { subjectsOfSpecs } from "./requests/subjects.ts";
 /** What an app adds to its {@link Producer}. */
 interface ProducerOptions {
   readonly middleware?: readonly Middleware[] | undefined;
+  /** Wraps the commit of a new task, so that a free worker in this process can begin it at once. */
   readonly begin?: BeginNew | undefined;
+  /** Makes calls wait for the stored requests that concern the same tasks. */
   readonly order?: RequestOrder;
   /** Refuses enqueues once the store has a newer layout. */
   readonly layout?: LayoutMonitor | undefined;
@@ -78,14 +100,18 @@ export class Producer {
   readonly #runtime: Runtime;
   readonly #payloadBytesMax: BytesMax;
   readonly #nextSequence: IdSource;
+  /** Serializes the calls of this process for one debounce or replace key. */
   readonly #mutex = new KeyedMutex();
+  /** Publishes the event `etask:task:enqueued`. */
   readonly #tally = new EnqueuedTally();
   readonly #middleware: readonly Middleware[];
+  /** Stores the settings of the limits that calls pass as options. */
   readonly #limits: UsedLimits;
   readonly #begin: BeginNew;
   readonly #order: RequestOrder;
   readonly #layout: LayoutMonitor | undefined;
   readonly #extras: EnqueueExtras;
+  /** The calls in progress, for {@link drain}. */
   #pending = new PendingCalls();
 
   constructor(
@@ -97,6 +123,7 @@ export class Producer {
   ) {
     this.#order = order ?? new RequestOrder();
     this.#layout = layout;
+    // The commit that creates a task also checks, from time to time, that the layout is unchanged.
     this.#extras = { ofNew: () => layout?.extras() };
     this.#store = store;
     this.#runtime = runtime;
@@ -117,15 +144,15 @@ export class Producer {
    *   with its `id` is safe.
    */
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt> {
-    const taken = this.#accept(request);
+    const checked = this.#validate(request);
     const pending = this.#pending;
-    if (taken.tx !== undefined) {
-      const deposit = this.#sending(wait, ({ store }) => this.#deposit([taken], store));
+    if (checked.tx !== undefined) {
+      const deposit = this.#sending(wait, ({ store }) => this.#deposit([checked], store));
       const receipts = await pending.track(deposit);
       return receipts[0] as EnqueueReceipt;
     }
     const sequence = this.#nextSequence();
-    const signal = signalIn(taken, sequence, this.#payloadBytesMax);
+    const signal = signalIn(checked, sequence, this.#payloadBytesMax);
     const call = callOf(request, 1);
     const summarize = ({ id }: EnqueueReceipt) => ({ id, count: 1 });
     pending.begin();
@@ -133,16 +160,17 @@ export class Producer {
       return await this.#sending(wait, ({ store }) => {
         const enqueue = (added: Additions) => {
           const facts = { createdAt: this.#runtime.clock.now(), sequence };
-          const encoded = encodeSpec(withAdditions(taken, added), facts);
-          const own = (on: BoundedStore) => this.#enqueue(encoded, on, signal);
-          return this.#afterRequests(store, [encoded], own, signal !== undefined);
+          const encoded = encodeSpec(withAdditions(checked, added), facts);
+          const enqueueOn = (on: BoundedStore) => this.#enqueue(encoded, on, signal);
+          return this.#afterStoredRequests(store, [encoded], enqueueOn, signal !== undefined);
         };
         const send = () => aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
         const { limits } = request.options.settings;
         return limits ? store.until(() => this.#limits.use(limits)).then(send) : send();
       });
     } catch (error) {
-      throw unconfirmed(error, taken, idOf(taken, sequence));
+      // Adds the task's id to an error of the store, so that the caller can enqueue it again.
+      throw unconfirmed(error, checked, idOf(checked, sequence));
     } finally {
       pending.end();
     }
@@ -162,11 +190,12 @@ export class Producer {
       const { store } = first;
       const checked: EnqueueRequest[] = [];
       const createdAt = this.#runtime.clock.now();
+      // A long list must not block the event loop, so the breather yields from time to time.
       const breather = new Breather(this.#runtime.clock);
       requireSource(requests, Symbol.iterator);
       for (const coming of requests) {
         const request = coming instanceof Promise ? await coming : coming;
-        checked.push(this.#accept(request, `[${checked.length}]`));
+        checked.push(this.#validate(request, `[${checked.length}]`));
         requireTimes(request, createdAt);
         if (breather.isDue) await store.until(() => breather.breathe());
       }
@@ -212,23 +241,27 @@ export class Producer {
   ): Promise<EnqueuedCount> {
     requireSource(requests, "next");
     const encode = (added: Additions) => (request: EnqueueRequest, index: number) => {
-      const taken = this.#accept(request, `[${index}]`);
-      refuseTransaction(taken);
+      const checked = this.#validate(request, `[${index}]`);
+      refuseTransaction(checked);
       const facts = { createdAt: this.#runtime.clock.now(), sequence: this.#nextSequence() };
-      return encodeSpec(withAdditions(taken, added), facts);
+      return encodeSpec(withAdditions(checked, added), facts);
     };
     const call = { ...kind, count: undefined };
     const summarize = ({ accepted }: EnqueuedCount) => ({ count: accepted });
     return this.#sending(wait, (first) => {
       const enqueue = (added: Additions) => {
         const deps = { sending: this.#sending, encode: encode(added) };
-        return enqueueEach(deps, this.#withLimits(requests), first);
+        return enqueueEach(deps, this.#storingLimits(requests), first);
       };
       return aroundEnqueue(this.#middleware, call, enqueue, summarize, first.store.signal);
     });
   }
 
-  /** Enqueues the task of a committed request. Runs no middleware. */
+  /**
+   * Enqueues the task of a stored request whose transaction has committed. Runs no middleware.
+   * `ofEffect` has the extras that delete the request in the same commit. With `draft`, the commits
+   * are only collected there, to be sent together with those of other requests.
+   */
   async enqueueRequested(
     ofEffect: ExtrasFor,
     request: EnqueueRequest,
@@ -266,13 +299,15 @@ export class Producer {
     return earlier.drained();
   }
 
-  #accept(request: EnqueueRequest, at?: string): EnqueueRequest {
-    const taken = takenRequest(request, this.#payloadBytesMax, at);
-    warnOfFieldAsKey(this.#store, taken);
-    return taken;
+  /** Validates a call and copies its input. `at` is its index in a list, for error messages. */
+  #validate(request: EnqueueRequest, at?: string): EnqueueRequest {
+    const checked = takenRequest(request, this.#payloadBytesMax, at);
+    warnOfFieldAsKey(this.#store, checked);
+    return checked;
   }
 
-  async *#withLimits(
+  /** Passes the calls through, after storing the limits that each one names. */
+  async *#storingLimits(
     requests: AsyncIterator<EnqueueRequest>,
   ): AsyncGenerator<EnqueueRequest, void> {
     for await (const request of { [Symbol.asyncIterator]: () => requests }) {
@@ -282,18 +317,24 @@ export class Producer {
     }
   }
 
+  /**
+   * Calls `act` with a store that is bounded by `wait`, and the functions that send tasks to it.
+   */
   readonly #sending: Sending = (wait, act) =>
     boundedBy(wait, { store: this.#store, clock: this.#runtime.clock }, (store) =>
       act({
         store,
         extras: this.#extras,
         one: (encoded, on) => this.#enqueue(encoded, on),
-        afterRequests: (specs, send) => this.#afterRequests(store, specs, send),
+        afterRequests: (specs, send) => this.#afterStoredRequests(store, specs, send),
       }),
     );
 
-  /** `signals`: the call may change the task that has its id. */
-  #afterRequests<T>(
+  /**
+   * Calls `act` after the stored requests for the ids and claims of these tasks have been carried
+   * out. `signals` is true for `signalOrStart`, which may change the task that has its id.
+   */
+  #afterStoredRequests<T>(
     store: BoundedStore,
     tasks: readonly EncodedSpec[],
     act: (store: BoundedStore) => Promise<T>,
@@ -306,7 +347,10 @@ export class Producer {
     return this.#order.run(store, { ...call, signal: store.signal }, (on) => act(bounded(on)));
   }
 
-  /** The id of a task whose removal has begun is free, so that removal is finished first. */
+  /**
+   * Enqueues one task. If its id belongs to a workflow whose removal has begun, the id counts as
+   * free: the removal is finished here, and the enqueue is tried once more.
+   */
   async #enqueue(
     encoded: EncodedSpec,
     store: BoundedStore,
@@ -346,26 +390,30 @@ export class Producer {
       receipt = result.applied ? receiptOf(spec, result) : await joinById(store, spec, result);
     } else {
       const enqueue = () => enqueueClaimed(store, this.#runtime.clock, encoded, extras);
-      // All calls of a debounce change the same task, so concurrent ones would only conflict.
-      // Of calls that replace each other, the last one must win.
+      // All calls of a debounce change the same task, so concurrent ones would only conflict. Of
+      // calls that replace each other, the last one must win. So both kinds run one at a time.
       const locked = () => this.#mutex.pass(claim, enqueue);
       receipt = await (debounce || spec.replace ? store.until(locked) : enqueue());
     }
-    if (extras.draft) extras.draft.whenApplied(() => this.#count(spec, receipt));
-    else this.#count(spec, receipt);
+    if (extras.draft) extras.draft.whenApplied(() => this.#publishEnqueued(spec, receipt));
+    else this.#publishEnqueued(spec, receipt);
     return receipt;
   }
 
-  #count(spec: EncodedSpec["spec"], receipt: EnqueueReceipt): void {
+  #publishEnqueued(spec: EncodedSpec["spec"], receipt: EnqueueReceipt): void {
     this.#tally.add(spec, receipt);
     this.#tally.flush();
   }
 
-  /** Enqueues in the transaction of the requests; see `enqueue/enqueue-in-transaction.ts`. */
+  /**
+   * Enqueues in the user's database transaction (`tx`), by inserting rows into the store's inbox
+   * table; see `enqueue/enqueue-in-transaction.ts`.
+   */
   async #deposit(requests: readonly EnqueueRequest[], store: BoundedStore) {
     const inbox = inboxFor(store, this.#layout, requests);
     const [first] = requests as readonly [EnqueueRequest];
     const sequenced = requests.map((given) => ({ given, sequence: this.#nextSequence() }));
+    // Budgets are checked by reads in that transaction.
     const get = async (key: string) => (await inbox.read(first.tx, [key])).map(unwritten)[0];
     for (const { options } of requests) {
       const { limits } = options.settings;
@@ -382,6 +430,8 @@ export class Producer {
         return { ...encodeSpec(request, { createdAt, sequence }), sequence, request, signal };
       });
       let receipts: EnqueueReceipt[] = [];
+      // The effect of a claim or a signal depends on the store's state after the commit, so such
+      // calls become stored requests. An inbox without requests, as in tests, enqueues at once.
       if (requests.some(({ claim, signal }) => claim ?? signal)) {
         if (inbox.requests) return requestTasks(store, inbox, first.tx, tasks);
         for (const task of tasks) receipts.push(await this.#enqueue(task, store, task.signal));
@@ -390,6 +440,7 @@ export class Producer {
       try {
         receipts = await depositTasks(store, inbox, first.tx, tasks);
       } catch (error) {
+        // An earlier stored request must not be overtaken, so these calls become requests too.
         if (error !== FOLLOWS_REQUEST) throw error;
         return requestTasks(store, inbox, first.tx, tasks);
       }

@@ -1,7 +1,11 @@
 /**
- * Manages queues. The settings of a queue are one record, changed by compare-and-swap. Workers
- * watch it, and every take is guarded by its revision, so a change applies from the returned
- * revision on, even before workers have seen it.
+ * Implements `app.queues`, which lists, pauses, drains and purges queues, and changes their
+ * settings.
+ *
+ * The settings of a queue, including its pause, are one record that is changed by compare-and-swap.
+ * Workers watch that record, and the commit by which a worker takes a task requires the record to
+ * be as the worker knows it. So a change applies from the returned revision on, even before workers
+ * have seen it.
  */
 
 import type { Runtime } from "../base/async/loop.ts";
@@ -65,7 +69,10 @@ export interface QueueChange {
   readonly changed: boolean;
 }
 
-/** Carries out the committed requests for the tasks of a queue. */
+/**
+ * Carries out the calls for a queue's tasks that users have made in their database transactions,
+ * and that are committed but still waiting. A purge would otherwise miss those tasks.
+ */
 type CarryOutRequests = (queue: string, signal: AbortSignal | undefined) => Promise<unknown>;
 
 /** Lists, pauses, drains and purges queues, and changes their settings. */
@@ -98,6 +105,7 @@ export class Queues {
       .then(([view]) => view as QueueView);
   }
 
+  /** The store as it was at `options.at`, or the present one. `what` names the method in errors. */
   #asOf(what: string, options: AtOption): Store {
     requireKnownKeys(what, options, ["at"]);
     return storeAsOf(this.#store, this.#runtime.clock, options.at);
@@ -111,10 +119,10 @@ export class Queues {
   async pause(queue: string, options: PauseOptions = {}): Promise<QueueChange> {
     requireKnownKeys("pause", options, ["reason", "by", "ifRevision"]);
     const author = whoAndWhy(options);
-    const silent = Object.keys(author).length === 0;
+    const hasNoAuthorOrReason = Object.keys(author).length === 0;
     const change = ({ paused, ...rest }: QueueRecord): QueueRecord => {
       const at = paused?.at ?? this.#runtime.clock.now();
-      return { paused: paused && silent ? paused : { at, ...author }, ...rest };
+      return { paused: paused && hasNoAuthorOrReason ? paused : { at, ...author }, ...rest };
     };
     return this.#change(requireQueue(queue), change, options);
   }
@@ -202,6 +210,11 @@ export class Queues {
     return this.set(queue, options);
   }
 
+  /**
+   * Reads the settings, applies `change` and writes the result, and repeats that (`AGAIN`) if
+   * another process was faster. Throws if `seen.ifRevision` shows that the caller's view is
+   * outdated.
+   */
   #change(
     queue: string,
     change: (before: QueueRecord) => QueueRecord,
@@ -209,10 +222,10 @@ export class Queues {
   ): Promise<QueueChange> {
     const attempt = async () => {
       const read = await readQueueSettings(this.#store, queue);
-      const now = read.record.paused
+      const statusText = read.record.paused
         ? "it has been paused"
         : "it has been active, with its current settings,";
-      requireUnchanged(seen, `Queue ${queue}`, read.revision, now);
+      requireUnchanged(seen, `Queue ${queue}`, read.revision, statusText);
       const next = change(read.record);
       if (JSON.stringify(next) === JSON.stringify(read.record)) {
         return { queue, revision: read.revision, changed: false };

@@ -1,10 +1,15 @@
 /**
- * Checks sleeping tasks in case nothing wakes them.
+ * A safety net for workflows whose wake-up was lost.
  *
- * The commit that records an event also wakes the task that is waiting for it. So this check finds
- * a task only after data was lost, for example in a restore from a backup. It keeps such a task
- * from sleeping for ever. A task is checked after its first minute, and then left to
- * `beat/damage-scan.ts`.
+ * A workflow that waits for a step or a signal is *asleep*: it is scheduled, and `state.asleep`
+ * lists what it waits for. Normally the commit that ends the step or stores the signal also wakes
+ * the workflow. After a loss of data, such as a restore from a backup, the event may be stored
+ * while the workflow still sleeps, and it would sleep for ever.
+ *
+ * So the Beat checks a sleeping workflow after its first minute ({@link sleepOnPart}), and later in
+ * the scans of `beat/damage-scan.ts` ({@link wakeIfForgotten}). Both skip a workflow that has a
+ * wake-up time of its own (`asleep.until`). A `Part` is one conditional transaction: writes that
+ * apply only if all of its guards hold.
  */
 import { publish } from "../../base/events/events.ts";
 import { keyUnchanged, type Part } from "../../store/part.ts";
@@ -19,12 +24,18 @@ import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { movePart } from "./move.ts";
 
-/** Diagnosis samples the tasks that are due soon, so an overlong wait is due within this time. */
+/**
+ * A workflow that has waited longer than its `warnAfter` should become a finding. The diagnosis
+ * only samples tasks that are due soon, so such a workflow is kept due within this time.
+ */
 const OVERLONG_CHECK_MS = 86_400_000;
 
 /**
- * The part that lets a task sleep on until the next check. `undefined` if it must resume now; if
- * that is because its wake-up was lost, publishes `etask:task:woken-late`.
+ * Called when the `due` index entry of a task has come due. If the task is asleep and none of its
+ * events has happened, returns the part that schedules its next check.
+ *
+ * Returns `undefined` if the task must resume now. If the reason is a lost wake-up, also publishes
+ * `etask:task:woken-late`.
  */
 export async function sleepOnPart(
   store: Store,
@@ -35,14 +46,16 @@ export async function sleepOnPart(
   const { id, spec, state } = task;
   if (!state?.asleep || state.asleep.until !== undefined) return undefined;
   if (await shouldWake(store, id, state.asleep)) {
-    // Usually this happened after the task was read, and woke it at the same revision.
-    const asleep = await store.get(taskKey(id, "state"));
-    if (asleep?.modRevision === task.stateRevision) {
+    // Usually the event came after `task` was read, and its commit has woken the task. The wake-up
+    // was lost only if the state is still the one that was read.
+    const stateNow = await store.get(taskKey(id, "state"));
+    if (stateNow?.modRevision === task.stateRevision) {
       publish("etask:task:woken-late", { id, waitsFor: state.waitsFor ?? "" });
     }
     return undefined;
   }
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
+  // `warnAt` is the time at which the task, or one of its waits, becomes a finding.
   const ownWarnAt = spec.createdAt + (spec.warnMs ?? Number.POSITIVE_INFINITY);
   const warnAt = Math.min(ownWarnAt, state.asleep.warnAt ?? ownWarnAt);
   const dueAt = Math.min(now + DISTANT_CHECK_MS, Math.max(now, warnAt) + OVERLONG_CHECK_MS);
@@ -50,7 +63,7 @@ export async function sleepOnPart(
   return movePart(spec, state, later, { guards });
 }
 
-/** Brings the check of a sleeping task forward if an event should have woken it. */
+/** Makes a sleeping task due now if an event that it waits for has already happened. */
 export async function wakeIfForgotten(
   store: Store,
   id: string,
@@ -65,7 +78,7 @@ export async function wakeIfForgotten(
   await store.commit([movePart(task.spec, state, due, { guards: [stateAsRead(task)] })]);
 }
 
-/** Whether there is an event that should wake the task. */
+/** Whether one of the awaited steps (`on`) has ended, or one of the awaited signals is stored. */
 async function shouldWake(
   store: Store,
   id: string,
@@ -77,8 +90,8 @@ async function shouldWake(
     return state !== undefined && isFinal(state.state);
   });
   if (hasEnded) return true;
-  const mail = signals.map((signal) =>
+  const unreadSignals = signals.map((signal) =>
     store.range(mailRange(id, signal), { limit: 1, keysOnly: true }),
   );
-  return (await Promise.all(mail)).some(({ entries }) => entries.length > 0);
+  return (await Promise.all(unreadSignals)).some(({ entries }) => entries.length > 0);
 }

@@ -5,8 +5,9 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { LateResult, ProgressRecord } from "../../task/records/entry-records.ts";
 
 /**
- * Records a result that arrives after its task has ended, for the person who checks the outcome. It
- * goes into the progress record, which every version removes with the task.
+ * Builds the conditional transaction that stores a result which arrived after its task had ended,
+ * so that a person who checks the outcome can see it. The result is added to the task's progress
+ * record, because every version of etask removes that record together with the task.
  */
 export function lateResultPart(
   task: StoredTask,
@@ -15,6 +16,7 @@ export function lateResultPart(
   lateCall?: ProgressRecord["lateCall"],
 ): Part {
   const { id, state, progressRevision } = task;
+  // A task without a progress record gets one that is `silent`: it reports no progress.
   const { progress = { percent: 0, silent: 1, attempt: state?.attempt ?? 0, at } as const } = task;
   return {
     guards: [keyUnchanged(taskKey(id, "progress"), progressRevision)],

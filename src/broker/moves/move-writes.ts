@@ -1,3 +1,11 @@
+/**
+ * Computes the writes for a *move*, which is a change of a task's state.
+ *
+ * Each state implies index entries: a pending task has a ready entry in its queue, a scheduled task
+ * has an entry under `due/`, and so on (`entriesOf`). A move writes the new state, puts the entries
+ * of the new state, and deletes those that only the old state had. The caller adds the guards.
+ */
+
 import { del, put, type Write } from "../../store/part.ts";
 import { findingWrites } from "../../task/indexes/lasting-findings.ts";
 import { markerDeletes } from "../../task/indexes/replaced-markers.ts";
@@ -8,15 +16,18 @@ import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf } from "../../task/records/task-format.ts";
 
-/** Encodes the state of a task. Every version can read that of an ended task. */
+/**
+ * Encodes the state of a task. An unfinished task uses its own record format, which keeps processes
+ * that lack its features from touching it. An end state uses the basic format, which all can read.
+ */
 export function encodeState(task: IndexedTask, state: StateRecord): Uint8Array {
   const encode = isFinal(state.state) ? encodeRecord : formatOf(task, state).encode;
   return encode(state);
 }
 
 /**
- * The writes that move a task from one state to the next: the new state, and the changes to its
- * index entries. `spec` is the task's new spec.
+ * The writes that move `task` from one state to the next. Pass `spec` if the move also changes the
+ * task's spec; the new index entries are then computed from it.
  */
 export function moveWrites(
   task: IndexedTask,
@@ -24,17 +35,21 @@ export function moveWrites(
   to: StateRecord,
   spec: IndexedTask = task,
 ): Write[] {
-  // The state describes the last attempt, so that has no record of its own.
-  const attempts = from.state === "running" ? to.attempt - 1 : to.attempt;
+  // The number of attempts with a record of their own. An attempt that ends the task has none,
+  // because the final state describes it.
+  const recordedAttempts = from.state === "running" ? to.attempt - 1 : to.attempt;
   const before = entriesOf(task, from);
-  const after = entriesOf(spec, to, attempts);
+  const after = entriesOf(spec, to, recordedAttempts);
   const writes: Write[] = [put(taskKey(task.id, "state"), encodeState(spec, to))];
-  // A ready entry is always written again: a take needs it to have the revision of the state.
+  // An entry that `stays` is written only once. A ready entry is always written again, because a
+  // worker that takes the task relies on it having the same revision as the state.
   for (const { key, stays, value } of after) {
     if (!(stays && hasKey(before, key))) writes.push(put(key, value()));
   }
   for (const { key } of before) if (!hasKey(after, key)) writes.push(del(key));
+  // Some ends, such as a failed undo, leave a finding for the operator.
   writes.push(...findingWrites(spec, from, to));
+  // If a task with `unique.replace` ends without having done its work, its `replaced/` key goes.
   if (spec.replace) writes.push(...markerDeletes(spec, from, to));
   return writes;
 }

@@ -1,9 +1,16 @@
 /**
- * Writes a task's state together with its index entries, which follow from the state
- * (`task/records/index-entries.ts`). So every move of a task only has to name the new state.
+ * Builds the transaction for a *move*, which is any change of a task's state. The caller names the
+ * new state, and this file adds everything that must change atomically with it:
+ *
+ * - the task's index entries, which follow from its state (`task/records/index-entries.ts`);
+ * - at the end of a step, the update of its parent workflow, such as waking it;
+ * - at the end of a workflow, the key `over/{id}`, which keeps its remaining steps from starting;
+ * - at a failure, the *hook*: a new task that runs the definition's `onFailed`.
+ *
+ * The result is a `Part`: guards, and writes that apply only if all guards hold.
  *
  * For speed, two frequent moves have code of their own: taking a task (`take.ts`) and a successful
- * end (`finish.ts`). A test checks that they write the same as this would.
+ * end (`finish.ts`). A test checks that they write the same as this file would.
  */
 import { type Guard, type Part, put, type Write } from "../../store/part.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
@@ -23,27 +30,36 @@ import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentUpdate } from "./parent-update.ts";
 import { withoutPermits } from "./permits.ts";
 
-/** What a move needs besides the states. */
+/** The inputs of a move besides the old and the new state. */
 export interface MoveFacts {
-  /** Hold while the task is as it was when the move was decided. */
+  /** Guards that hold while the task is still as it was when the move was decided. */
   readonly guards: readonly Guard[];
-  /** A changed spec, written as well. */
+  /** The task's new spec, if the move changes it. */
   readonly spec?: IndexedTask | undefined;
+  /** Further writes for the same part. */
   readonly also?: readonly Write[];
+  /** Keys that the store reads and returns if the guards fail. */
   readonly otherwise?: readonly string[];
   /** The parent of a step as it was read; required when the step ends. */
   readonly parent?: ParentSeen | undefined;
-  /** All of its steps have ended, so Beat need not end them. */
+  /** All of the task's steps have ended, so the Beat need not cancel any. */
   readonly stepsEnded?: boolean | undefined;
-  /** Its handler may still run, so its permits stay taken; see `permits.ts`. */
+  /** The handler may still run, so its permits (its shares of limits) are not freed. */
   readonly leavesPermits?: boolean | undefined;
-  /** For a move that may start a hook: the store has seeds; see `task/steps/seeds.ts`. */
+  /** The store's layout supports seeds for idempotency keys, so a hook gets one. */
   readonly seeds?: boolean | undefined;
 }
 
 /**
- * Moves a task from one state to the next. The state is the witness. A task with steps to undo does
- * not end yet; see `begin-undo.ts`. A failure starts the task's hook; see `hook.ts`.
+ * Builds the part that moves a task from the state `from` to `wanted`. The stored state differs
+ * from `wanted` in two cases:
+ *
+ * - A workflow that fails or is cancelled with steps to undo does not end yet. It becomes pending,
+ *   so that a worker runs its undos (`begin-undo.ts`).
+ * - A workflow that ends before its undos are complete ends as a failed undo.
+ *
+ * The state's key is the part's `witness`: after a lost response, its value shows whether the part
+ * was applied.
  */
 export function movePart(
   task: IndexedTask,
@@ -57,20 +73,21 @@ export function movePart(
     const { state, ...undoing } = beginUndo(task, from, wanted, also);
     return movePart(task, from, state, { ...facts, ...undoing });
   }
+  // A task goes first in its queue while it is undone, and gets its priority back at its end.
   const boosted = boostedForUndo(spec, from, wanted);
   const end = isUndoing(boosted) && isEnded(boosted) ? undoFailed(id, boosted) : boosted;
   const hook = isFinal(from.state) ? undefined : hookFor(spec, end, facts.seeds);
   const to = hook ? withHook(end, hook.id) : end;
   const parentRef = isFinal(to.state) ? spec.parent : undefined;
-  const update = parentRef && parentUpdate(id, to, required(parent), parentRef.wakes === 1);
-  const leavesSteps = isFinal(to.state) && hasSteps(to) && !stepsEnded;
+  const update = parentRef && parentUpdate(id, to, requireParent(parent), parentRef.wakes === 1);
+  const mayHaveOpenSteps = isFinal(to.state) && hasSteps(to) && !stepsEnded;
   const writes = [
     ...(spec === task ? [] : [put(taskKey(id, "spec"), formatOf(spec).encode(spec))]),
     ...moveWrites(task, leavesPermits ? withoutPermits(from, to) : from, to, spec),
     ...(spec !== task && isWhole(spec) && isWhole(task) ? tagWrites(spec, task.tags) : []),
     ...(update?.writes ?? []),
-    // From now on, none of its steps can start, and Beat ends the remaining ones.
-    ...(leavesSteps ? [overWrite(id, to.at)] : []),
+    // From now on, none of the task's steps can start, and the Beat ends the remaining ones.
+    ...(mayHaveOpenSteps ? [overWrite(id, to.at)] : []),
     ...also,
   ];
   if (hook) writes.push(...hookWrites(hook, writes));
@@ -82,18 +99,18 @@ export function movePart(
   };
 }
 
-/** The end of a task whose failure starts a hook. */
+/** Adds the id of the hook to the end state of the failed task. */
 function withHook(end: StateRecord, hook: string): StateRecord {
   return isEnded(end) ? amendedEnd(end, { hooks: [...(end.hooks ?? []), hook] }) : end;
 }
 
-/** Without the parent's state, the end of a step could not wake it, so it would sleep for ever. */
-function required(parent: ParentSeen | undefined): ParentSeen {
+/** Throws if the parent was not read: the step's end could not wake it, and it would sleep on. */
+function requireParent(parent: ParentSeen | undefined): ParentSeen {
   if (parent) return parent;
   throw new Error("A step's parent must be read before the step is ended.");
 }
 
-/** Moves a task of which all records were read. */
+/** Like {@link movePart}, for a task that was just read. By default it must still be unchanged. */
 export function move(task: StoredTask, to: StateRecord, facts: Partial<MoveFacts> = {}): Part {
   const from = currentState(task.spec, task.state);
   return movePart(task.spec, from, to, { guards: taskAsRead(task), ...facts });

@@ -1,4 +1,15 @@
-/** What follows from the new input of an edit or a retry: the keys of limits, and the agent. */
+/**
+ * Prepares the new input that an edit or a manual retry gives to an existing task.
+ *
+ * Several things were computed from the old input when the task was enqueued:
+ *
+ * - The keys of its limits, and its agent. They are computed again.
+ * - Its tags. They must not change, so an input that gives other tags is refused.
+ * - Its *claim*, the key of `unique`, `throttle` or `debounce`. The task keeps the old key, and the
+ *   caller gets a warning if the new input gives another.
+ *
+ * A process that lacks the task's definition cannot compute limits, and leaves that to the worker.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import { kindOf } from "../../base/values/canvas-names.ts";
@@ -21,9 +32,10 @@ import type { NewInput } from "./change-spec.ts";
 import { withOwnLimits } from "./change-spec.ts";
 
 /**
- * Checks a new input, and computes what depends on it. Limits that were given with the call stay.
+ * Validates the new input `value`, and computes the limits and the agent that depend on it. Limits
+ * that the original enqueue passed explicitly stay as they are. `way` names the caller in warnings.
  *
- * @throws InvalidInputError, or InvalidOptionsError if the function of a key throws.
+ * @throws InvalidInputError, or InvalidOptionsError if a function that computes a key throws.
  */
 export async function resolveNewInput(
   store: Store,
@@ -32,28 +44,31 @@ export async function resolveNewInput(
   value: unknown,
   way: "edit" | "retry",
 ): Promise<NewInput> {
+  // Throws if the task is encoded and this process lacks the codec's key for it.
   requireKey(spec, "give it a new input");
   const { name, limits = [] } = withOwnLimits(spec);
   const checked = await parseWith(definition?.input, `input of ${name}`, value);
   if (spec.inputTags && !isDeepStrictEqual(value, spec.input))
-    requireTagsStay(spec, definition, checked);
-  // A canvas leaves the limits to the tasks that it starts.
+    requireSameTags(spec, definition, checked);
+  // `kindOf(name) !== name` is true for a canvas: a composition of other tasks, such as a chain. It
+  // leaves the limits to the tasks that it starts.
   if (kindOf(name) !== name || isDeepStrictEqual(value, spec.input)) return { value };
-  const stale = staleClaim(spec, definition, checked);
-  if (stale) warnOfOption(name, stale, way);
+  const staleOption = staleClaim(spec, definition, checked);
+  if (staleOption) warnOfOption(name, staleOption, way);
   const agent = definition?.agentOf?.(checked as never);
   if (!definition || keepsLimits(spec))
     return { ...(await inputByName(store, spec, value)), agent };
   const declared = declaredLimits(name, definition.limit).map((limit) => limit.name);
-  const others = limits.filter((limit) => !declared.includes(limit.name));
+  const undeclared = limits.filter((limit) => !declared.includes(limit.name));
   const computed = resolveLimits(name, definition.limit, undefined, checked) ?? [];
+  // Refuses an input that costs more than its whole budget.
   if (computed.some(isBudget)) await new BudgetCheck().require(store, computed);
-  return { value, agent, limits: [...others, ...computed] };
+  return { value, agent, limits: [...undeclared, ...computed] };
 }
 
 /**
- * A new input for a process that lacks the task's definition. The limits that depend on the input
- * are dropped, and the worker adds them again, as for a task that was enqueued by name.
+ * Prepares a new input in a process that lacks the task's definition. The limits that depend on the
+ * input are dropped, and the worker adds them again, as for a task that was enqueued by name.
  */
 export async function inputByName(
   store: Store,
@@ -62,47 +77,57 @@ export async function inputByName(
 ): Promise<NewInput> {
   const { name, limits = [] } = withOwnLimits(spec);
   if (keepsLimits(spec) || kindOf(name) !== name) return { value };
+  // `byName` lists the options that the worker must not take from the definition. `LATE` has all
+  // that it could add, so here it adds only the limits.
   const byName = spec.byName ?? LATE.filter((option) => option !== "limit");
   return { value, limits: await withoutDeclaredKeys(store, name, limits), byName };
 }
 
-/** Whether the limits of a task came with its call, so that no input changes them. */
+/** Whether the enqueue passed the task's limits explicitly, so that no input changes them. */
 export function keepsLimits({ limitsGiven, byName }: SpecRecord): boolean {
   return Boolean(limitsGiven || byName?.includes("limit"));
 }
 
-/** The option whose key a task keeps, although the new input gives another, or may do so. */
+/**
+ * Returns `"unique"`, `"throttle"` or `"debounce"` if the new input gives that option another key
+ * than the task holds, or if that cannot be ruled out. Otherwise returns `undefined`.
+ */
 function staleClaim(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {
   const option = CLAIM_KINDS.find((kind) => (definition ?? spec)[kind]);
   if (!option || !definition) return option;
   try {
     const next = resolveClaim(definition, {}, input);
-    const stays = (next && claimKey(next.kind, spec.name, next.key)) === claimOf(spec);
-    return stays ? undefined : option;
+    const isSameKey = (next && claimKey(next.kind, spec.name, next.key)) === claimOf(spec);
+    return isSameKey ? undefined : option;
   } catch {
     // The change does not need the key, so a key function that throws does not prevent it.
     return option;
   }
 }
 
-function requireTagsStay(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {
+/** Throws unless the definition computes the same tags for the new input as for the old one. */
+function requireSameTags(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {
   const next = definition && tagsOfDefinition(definition, input);
   if (next && mayJoin(next, spec)) return;
-  const has = `Task ${spec.id} has the tags ${JSON.stringify(spec.definedTags)} from its input`;
+  const intro = `Task ${spec.id} has the tags ${JSON.stringify(spec.definedTags)} from its input`;
   throw new TagMismatchError(
     next
-      ? `${has}, but the new input gives ${JSON.stringify(next.tags)}. Enqueue a new task instead.`
-      : `${has}, and this app lacks the tags function of ${spec.name} to check a new input. ` +
+      ? `${intro}, but the new input gives ${JSON.stringify(next.tags)}. Enqueue a new task instead.`
+      : `${intro}, and this app lacks the tags function of ${spec.name} to check a new input. ` +
           "Change the input from an app that lists the task, or enqueue a new task.",
   );
 }
 
-/** A limit that no definition declares stays, because no worker could add it again. */
+/**
+ * Drops the limits that a worker will compute again from the input: those that a definition
+ * declares, and that have a key or a cost. Others stay, because no worker could add them again.
+ */
 async function withoutDeclaredKeys(store: Store, task: string, limits: readonly LimitRecord[]) {
   const kept: LimitRecord[] = [];
   for (const limit of limits) {
     const { settings } = await readLimit(store, limit.name);
-    // The limit of `unique` with `again` is stored as declared, but its key is that of `unique`.
+    // `unique` with `again` has an implicit limit. It is stored as declared, but its key is that of
+    // `unique`, which does not change.
     const isDeclared = settings?.declared && limit.name !== onceMoreName(task);
     if ((limit.key === undefined && !isBudget(limit)) || !isDeclared) kept.push(limit);
   }

@@ -1,10 +1,14 @@
 /**
- * Starts steps as soon as the steps before them have succeeded, with their results as input. The
- * parent sleeps on, and its handler is not called in between. Its state lists these steps.
+ * Lets the end of one step start the next steps of a workflow, without waking the workflow.
+ *
+ * A handler may pass unfinished steps as the input of another step. When the workflow (the
+ * *parent*) falls asleep, its state lists such steps in `asleep.next`: each has a spec that lacks
+ * only its input, and the ids of the steps that it comes `after`. The *part* (the conditional
+ * transaction) that ends the last of those creates the next step, with their results as its input.
  *
  * If a step waits for several others, the end of each is guarded by the states of the rest as they
- * were read. So if two end at once, one of the commits is refused, and the next try sees the
- * other's result. Within one worker a mutex orders them instead (`parents.ts`).
+ * were read. So if two end at once, one of the commits is refused, and its next try sees the
+ * other's result. Within one worker, a mutex orders them instead (`parents.ts`).
  */
 
 import { isEnvelope } from "../../base/values/envelope.ts";
@@ -23,10 +27,10 @@ import { formatOf, WITH_STEPS } from "../../task/records/task-format.ts";
 /** Largest spec of a step that is created this way; for larger ones, the parent is woken. */
 const INPUT_BYTES_MAX = 65_536;
 
-/** The fields of a state's entry that are needed here. */
+/** The stored, undecoded state of a task, as it was read. */
 export type StateSeen = Pick<Entry, "key" | "value" | "modRevision">;
 
-/** A parent, and the states that its next steps depend on. */
+/** A parent workflow, with the states that its next steps depend on. */
 export interface Sleeper {
   readonly id: string;
   readonly state: StateRecord | undefined;
@@ -34,18 +38,18 @@ export interface Sleeper {
   readonly others?: ReadonlyMap<string, StateSeen | undefined>;
 }
 
-/** The steps that wait for the end of `id`. */
+/** The parent's next steps that wait for the end of step `id`. */
 export function stepsAfter({ state }: Sleeper, id: string): readonly NextStep[] {
   return state?.asleep?.next?.filter(({ after }) => after.includes(id)) ?? [];
 }
 
-/** Whether the part that ends `id` creates any of those steps. */
+/** Whether the part that ends step `id` creates any of the steps that wait for it. */
 export function createsSteps({ writes }: Part, sleeper: Sleeper, id: string): boolean {
   const specs = stepsAfter(sleeper, id).map(({ spec }) => taskKey(spec.id, "spec"));
   return writes.some(({ key }) => specs.includes(key));
 }
 
-/** The other steps whose states must be read when `id` ends. */
+/** The steps that a next step waits for besides `id`. Their states must be read when `id` ends. */
 export function othersOf(sleeper: Sleeper, id: string): string[] {
   const others: string[] = [];
   for (const { after } of sleeper.state?.asleep?.next ?? []) {
@@ -55,13 +59,20 @@ export function othersOf(sleeper: Sleeper, id: string): string[] {
   return others;
 }
 
-/** The keys that must be absent for the steps after `id` to be created. */
+/**
+ * The keys that must be absent for the steps after `id` to be created: their specs, and
+ * `ADMISSION_KEY`, which exists while the store is too full for new tasks.
+ */
 export function blockingKeys(sleeper: Sleeper, id: string): string[] {
   const specs = stepsAfter(sleeper, id).map(({ spec }) => taskKey(spec.id, "spec"));
   return specs.length === 0 ? [] : [ADMISSION_KEY, ...specs];
 }
 
-/** Creates the steps that can start after the success of `id`; `undefined` if the parent must. */
+/**
+ * Returns the guards and writes that create the steps which can start once step `id` has succeeded
+ * with the state `to`. Returns `undefined` if one of them cannot be created here, so that the
+ * parent must be woken to create it.
+ */
 export function beginNext(
   id: string,
   to: StateRecord,
@@ -76,25 +87,29 @@ export function beginNext(
     const states = after.map((each) => (each === id ? to : stateIn(others?.get(each))));
     if (!states.every((state) => state?.state === "succeeded")) continue;
     const results = states.map((state) => state?.result);
-    // This process lacks a key, which the parent's worker may have.
+    // An envelope is a value that is still encoded: this process lacks its codec key, which the
+    // parent's worker may have.
     if (results.some(isEnvelope) || isEnvelope(draft.parentInputs)) return undefined;
     const input = inputFrom(results, joined);
     const spec = { ...draft, ...(input !== undefined && { input }), createdAt: to.at };
     const bytes = formatOf(spec).encode(spec);
     if (bytes.byteLength > INPUT_BYTES_MAX) return undefined;
     const [key, entry] = [taskKey(spec.id, "spec"), firstEntry(spec, bytes)];
+    // The parent's history also needs a record of the step. A step's id is `{parent}/{name}`. The
+    // record names the task type (`of`) only if that differs from the step's name, and has
+    // `fence: 0` because no attempt of the parent writes it.
     const name = spec.id.slice(sleeper.id.length + 1);
-    const of = spec.name === name ? undefined : { of: spec.name };
-    const marker = { kind: "task", at: to.at, fence: 0, late: 0, ...asked, ...of };
+    const typeField = spec.name === name ? undefined : { of: spec.name };
+    const stepRecord = { kind: "task", at: to.at, fence: 0, late: 0, ...asked, ...typeField };
     guards.push(keyAbsent(key));
     writes.push(put(key, bytes), put(entry.key, entry.value()));
-    writes.push(put(stepKey(sleeper.id, name), WITH_STEPS.encode(marker)));
+    writes.push(put(stepKey(sleeper.id, name), WITH_STEPS.encode(stepRecord)));
   }
   if (writes.length > 0) guards.push(keyAbsent(ADMISSION_KEY));
   return { guards, writes };
 }
 
-/** The input made of the results of earlier steps. */
+/** Builds an input from results: an object with these `names`, a `list`, or the single result. */
 export function inputFrom(results: readonly unknown[], { names, list }: Joined): unknown {
   if (names) return Object.fromEntries(names.map((name, at) => [name, results[at]]));
   return list ? results : results[0];

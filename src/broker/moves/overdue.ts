@@ -1,11 +1,12 @@
 /**
- * Ends tasks that have missed a deadline.
+ * Ends tasks that have missed a deadline. The Beat calls {@link overdueState} to decide, and
+ * {@link endOverdue} to commit the decision.
  *
  * There are three deadlines: a task must have started by `expiresAt` and ended by `deadlineAt`, and
- * its handler must obey a cancellation in time. A waiting task is ended as soon as it has missed
- * one. A running task is ended by its worker, which knows the same times. Only if the worker has
- * not done so within {@link FORCE_MS} is the task taken from it: the attempt loses its fence, and
- * all its further writes are refused.
+ * its handler must obey a cancellation within the grace period. A waiting task is ended as soon as
+ * it has missed one. A running task is normally ended by its worker, which knows the same times.
+ * Only if the worker has not done so within {@link FORCE_MS} is the task ended here. That changes
+ * its state, so the store refuses all further writes of the attempt.
  */
 
 import { publish } from "../../base/events/events.ts";
@@ -36,6 +37,7 @@ export const FORCE_MS = 5_000;
 /** How to end a task that has missed a deadline. */
 export interface Overdue {
   readonly to: FinalState;
+  /** The reason in words, for the event `etask:task:overdue`. */
   readonly why: string;
   /** Further fields of the final state. */
   readonly facts: Pick<EndedState, "error" | "reason" | "cancel">;
@@ -52,19 +54,24 @@ export function overdueState(task: StoredTask, now: number): Overdue | undefined
       if (!hasBegun(current) && passed(spec.expiresAt)) {
         return { to: "expired", why: "it was not started in time", facts: {} };
       }
-      return passed(deadlineOf(spec, current)) ? tooLong(task) : undefined;
+      return passed(deadlineOf(spec, current)) ? totalTimeoutEnd(task) : undefined;
     case "running":
       if (cancel && passed(cancel.at + cancel.graceMs + FORCE_MS)) {
         const facts = { cancel: { ...cancelFacts(cancel), forced: true } };
         return { to: "cancelled", why: "its handler did not stop after a cancel", facts };
       }
-      return passed(spec.deadlineAt && spec.deadlineAt + FORCE_MS) ? tooLong(task) : undefined;
+      return passed(spec.deadlineAt && spec.deadlineAt + FORCE_MS)
+        ? totalTimeoutEnd(task)
+        : undefined;
     default:
       return undefined;
   }
 }
 
-/** When to check a running task again; `undefined` if it has no deadline ahead. */
+/**
+ * When a running task that has just missed a deadline is to be ended by force; `undefined` if no
+ * deadline has passed, or that time has come already.
+ */
 export function forceAt({ spec, cancel }: StoredTask, now: number): number | undefined {
   const times = [spec.deadlineAt, cancel && cancel.at + cancel.graceMs];
   const force = times.flatMap((at) => (at === undefined || at > now ? [] : [at + FORCE_MS]));
@@ -72,7 +79,7 @@ export function forceAt({ spec, cancel }: StoredTask, now: number): number | und
   return Number.isFinite(next) ? next : undefined;
 }
 
-function tooLong({ spec }: StoredTask): Overdue {
+function totalTimeoutEnd({ spec }: StoredTask): Overdue {
   return {
     to: "failed",
     why: "it exceeded its total timeout",
@@ -90,8 +97,9 @@ export function totalTimeout(totalMs: number): { error: TaskFailure; reason: "to
 }
 
 /**
- * Ends the task, unless it has changed since it was read. Returns whether it did, and then
- * publishes `etask:task:overdue`.
+ * Ends the task at the time `at`, unless it has changed since it was read. Returns whether it did,
+ * and then publishes `etask:task:overdue`. `find` looks up the task's published definition, and
+ * `also` has further writes for the same commit.
  */
 export async function endOverdue(
   store: Store,
@@ -104,16 +112,19 @@ export async function endOverdue(
   const { queue } = positionOf(task.spec, task.state);
   const { failedMs } = await readRetention(store, task.spec, queue);
   const parent = await readParent(store, task.spec);
+  // Only a failure starts the `onFailed` hook. A workflow that is cut off during its undos fails.
   const fails = overdue.to !== "cancelled" || isUndoing(task.state);
   const ending = fails ? await withPublishedHook(store, task, find) : task;
   const facts = { parent, also, seeds: usesSeeds(store) };
   const part = overduePart(ending, overdue, { at, failedMs }, facts);
+  // `holdingPermits` leaves the task's limit permits taken if a call at an agent still needs them.
   const [result] = await store.commit([await holdingPermits(store, task, part)]);
   if (!result?.applied) return false;
   publish("etask:task:overdue", { id: task.spec.id, state: overdue.to, why: overdue.why });
   return true;
 }
 
+/** Builds the guards and writes that end the task, which is then retained for `failedMs`. */
 function overduePart(
   task: StoredTask,
   { to, facts }: Overdue,
@@ -126,9 +137,10 @@ function overduePart(
   const logged = running ? { logged: 1 } : undefined;
   const final = toEnded(current, to, at, failedMs, { ...facts, ...logged });
   if (!running) return move(task, final, { also, parent, seeds });
-  const answers = acknowledgeWrites(task.spec.id, current.worker);
+  const cancelCleanup = acknowledgeWrites(task.spec.id, current.worker);
   const guards = [stateAsRead(task)];
-  // The handler did not obey, and may still run.
-  const writes = [...answers, ...zombieWrites(task.spec, current), ...also];
+  // The handler did not obey, and may still run as a "zombie". So its permits stay taken, and
+  // `zombieWrites` records it for a task that replaces this one and has to wait for it.
+  const writes = [...cancelCleanup, ...zombieWrites(task.spec, current), ...also];
   return move(task, final, { guards, also: writes, parent, seeds, leavesPermits: true });
 }

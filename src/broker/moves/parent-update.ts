@@ -1,19 +1,20 @@
 /**
- * What the end of a step means for its parent.
+ * Adds the update of a parent workflow to the *part* (the conditional transaction) that ends one of
+ * its steps. Every end of a task goes through `move.ts`, which calls {@link parentUpdate}.
  *
- * There are no counters. A parent that falls asleep names the steps that it awaits in its state,
- * guarded by their states as it read them. The end of a step is guarded by the state of its parent.
- * So of two concurrent commits the second is refused and has to read again, and no parent sleeps on
- * a step that has ended. A parent awaits the named steps and, if it asked for failures, every
- * step that does not succeed:
+ * - If the parent sleeps and awaits this step, the same part wakes it.
+ * - If the parent sleeps and does not await this step, the part may create the steps that take this
+ *   one's result as their input (`next-steps.ts`).
+ * - If the parent is running and the step failed or frees a slot in a map, the part writes the
+ *   parent's *bell*: a key that makes the parent read its steps again before it sleeps.
+ * - If the parent has ended or is gone, nothing is written.
  *
- * | the parent | an awaited step ends | another step ends |
- * |---|---|---|
- * | sleeps | the same part wakes it, at its old position in the queue | see `next-steps.ts` |
- * | runs | if the step failed, the bell tells it to read again before it sleeps | the same |
- * | has ended, or is gone | nothing | nothing |
+ * A sleeping parent awaits the steps that its state names (`asleep.on`) and, with
+ * `asleep.failures`, every step that does not succeed.
  *
- * Every end of a task goes through `move.ts`, which calls this.
+ * No wake-up can be missed. The commit in which a parent falls asleep is guarded by the states of
+ * the awaited steps, and the end of a step is guarded by the state of its parent. So of two
+ * concurrent commits the second is refused and has to read again.
  */
 import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -30,7 +31,7 @@ import { beginNext, type Sleeper, type StateSeen, stepsAfter } from "./next-step
 
 /** A parent as it was read. Its state is `undefined` if it is gone. */
 export interface ParentSeen extends Sleeper {
-  /** 0 when it is gone. */
+  /** The revision of the parent's state; 0 if the parent is gone. */
   readonly revision: Revision;
   /** The next steps could not be created, so the parent must wake. */
   readonly mustWake?: true;
@@ -44,7 +45,7 @@ export async function readParent(
   return parent && parentIn(parent.id, await store.get(taskKey(parent.id, "state")));
 }
 
-/** Reads a parent from the entry of its state. */
+/** Decodes a parent from the stored entry of its state. */
 export function parentIn(id: string, entry: StateSeen | undefined): ParentSeen {
   return { id, state: entry && readOr(entry, decodeState), revision: entry?.modRevision ?? 0 };
 }
@@ -55,22 +56,26 @@ export interface ParentUpdate {
   readonly writes: readonly Write[];
 }
 
-/** What the end of step `id` adds for its parent. `refills`: it frees a slot in a map. */
+/**
+ * The guards and writes for the parent when its step `id` ends with the state `to`. `freesMapSlot`
+ * is set for a task of a map whose success lets the parent start another one.
+ */
 export function parentUpdate(
   id: string,
   to: StateRecord,
   parent: ParentSeen,
-  refills: boolean,
+  freesMapSlot: boolean,
 ): ParentUpdate {
   const { state, revision } = parent;
   const guards = [keyUnchanged(taskKey(parent.id, "state"), revision)];
   const failed = to.state !== "succeeded";
-  const isUrgent = failed || refills;
+  const isUrgent = failed || freesMapSlot;
   if (state?.asleep) {
     const { on, failures } = state.asleep;
     const isAwaited = on.includes(id) || (isUrgent && failures === 1);
     const next = failed || isAwaited || parent.mustWake ? undefined : beginNext(id, to, parent);
     if (next) return { guards: [...guards, ...next.guards], writes: next.writes };
+    // If there are steps after this one that were not created above, the parent must handle them.
     const wakes = isAwaited || stepsAfter(parent, id).length > 0;
     return { guards, writes: wakes ? wakeWrites(state, state.asleep, to.at) : [] };
   }
@@ -83,7 +88,7 @@ export function wakeWrites(state: StateRecord, { task }: AsleepRecord, at: numbe
   return moveWrites(task, state, toPending(state, at));
 }
 
-/** Tells a running task to read again before it sleeps. */
+/** Writes the bell of a running task, which tells it to read again before it sleeps. */
 export function bellWrite(id: string, at: number): Write {
   return put(bellKey(id), WITH_STEPS.encode({ at }));
 }

@@ -6,27 +6,31 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { othersOf, type StateSeen } from "./next-steps.ts";
 import { type ParentSeen, parentIn } from "./parent-update.ts";
 
-/** Most parents remembered; more than the tasks of a worker usually have at a time. */
+/** Most parents in the cache; more than the tasks of a worker usually have at a time. */
 const CACHED_MAX = 1_000;
 
 /**
- * Caches the states of parents. Thousands of steps may have the same parent, whose state rarely
- * changes. If it has changed since, the part that ends a step is refused, and the state is read
- * again.
+ * A worker's cache of the states of parent workflows.
+ *
+ * The commit that ends a step needs the state of the step's parent, in order to wake it. Thousands
+ * of steps may have the same parent, whose state rarely changes, so it is cached. A stale entry
+ * does no harm: the commit is guarded by the parent's state, so it is refused, and the state is
+ * read again.
  */
 export class Parents {
   readonly #readEntry: (key: string) => Promise<Entry | undefined>;
   readonly #cache = new Map<string, Promise<ParentSeen>>();
-  readonly #joins = new KeyedMutex();
+  readonly #mutexByParent = new KeyedMutex();
 
-  /** `read` reads an entry; it retries while the store is away. */
+  /** `read` reads one key, and retries while the store is unavailable. */
   constructor(read: (key: string) => Promise<Entry | undefined>) {
     this.#readEntry = read;
   }
 
   /**
-   * Returns the parent of step `id` for the end of that step, from the cache if possible. The
-   * states of other steps that the next ones wait for are always read.
+   * Returns the state of `parent` for the end of its step `id`, from the cache if possible. If a
+   * later step waits for `id` together with other steps, the result also has the states of those
+   * `others`, which are always read from the store.
    */
   async of(parent: string, id: string): Promise<ParentSeen> {
     const seen = await (this.#cache.get(parent) ?? this.#read(parent));
@@ -38,22 +42,23 @@ export class Parents {
   }
 
   /**
-   * Calls `end`, which ends step `id`. The ends of steps that a next one waits for together run one
-   * at a time: each is guarded by the states of the others, so of two at once one would be refused.
+   * Calls `end`, which ends step `id`. If a later step waits for `id` together with other steps,
+   * the calls for one parent run one at a time. Each of these ends is guarded by the states of the
+   * other steps, so of two concurrent ones, one would be refused.
    */
   async exclusively<T>(parent: string, id: string, end: () => Promise<T>): Promise<T> {
     const seen = await (this.#cache.get(parent) ?? this.#read(parent));
-    return othersOf(seen, id).length === 0 ? end() : this.#joins.pass(parent, end);
+    return othersOf(seen, id).length === 0 ? end() : this.#mutexByParent.pass(parent, end);
   }
 
-  /** Caches a parent's state as it was read, and returns it. */
+  /** Caches the state entry of parent `id` that the caller has read, and returns it decoded. */
   saw(id: string, entry: StateSeen | undefined): ParentSeen {
     const seen = parentIn(id, entry);
     this.#remember(id, Promise.resolve(seen));
     return seen;
   }
 
-  /** Caches a state that this worker has written itself. */
+  /** Caches the state that this worker has given task `id` by committing `part` at `revision`. */
   wrote(id: string, part: Part, revision: Revision): void {
     const state = writtenState(id, part, revision);
     if (state) this.saw(id, state);
@@ -76,7 +81,7 @@ export class Parents {
   }
 }
 
-/** The state that an applied part has given a task. */
+/** The state entry that an applied part (a transaction) has written for task `id`, if any. */
 export function writtenState(
   id: string,
   { writes }: Part,

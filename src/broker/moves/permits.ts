@@ -1,11 +1,20 @@
 /**
- * Frees the permits of tasks.
+ * Frees and rewrites the permits of tasks in the cases that an ordinary change of state misses.
  *
- * Usually, the part that changes a task's state also gives its permits back
- * (`task/records/index-entries.ts`). There is one exception: an attempt that took too long or did
- * not obey a cancellation may be ended while its handler still runs. Its permits stay taken until
- * its worker sees the handler end, or until a rescuer finds that worker dead. So a limit counts
- * running handlers, not records. A permit that a node needs is held (`limits/held-permits.ts`).
+ * A *permit* is a key that stands for one unit of a limit: a limit of three has three permits. A
+ * task's state lists those that it has: `permits` while its handler runs, and `kept` until the task
+ * has ended. A *start permit* belongs to a rate limit, is listed in no state, and expires by
+ * itself.
+ *
+ * Normally the commit that changes a task's state also frees its permits
+ * (`task/records/index-entries.ts`). But an attempt that took too long or ignored a cancel may be
+ * ended while its handler still runs. Its permits then stay taken, so that the limit counts the
+ * handlers that really run. They are freed here when the worker sees the handler end, or when
+ * another process finds that worker dead. A permit that a call at an agent still needs stays taken
+ * even then (`holdingPermits`).
+ *
+ * A `Part` is one conditional transaction: writes that apply only if all of its guards hold. An
+ * attempt's `fence` is the revision at which it took its task.
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import { encodeJson, fieldsIn } from "../../base/values/json.ts";
@@ -30,12 +39,15 @@ import type { TaskFormat } from "../../task/records/task-format.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { givesBack } from "./take.ts";
 
-/** Frees all permits of an ended task. */
+/** The writes that free all permits in this state, for the commit that ends the task. */
 export function permitDeletes(state: StateRecord): Write[] {
   return permitsIn(state).map(del);
 }
 
-/** The state from which a task moves, without the permits that stay taken. */
+/**
+ * Returns the state `from` without the permits that must stay taken in a move to `to`. A move
+ * deletes the permits that only the old state lists, so hiding them there leaves them in the store.
+ */
 export function withoutPermits(from: StateRecord, to: StateRecord): StateRecord {
   const kept = isFinal(to.state) ? undefined : from.kept;
   if (from.state !== "running") return amended(from, { kept });
@@ -48,11 +60,14 @@ export function permitsIn({ permits = [], kept = [] }: StateRecord): readonly st
 }
 
 /**
- * Writes the permits that an attempt's next state lists again, because the task's format changes.
+ * Rewrites the permits that an attempt's `next` state lists, in the record `format` that the task
+ * has from now on. A process that cannot read the task's state must not be able to read its permits
+ * either, or it would free them as orphans.
  */
 export function permitsMoved(attempt: Attempt, next: StateRecord, format: TaskFormat): Write[] {
   const { id, fence, state, ready, position } = attempt;
   const permit = { id, worker: state.worker, fence };
+  // `preempt` tells waiting tasks that they may ask this idle task for the permit.
   const preempt = givesBack({ position, record: ready }) && { preempt: true };
   const { permits = [], kept = [] } = next;
   const running = next.state === "running" ? permits : [];
@@ -64,7 +79,7 @@ export function permitsMoved(attempt: Attempt, next: StateRecord, format: TaskFo
 
 /**
  * Frees the start permits of an attempt whose handler never began. Never rejects: if the store
- * stays away until `giveUp` aborts, the start counts for its period.
+ * stays unavailable until `giveUp` aborts, the start counts against the rate limit as usual.
  */
 export async function freeUnusedStart(
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
@@ -85,10 +100,11 @@ export interface PermitsOf {
   readonly id: string;
   readonly parent?: ParentRecord | undefined;
   readonly worker: string;
-  /** A revision at which the task had the permits. It has moved on since then. */
+  /** A revision at which the task had the permits. Its attempt has ended since then. */
   readonly since: Revision;
 }
 
+/** Whether the permit belongs to that task and worker, and was not taken again after `since`. */
 function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
   const permit = readOr(entry, decodePermit);
   const isOwner = permit?.id === id && permit.worker === worker;
@@ -96,8 +112,8 @@ function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
 }
 
 /**
- * Records that the permits of an idle task can no longer be requested, because its handler has
- * outlived its attempt. Waiting tasks then request those of other idle tasks.
+ * Removes the flag `preempt` from the permits of an idle task whose handler has outlived its
+ * attempt, and so cannot be asked to return them. Waiting tasks then ask other idle tasks.
  */
 export async function endPreemption(
   store: Store,
@@ -109,15 +125,17 @@ export async function endPreemption(
     if (!entry || !isPermitOf(entry, owner)) continue;
     const { preempt, ...permit } = fieldsIn(entry.value);
     if (!preempt) continue;
+    // This write changes the permit's revision, so `fence` preserves the original one.
     const writes = [put(key, encodeJson({ fence: entry.modRevision, ...permit }))];
     await store.commit([{ guards: [keyUnchanged(key, entry.modRevision)], writes }]);
   }
 }
 
 /**
- * Frees permits that a task has left behind, unless it has kept them or another task has them now.
+ * Frees the permits at `keys` that an ended attempt has left taken. Skips a permit that the task's
+ * state still lists, or that another attempt has taken since.
  *
- * @throws what the store throws, also when a read shows the task as it was before it moved on.
+ * @throws what the store throws, also when a stale read shows the attempt as still running.
  */
 export async function freePermits(
   store: Store,
@@ -126,17 +144,19 @@ export async function freePermits(
 ): Promise<void> {
   const stateKey = taskKey(id, "state");
   for (const key of keys) {
+    // Returns true when this key is dealt with, and `AGAIN` to be called again.
     const free = async () => {
       const entry = await store.get(key);
       if (!entry || !isPermitOf(entry, { id, worker, since })) return true;
       const found = await store.get(stateKey);
       const state = found && readOr(found, decodeState);
+      // An unreadable state may list the permit, so the permit stays.
       if (found && !state) return true;
       if (state && permitsIn(state).includes(key)) {
         if (state.state !== "running") return true;
         // Another worker may have taken the task between the two reads, which rewrites the permit.
-        const now = await store.get(key);
-        if (now?.modRevision !== entry.modRevision) return AGAIN;
+        const reread = await store.get(key);
+        if (reread?.modRevision !== entry.modRevision) return AGAIN;
         throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
       }
       const guards = [
@@ -153,11 +173,12 @@ export async function freePermits(
 }
 
 /**
- * Frees the permits of a vanished worker once all its tasks have moved on, except start permits,
- * which expire as usual. It reads the permits themselves, because a task may have been removed
- * while its handler still ran.
+ * Frees the permits of a dead worker, after all its tasks were rescued. `goneAt` is a revision at
+ * which the worker was gone. This scans the permits themselves, because a task may have been
+ * removed while its handler still ran. Start permits are left to expire as usual.
  *
- * The permits that are `inUse` stay. Returns whether there were none of these.
+ * The permits that are `inUse` stay: those of the given `tasks`, and those for which `isLent` is
+ * true. Returns whether no such permit was found.
  */
 export async function freePermitsOf(
   store: Store,
@@ -167,16 +188,18 @@ export async function freePermitsOf(
 ): Promise<boolean> {
   const { entries } = await listAll(store, PERMITS_RANGE);
   const lent: Part[] = [];
-  let isAll = true;
+  let hasFreedAll = true;
   for (const entry of entries) {
     if (budgetSemaphore(entry.key) !== undefined) continue;
     const permit = readOr(entry, decodePermit);
+    // Only a start permit has a time (`at`).
     if (permit?.worker !== worker || permit.at !== undefined) continue;
     const { id } = permit;
-    if (id === undefined ? inUse.isLent(entry.key) : inUse.tasks.has(id)) isAll = false;
+    // A permit without a task id is *lent*: the worker held it itself, for one task after another.
+    if (id === undefined ? inUse.isLent(entry.key) : inUse.tasks.has(id)) hasFreedAll = false;
     else if (id === undefined) lent.push(freePart(entry.key, entry.modRevision));
     else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
   }
   await commitEach(store, lent);
-  return isAll;
+  return hasFreedAll;
 }

@@ -1,3 +1,13 @@
+/**
+ * Builds the transactions for a scheduled task whose time has come.
+ *
+ * Each scheduled task has a *due entry*, a key in an index that is sorted by time. The Beat reads
+ * the entries that are due, and normally *promotes* their tasks, which makes them pending. If it
+ * finds a task damaged, it fails the task. If the task no longer waits, it deletes the entry.
+ *
+ * A `Part` is one conditional transaction: writes that apply only if all of its guards hold.
+ */
+
 import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { stateAsRead, taskAsRead } from "../../task/changes/change.ts";
@@ -10,8 +20,8 @@ import { movePart } from "./move.ts";
 import { specDamaged, unknownTask } from "./rescue.ts";
 
 /**
- * Makes a due task ready, if the due entry and the state are unchanged since they were read. Any
- * number of promoters may try. `reserved`: the agent that is to keep a slot for it.
+ * Makes a due task pending, if the due entry and the state are unchanged since they were read. So
+ * any number of processes may try. `reserved` names an agent that is to keep a slot for the task.
  */
 export function promotePart(
   due: Entry,
@@ -20,16 +30,16 @@ export function promotePart(
   reserved?: string,
 ): Part {
   const { spec, state } = task;
-  const waits = currentState(spec, state);
-  const pending = waitingState(waits, at, { dueAt: undefined }, positionOf(spec, state));
+  const scheduled = currentState(spec, state);
+  const pending = waitingState(scheduled, at, { dueAt: undefined }, positionOf(spec, state));
   const ready = reserved ? toPending(pending, at, { reserved }) : pending;
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
-  return movePart(spec, waits, ready, { guards });
+  return movePart(spec, scheduled, ready, { guards });
 }
 
 /**
- * Fails a due task whose spec is missing or damaged, so that it does not wait for ever. It applies
- * if the due entry and the task are unchanged since they were read.
+ * Fails a due task whose spec is missing or damaged, so that it does not wait for ever. The failed
+ * task is retained for `failedMs`. Applies if the due entry and the task are unchanged.
  */
 export function failDuePart(
   due: Pick<Entry, "key" | "modRevision">,
@@ -39,18 +49,19 @@ export function failDuePart(
 ): Part {
   const failing = { error: specDamaged(read.id), reason: "invalid" } as const;
   const failed = toEnded(state, "failed", at, failedMs, failing);
-  return movePart(unknownTask(read.id, state), state, failed, { guards: asRead(due, read) });
+  return movePart(unknownTask(read.id, state), state, failed, {
+    guards: unchangedGuards(due, read),
+  });
 }
 
 /**
- * Deletes a due entry whose task is gone or no longer waits. It applies if entry and task are
- * unchanged since they were read, because an old read may show a task as it was before it had to
- * wait.
+ * Deletes a due entry whose task is gone or no longer waits. The guards also cover the task,
+ * because a stale read may show it as it was before it was scheduled.
  */
 export function dropDuePart(due: Entry, read: TaskRecords): Part {
-  return { guards: asRead(due, read), writes: [del(due.key)] };
+  return { guards: unchangedGuards(due, read), writes: [del(due.key)] };
 }
 
-function asRead(due: Pick<Entry, "key" | "modRevision">, read: TaskRecords): Guard[] {
+function unchangedGuards(due: Pick<Entry, "key" | "modRevision">, read: TaskRecords): Guard[] {
   return [keyUnchanged(due.key, due.modRevision), ...taskAsRead(read)];
 }

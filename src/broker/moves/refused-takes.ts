@@ -1,15 +1,19 @@
 /**
- * Handles takes that were refused because a permit was missing or a task above had ended.
+ * Cleans up after the store has refused a *take*, the commit by which a worker makes a pending task
+ * run. This concerns takes that were refused because a permit of a limit was not free, or because a
+ * workflow above the task had ended.
  *
- * The obstacle may be gone a moment later: the permit is free again, or the task above was retried.
- * If the answer to the take was lost before, a copy of it may still be on its way. It could then
- * take the task without anyone noticing. So the worker first voids such takes, by writing a key
- * that guards them all. Then the tasks are read to see whether a copy had arrived before. A take
- * that was sent only once has no copy, and the worker's other takes go on undisturbed.
+ * Normally such a take was sent once, and the worker only reads the limits and permits that may
+ * have caused the refusal. But if a response was lost, the take was sent twice, and one copy may
+ * still be on its way. The obstacle may be gone when that copy arrives, and it would then take the
+ * task without the worker knowing. So for a resent take, {@link settleRefused} also does this:
  *
- * A copy may also have taken a task that somebody has ended by force since. Its permits were then
- * left to this worker, whose handler might still run (`permits.ts`). No handler has begun, so they
- * are freed here, and so is its start.
+ * 1. It *voids* all copies. Every such take is guarded by the revision of the worker's `refused`
+ *    key, so rewriting that key makes them fail.
+ * 2. It reads the task. If a copy was applied before, the worker has the task after all.
+ * 3. If a copy took the task and somebody has ended it by force since, the permits were left to
+ *    this worker, whose handler might be running (`permits.ts`). No handler has begun, so the
+ *    permits are freed, including those of rate limits.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -29,7 +33,7 @@ import type { HeldBack, ReadyEntry, TakeBatch, TakerFacts } from "./take.ts";
 
 /** The result of handling refused takes. */
 export interface RefusedTakes {
-  /** The revision that guards such takes from now on. */
+  /** The revision of the worker's `refused` key, by which it must guard its next takes. */
   readonly refusedAt: Revision;
   /** Attempts of takes that were applied after all. */
   readonly attempts: readonly Attempt[];
@@ -40,11 +44,13 @@ export interface RefusedTakes {
   readonly isGone: boolean;
 }
 
-type InDoubt = Pick<HeldBack, "entry" | "mayHavePermits" | "wasResent" | "revision">;
+/** A task whose take was refused. */
+type RefusedTask = Pick<HeldBack, "entry" | "mayHavePermits" | "wasResent" | "revision">;
 
 /**
- * Makes all takes void that were sent with `taker`'s guards. Returns a revision that shows every
- * copy that was applied; `undefined` if the worker's session has ended, which has the same effect.
+ * Voids all takes that the worker has sent so far, by rewriting its `refused` key. Returns a
+ * revision at which every copy that was applied is visible. Returns `undefined` if the worker's
+ * session has ended (the guard `alive` fails), which voids its takes too.
  */
 async function voidTakes(
   store: Store,
@@ -54,27 +60,27 @@ async function voidTakes(
 ): Promise<Revision | undefined> {
   const key = refusedKey(worker);
   const part: Part = {
-    // The second guard keeps a late copy of this part from voiding later takes.
+    // The second guard keeps a late copy of this very commit from voiding later takes.
     guards: [alive, keyUnchanged(key, refusedAt)],
     writes: [put(key, encodeRecord(NO_TASKS))],
     otherwise: [key],
   };
   const [result] = await commitUntilKnown(store, [part], runtime, lost);
   const { applied, revision, reads } = result as PartResult;
+  // If the commit was refused but the key has changed, an earlier copy of it was applied.
   const writtenAt = applied ? revision : (reads[0]?.modRevision ?? 0);
   return writtenAt > refusedAt ? revision : undefined;
 }
 
 /**
- * Makes refused takes void, finds those that were applied after all, and frees the permits of those
- * whose tasks have moved on. If `lost` aborts before the store answers, the worker holds none of
- * the tasks.
+ * Handles the refused tasks (`held`) of the batch `take`, as described above. If the signal `lost`
+ * aborts before the store answers, the worker holds none of the tasks.
  */
 export async function settleRefused(
   store: Store,
   runtime: Runtime,
   taker: TakerFacts,
-  { take, held, lost }: { take: TakeBatch; held: readonly InDoubt[]; lost: AbortSignal },
+  { take, held, lost }: { take: TakeBatch; held: readonly RefusedTask[]; lost: AbortSignal },
 ): Promise<RefusedTakes> {
   const nothing = { refusedAt: taker.refusedAt ?? 0, attempts: [], found: new Map(), foundAt: 0 };
   if (held.length === 0) return { ...nothing, isGone: false };
@@ -89,7 +95,7 @@ export async function settleRefused(
     const state = await read(taskKey(entry.record.id, "state"));
     const attempt = take.attemptIn(entry, state);
     if (attempt || !mayHavePermits) return attempt ?? [];
-    for (const key of unclaimedPermits(entry, state)) {
+    for (const key of unlistedPermits(entry, state)) {
       const permit = await read(key);
       if (!permit || !take.wrote(entry, permit)) continue;
       await commitUntilKnown(store, [freePart(key, permit.modRevision)], runtime, lost);
@@ -100,20 +106,23 @@ export async function settleRefused(
     permits ? [...permits.guards, ...permits.wanted] : [],
   );
   const keys = [...new Set(needed.map(({ key }) => key))];
-  const [session, guard, entries] = await Promise.all([
+  const [session, refusedEntry, entries] = await Promise.all([
     read(taker.alive.key),
     read(refusedKey(taker.worker)),
     mapConcurrent(keys, async (key) => [key, await read(key)] as const),
   ]);
-  const [refusedAt, found] = [guard?.modRevision ?? 0, new Map(entries)];
+  const [refusedAt, found] = [refusedEntry?.modRevision ?? 0, new Map(entries)];
   return { refusedAt, attempts: attempts.flat(), found, foundAt: revision, isGone: !session };
 }
 
-/** The permits that the take of a task writes, without those that the task has in `found`. */
-function unclaimedPermits({ record, permits }: ReadyEntry, found: Entry | undefined): string[] {
+/**
+ * The permits that the take of a task writes, except those that its stored state (`found`) lists.
+ * Empty if that state is unreadable.
+ */
+function unlistedPermits({ record, permits }: ReadyEntry, found: Entry | undefined): string[] {
   const state = found && readOr(found, decodeState);
   if (found && !state) return [];
-  const claimed = state ? permitsIn(state) : [];
+  const listed = state ? permitsIn(state) : [];
   const written = [...(record.kept ?? []), ...(permits?.wanted ?? []).map(({ key }) => key)];
-  return written.filter((key) => !claimed.includes(key));
+  return written.filter((key) => !listed.includes(key));
 }

@@ -1,4 +1,12 @@
-/** The part of `app.agents.forget` that ends a node's open calls and frees their permits. */
+/**
+ * The step of `app.agents.forget` that ends the open calls of a node and frees their permits.
+ *
+ * An agent stores an `Acceptance` record for each call that it begins. While that record has no
+ * end, the task's permits (its shares of limits) stay taken, because the method may still run. A
+ * forgotten node will never report those ends, so this file records its calls as lost.
+ *
+ * A method that reboots its node also stores a *restart* record, which is deleted here.
+ */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
@@ -25,41 +33,45 @@ import { releaseHolds } from "../limits/held-permits.ts";
 import { withOwnLimits } from "./change-spec.ts";
 import { move } from "./move.ts";
 
-/** Its code fails a running task without another attempt. */
-const FORGOTTEN = { is: "lost", code: "AGENT_NOT_BACK", forgotten: true } as const;
-const GONE = { is: "lost", code: "AGENT_GONE", forgotten: true } as const;
+/** The end of a call that fails its running task without another attempt. */
+const LOST_FOR_GOOD = { is: "lost", code: "AGENT_NOT_BACK", forgotten: true } as const;
+/** The end of a call whose task may try again on another node. */
+const LOST_MAY_MOVE = { is: "lost", code: "AGENT_GONE", forgotten: true } as const;
 
-/** Does nothing once the node has a live agent. Safe to repeat. */
+/** Ends the node's open calls, unless it has a live agent again. Safe to repeat. */
 export async function releaseNode(store: Store, agent: string): Promise<void> {
-  const end = async (call: Acceptance) => {
+  const endCall = async (call: Acceptance) => {
     const restart = await store.get(restartKey(agent, call.id));
-    // A task with labels can go on elsewhere, unless it has taken this node down.
+    // A task that chose its node by labels can go elsewhere, unless it has rebooted this node.
+    // `isDown` means that the node did not come back from such a reboot in time.
     const mayMove = call.record.byLabels && !restart && !isDown(call);
-    const asRead = mayMove ? [keyAbsent(restartKey(agent, call.id))] : [];
-    const guards = [keyAbsent(agentKey(agent)), ...asRead];
-    const part = callEndPart(call, mayMove ? GONE : FORGOTTEN, guards);
+    const noRestart = mayMove ? [keyAbsent(restartKey(agent, call.id))] : [];
+    const guards = [keyAbsent(agentKey(agent)), ...noRestart];
+    const part = callEndPart(call, mayMove ? LOST_MAY_MOVE : LOST_FOR_GOOD, guards);
     const writes = [...part.writes, del(restartKey(agent, call.id))];
     const [result] = await store.commit([{ ...part, writes }]);
-    if (result?.applied) await disinherit(store, call.id);
+    if (result?.applied) await dropInheritedPermits(store, call.id);
   };
   const endAll = async () => {
     const calls = await listAcceptances(store, agent);
     const open = calls.filter((call) => isUnderWay(call) || isDown(call));
     if (open.length === 0 || (await store.get(agentKey(agent)))) return true;
-    await mapConcurrent(open, end);
+    await mapConcurrent(open, endCall);
     return AGAIN;
   };
+  // Repeats `endAll` for as long as it returns `AGAIN`.
   await untilHeld(endAll, () => new StoreBusyError(`The calls of node ${agent} kept changing.`));
   await releaseHolds(store);
   await deleteRestarts(store, agent);
 }
 
-/** Deletes the entries of earlier reboots, which the agent would have deleted later. */
+/** Deletes the restart records that are no longer needed, as the agent would have done later. */
 async function deleteRestarts(store: Store, agent: string): Promise<void> {
   for (const [id, restart] of await listRestarts(store, agent)) {
     const call = await readAcceptance(store, { agent, id });
     const { spec, state } = (await readTask(store, id)) ?? {};
-    // A call without a record needs the entry until that run of its task has ended.
+    // For a call without an acceptance record, the restart record is needed until the same run
+    // (`edition`) of its task has ended.
     const isNeeded = call
       ? isUnderWay(call)
       : state && !isFinal(state.state) && editionOf(spec, state) === restart?.edition;
@@ -72,8 +84,11 @@ async function deleteRestarts(store: Store, agent: string): Promise<void> {
   }
 }
 
-/** A retry that still waits for this node gives up the permits that it has inherited. */
-async function disinherit(store: Store, id: string): Promise<void> {
+/**
+ * A manual retry may inherit the permits that its earlier run holds at a node. Those are freed now,
+ * so a retry that is still waiting gets its limits back in its spec, and takes its own permits.
+ */
+async function dropInheritedPermits(store: Store, id: string): Promise<void> {
   const task = await readTask(store, id);
   const state = task?.state;
   const waits = state?.state === "pending" || state?.state === "scheduled";

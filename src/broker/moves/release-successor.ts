@@ -1,7 +1,16 @@
 /**
- * A task with `unique.replace` waits until the handlers of the task that it replaces have stopped.
- * If one hangs, a cancel with `undo: false` ends the wait. It deletes the markers of these handlers
- * (`zombie-markers.ts`), and the permit of the limit `{name}.again`. Other permits stay taken.
+ * Unblocks a task with `unique.replace` (the *successor*) that waits for a hanging handler.
+ *
+ * The successor starts only when the handlers of the task that it replaces have stopped. Two kinds
+ * of keys make it wait:
+ *
+ * - a *zombie marker* for each handler that still runs after its attempt has ended
+ *   (`zombie-markers.ts`);
+ * - the permit of the implicit limit `{name}.again`, which lets one task per key run at a time.
+ *
+ * If a handler hangs, a cancel of the old task with `undo: false` calls this file, which deletes
+ * both. The task's other permits stay taken. A `Part` is one conditional transaction: writes that
+ * apply only if all of its guards hold.
  */
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
@@ -18,7 +27,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isEnded } from "../../task/records/state-record.ts";
 import { awaitingClaim } from "./zombie-markers.ts";
 
-/** Releases the successor of a task that has ended. */
+/** Deletes the markers and the permit by which an ended task blocks its successor. */
 export async function releaseSuccessor(store: Store, spec: SpecRecord): Promise<void> {
   for (const range of rangesOf(spec)) await releaseIn(store, spec.id, range);
 }
@@ -26,11 +35,12 @@ export async function releaseSuccessor(store: Store, spec: SpecRecord): Promise<
 /** Whether {@link releaseSuccessor} has something to do for a task that has ended. */
 export async function holdsSuccessor(store: Store, spec: SpecRecord): Promise<boolean> {
   for (const range of rangesOf(spec)) {
-    for await (const parts of releasesIn(store, spec.id, range)) if (parts.length > 0) return true;
+    for await (const parts of deletionsIn(store, spec.id, range)) if (parts.length > 0) return true;
   }
   return false;
 }
 
+/** The key ranges that may hold the task's permit and its zombie markers. */
 function rangesOf(spec: SpecRecord): KeyRange[] {
   const limit = spec.replace && limitOnceMore(spec);
   const claim = awaitingClaim(spec);
@@ -40,21 +50,25 @@ function rangesOf(spec: SpecRecord): KeyRange[] {
   ];
 }
 
-/** The same for a task that is gone, whose key is unknown. Returns whether it had left anything. */
+/**
+ * Like {@link releaseSuccessor}, for a task that was removed. Its `unique` key is unknown, so this
+ * scans all permits, among which the markers are stored. Returns whether it found anything.
+ */
 export function releaseSuccessorOfGone(store: Store, id: string): Promise<boolean> {
   return releaseIn(store, id, PERMITS_RANGE);
 }
 
 async function releaseIn(store: Store, id: string, range: KeyRange): Promise<boolean> {
   let hasFound = false;
-  for await (const parts of releasesIn(store, id, range)) {
+  for await (const parts of deletionsIn(store, id, range)) {
     await commitEach(store, parts);
     hasFound ||= parts.length > 0;
   }
   return hasFound;
 }
 
-async function* releasesIn(
+/** Yields, page by page, the parts that delete what task `id` has left in `range`. */
+async function* deletionsIn(
   store: Store,
   id: string,
   range: KeyRange,
@@ -70,20 +84,25 @@ async function* releasesIn(
   }
 }
 
+/** Deletes a marker if its handler belongs to task `id` or to a step below it. */
 function markerPart(marker: Entry, id: string): Part | undefined {
   const { id: zombie = "", root = zombie } = readOr(marker, decodePermit) ?? {};
-  // The id of a top-level task may begin with that of another.
+  // Step ids begin with their parent's id, but so may the id of an unrelated top-level task. The
+  // second condition excludes that: `id` must not be shorter than the zombie's topmost task.
   const isAtOrBelow = `${zombie}/`.startsWith(`${id}/`) && id.length >= root.length;
   return isAtOrBelow ? { guards: [], writes: [del(marker.key)] } : undefined;
 }
 
-/** Frees a permit of `{name}.again` that the task has left behind, also one held for a node. */
+/**
+ * Frees the permit in `entry` if it is of a limit `{name}.again`, and the ended or removed task
+ * `id` has it. This includes a permit that is held for a call at a node (`heldKey`).
+ */
 async function permitPart(store: Store, entry: Entry, id: string): Promise<Part | undefined> {
   const { key: permit, modRevision } = entry;
   const { name: limit = "", key = "" } = parsePermitKey(permit) ?? {};
   const name = limit.slice(0, limit.lastIndexOf("."));
   if (limit !== onceMoreName(name) || readOr(entry, decodePermit)?.id !== id) return undefined;
-  // Tasks with `unique.again` have this limit too, but another claim.
+  // Tasks with `unique.again` have this limit too, but not this `unique/` key.
   if (!(await store.get(claimKey("unique", name, key)))) return undefined;
   const stateKey = taskKey(id, "state");
   const found = await store.get(stateKey);

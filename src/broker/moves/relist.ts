@@ -1,10 +1,14 @@
 /**
- * Puts a running task back on its worker's in-flight list (`hand/`).
+ * Repairs a running task that is missing from its worker's in-flight list.
  *
- * Rescuers find tasks only by these lists. A task is missing there if the entry was damaged, or if
- * the store lost the task's end and a worker that did not notice deleted the entry afterwards. Once
- * the task is listed, the ordinary rescue decides on it: `rescue-worker.ts` if the worker is gone,
- * else the worker's own audit. A list may name too many tasks, so this does no harm.
+ * With each batch of tasks that it takes, a worker stores an *in-flight list* (`hand/`) of their
+ * ids. When the worker dies, its tasks are found and requeued only through these lists, so an
+ * unlisted task would stay `running` for ever. That happens if the list was damaged, or if the
+ * store lost the task's end and the worker, unaware of that, deleted the list.
+ *
+ * The Beat finds such tasks and lists them again. Then the ordinary rescue deals with them:
+ * `rescue-worker.ts` if the worker is gone, or else the worker's own check of its lists. A list may
+ * name too many tasks, so an unnecessary repair does no harm.
  */
 import { keyAbsent, keyPresent, keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
@@ -19,12 +23,12 @@ import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf, NEWEST } from "../../task/records/task-format.ts";
 import { unknownTask } from "./rescue.ts";
 
-/** The key of the entry that should list a running task. */
+/** The key of the list that should name a running task. `hand` is the number of its batch. */
 export function inFlightKeyOf({ worker = "", hand = 0 }: StateRecord): string {
   return inFlightKey(worker, hand);
 }
 
-/** Whether an in-flight list names a task. That of a newer etask is assumed to. */
+/** Whether an in-flight list names a task. An unreadable list of a newer etask is assumed to. */
 export function listsTask(entry: Entry | undefined, id: string): boolean {
   if (!entry) return false;
   const record = readOr(entry, decodeInFlight);
@@ -32,7 +36,7 @@ export function listsTask(entry: Entry | undefined, id: string): boolean {
   return Object.values(record.queues).some((ids) => ids.includes(id));
 }
 
-/** Whether a task whose state has this revision still has it, and is on no list. */
+/** Whether a running task is missing from its list, and its state still has `stateRevision`. */
 export async function isUnlisted(
   store: Store,
   id: string,
@@ -52,20 +56,22 @@ export async function relist(store: Store, id: string): Promise<boolean> {
   const entry = await store.get(key);
   if (listsTask(entry, id)) return false;
   const { queue } = task ? positionOf(task.spec, state) : unknownTask(id, state);
-  const others = entry && readOr(entry, decodeInFlight)?.queues;
-  const queues = new Map(Object.entries(others ?? {}));
+  const listed = entry && readOr(entry, decodeInFlight)?.queues;
+  const queues = new Map(Object.entries(listed ?? {}));
   queues.set(queue, [...(queues.get(queue) ?? []), id]);
-  // The other tasks may need a newer rescuer than this one does.
-  const format = task && !others ? formatOf(task.spec, state) : NEWEST;
+  // A list's format decides which versions of etask may rescue its tasks. The formats of tasks that
+  // are listed already are unknown here, so such a list gets the newest one.
+  const format = task && !listed ? formatOf(task.spec, state) : NEWEST;
   const writes = [put(key, format.encode({ queues: Object.fromEntries(queues) }))];
-  const alive = workerKey(state.worker);
-  const isGone = !(await store.get(alive));
-  // The list does not tell what else the worker ran, so its end is blamed on no task.
+  const sessionKey = workerKey(state.worker);
+  const isGone = !(await store.get(sessionKey));
+  // It is unknown what else the dead worker ran, so no task may be blamed for its death. The
+  // `stopping` key has that effect: it says that the worker was told to stop.
   if (isGone) writes.push(put(stoppingKey(state.worker), encodeRecord(NO_TASKS)));
   const guards = [
     keyUnchanged(taskKey(id, "state"), stateRevision),
     keyUnchanged(key, entry?.modRevision ?? 0),
-    isGone ? keyAbsent(alive) : keyPresent(alive),
+    isGone ? keyAbsent(sessionKey) : keyPresent(sessionKey),
   ];
   const [result] = await store.commit([{ guards, writes }]);
   return result?.applied === true;

@@ -1,9 +1,13 @@
 /**
- * Decides which tasks a rescuer leaves to a worker that has lost its lease but may be alive.
+ * Decides whether the rescue of a lost worker spares an `atMostOnce` task that has begun.
  *
- * Once an `atMostOnce` task has begun, a rescue would fail it. So the task and its permits are
- * spared for one lease after an outage, and for as long as `reclaimed/{worker}` exists
- * (`worker/reclaim.ts`). That key is read only if there is such a task.
+ * When a worker's lease expires, another process *rescues* its tasks, normally by requeueing them.
+ * An `atMostOnce` task that has begun must not run again, so a rescue would fail it. But the worker
+ * may be alive, and may still finish the task. So the task and its permits are left alone:
+ *
+ * - for one lease time after an outage of the store, which gives the worker time to reconnect;
+ * - while the key `reclaimed/{worker}` exists, by which the worker says that it still runs such
+ *   tasks (`worker/reclaim.ts`). That key is read only if there is such a task.
  */
 import { keyAbsent, type Part } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -12,7 +16,7 @@ import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeReclaimed } from "../../task/records/decode-members.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 
-/** Whether a running task's handler goes on in a worker that has lost its lease. */
+/** Whether the task has begun under `atMostOnce`, and its worker has a `reclaimed/` key. */
 export async function isReclaimed(
   store: Pick<Store, "get">,
   { began, worker }: StateRecord,
@@ -24,44 +28,47 @@ export async function isReclaimed(
 /** What one rescue of one worker spares. */
 export class RescueGrace {
   /**
-   * When to try again; `undefined` if nothing was spared. `Infinity`: when the worker's claim
-   * changes.
+   * When to try the rescue again; `undefined` if nothing was spared. `Infinity` means: not before
+   * the worker's `reclaimed/` key changes.
    */
   retryInMs: number | undefined;
   readonly #store: Store;
-  readonly #key: string;
+  readonly #reclaimedKey: string;
   readonly #sinceOutageMs: () => number;
-  #reading: Promise<Entry | undefined> | undefined;
-  #permits: readonly string[] | undefined;
-  #hasLimits = false;
+  #pendingRead: Promise<Entry | undefined> | undefined;
+  #reclaimedPermits: readonly string[] | undefined;
+  #hasSparedLimitedTask = false;
 
   constructor(store: Store, worker: string, sinceOutageMs: () => number = () => Infinity) {
     this.#store = store;
-    this.#key = reclaimedKey(worker);
+    this.#reclaimedKey = reclaimedKey(worker);
     this.#sinceOutageMs = sinceOutageMs;
   }
 
-  /** Whether a task that has begun stays as it is. `leaseMs` is the lease time of its worker. */
+  /** Whether to spare a task that has begun. `leaseMs` is the lease time of its worker. */
   async spares({ spec }: StoredTask, leaseMs: number): Promise<boolean> {
-    // Tasks that are judged together share a read; a refused rescue reads again.
-    this.#reading ??= this.#store.get(this.#key);
-    const claim = await this.#reading;
-    this.#reading = undefined;
-    const leftMs = claim ? Infinity : Math.ceil(leaseMs - this.#sinceOutageMs());
+    // Concurrent calls share one read. It is not cached, so a rescue that is refused reads again.
+    this.#pendingRead ??= this.#store.get(this.#reclaimedKey);
+    const reclaimed = await this.#pendingRead;
+    this.#pendingRead = undefined;
+    const leftMs = reclaimed ? Infinity : Math.ceil(leaseMs - this.#sinceOutageMs());
     if (leftMs <= 0) return false;
     this.retryInMs = Math.min(leftMs, this.retryInMs ?? Infinity);
-    this.#permits = claim && readOr(claim, decodeReclaimed)?.permits;
-    this.#hasLimits ||= spec.limits !== undefined;
+    this.#reclaimedPermits = reclaimed && readOr(reclaimed, decodeReclaimed)?.permits;
+    this.#hasSparedLimitedTask ||= spec.limits !== undefined;
     return true;
   }
 
-  /** Whether a spared task may be using a permit that belongs to its worker. */
+  /**
+   * Whether a spared task may be using this permit, which the worker holds in its own name. The
+   * `reclaimed/` record lists such permits. Without it, any spared task with limits may need it.
+   */
   needsPermit(key: string): boolean {
-    return this.#permits?.includes(key) ?? this.#hasLimits;
+    return this.#reclaimedPermits?.includes(key) ?? this.#hasSparedLimitedTask;
   }
 
-  /** Adds a guard that refuses the rescue if the worker reclaims its started tasks first. */
+  /** Adds a guard to a rescue's transaction, which fails if `reclaimed/` is written first. */
   unlessReclaimed(part: Part): Part {
-    return { ...part, guards: [...part.guards, keyAbsent(this.#key)] };
+    return { ...part, guards: [...part.guards, keyAbsent(this.#reclaimedKey)] };
   }
 }

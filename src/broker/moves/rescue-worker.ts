@@ -1,22 +1,26 @@
 /**
- * Returns the tasks of a vanished worker to their queues, and finds workers that have left
- * something behind.
+ * *Rescues* the tasks of a dead worker: requeues them, or ends those that must not run again. Any
+ * live worker or the Beat may call {@link rescueWorker}, also several at once.
  *
- * The tasks that a worker took are in its in-flight lists (`hand/{worker}/`). Every take is guarded
- * by the worker's key under `worker/`, so once that is gone, the list is complete. Each task is
- * returned by a part of its own, guarded by the attempt's fence and by the worker's absence. If a
- * part is refused, for example because a cancellation was requested meanwhile, the task is read and
- * judged again. The list is deleted only when all of its tasks are done. Which task is blamed for
- * the worker's end depends on the whole list, and on whether it says that the worker was told to
- * stop ({@link stoppingPart}). So if the rescuer dies halfway, the next one comes to the same
- * verdict.
+ * With each batch of tasks that it takes, a worker stores an *in-flight list* of their ids under
+ * `hand/{worker}/`. A few special keys there record how it ended, for example that it was told to
+ * stop. A rescue does this:
  *
- * A task that a node has is not returned. The rescuer adopts it (`adopt.ts`), or else leaves it and
- * the list to the next one. An agent accepts nothing for a worker that is gone, so its records are
- * complete, too. A task with `atMostOnce` may be left to its worker (`rescue-grace.ts`).
+ * 1. It proves by a guarded commit that the worker's key is gone. Every take is guarded by that
+ *    key, so the lists are complete, and no later read lacks the worker's last writes.
+ * 2. It moves each listed task that still runs under the worker (`task-rescue.ts`), guarded by the
+ *    task's state and the worker's absence. A task that has changed meanwhile is judged again.
+ * 3. It frees the worker's remaining permits of limits.
+ * 4. It deletes the lists, and the worker's unread messages under `signal/`.
  *
- * Finding that a task is done relies on a read alone, which must not lack the worker's last writes.
- * So a guarded commit first proves that the worker is gone, and no later read is older than that.
+ * The lists are deleted only when all tasks are done, because the blame for the worker's death
+ * depends on all of them (`suspects.ts`). So if a rescuer dies halfway, the next one comes to the
+ * same verdict.
+ *
+ * Two kinds of tasks are not requeued. If an agent has accepted the task's call, the rescuer
+ * *adopts* the attempt, which means that it continues it (`adopt.ts`), or else leaves it to the
+ * next rescuer. An agent accepts nothing for a worker that is gone, so no such call is missed. A
+ * task with `atMostOnce` may be left to its worker, which may still be alive (`rescue-grace.ts`).
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -54,11 +58,11 @@ const SIGNALS_AT_ONCE = 30;
 export interface RescueOf {
   /** The vanished worker. */
   readonly worker: string;
-  /** The worker that returns its tasks. */
+  /** The id of the rescuer. */
   readonly by: string;
-  /** The record of the vanished worker, if the other one saw it alive. */
+  /** The record of the vanished worker, if the rescuer saw it alive. */
   readonly known?: WorkerRecord | undefined;
-  /** Set if the rescuer runs tasks. */
+  /** Continues calls at agents. Set only if the rescuer runs tasks itself. */
   readonly adopter?: Adopter;
   /** Time since the store may last have been unreachable. Default: it never was. */
   readonly sinceOutageMs?: () => number;
@@ -75,6 +79,7 @@ export async function* workersWithTraces(store: Store): AsyncGenerator<string, v
   yield* workersUnder(store, signalRange(), workerOfSignalKey);
 }
 
+/** Yields each worker that has keys in the range: reads its first key, and skips its others. */
 async function* workersUnder(
   store: Store,
   { start, end }: KeyRange,
@@ -94,8 +99,9 @@ async function* workersUnder(
 }
 
 /**
- * Returns the tasks that a vanished worker still held; does nothing while the worker's key exists.
- * Publishes `etask:task:rescued` for each task. Resolves to {@link RescueGrace.retryInMs}.
+ * Rescues the tasks that a vanished worker still held; does nothing while the worker's key exists.
+ * Publishes `etask:task:rescued` for each task. If tasks with `atMostOnce` were left to the worker,
+ * resolves to the delay after which to call again ({@link RescueGrace.retryInMs}).
  *
  * @throws what the store throws.
  */
@@ -110,38 +116,43 @@ export async function rescueWorker(
   const { entries } = await listAll(store, inFlightRange(who.worker));
   const lists = readLists(entries);
   const wasRestored = await isFromBeforeRestore(store, entries);
+  // If a restore explains the worker's end, no task is blamed, as for a worker that was stopping.
   const remains = { ...remainsOf(who.worker, lists), ...(wasRestored && { stopping: true }) };
   const accepted = lists.length > 0 ? await listAcceptances(store) : [];
   const from = keyAbsent(workerKey(who.worker));
   const grace = new RescueGrace(store, who.worker, who.sinceOutageMs);
   const facts = { ...who, from, remains, accepted, grace };
   const rescue = new TaskRescue(store, runtime, facts);
-  // If the worker took a task twice, after a failure, two batches list it. The tasks taken last are
-  // returned first: if one of them is accused, workers should find it before the others.
+  // A task that the worker took twice is on two lists. The tasks taken last are requeued first: if
+  // one of them is suspected of killing the worker, other workers should find it before the rest.
   const ids = [...new Set(lists.toReversed().flatMap((list) => list.ids))];
   let done = true;
   for (let index = 0; index < ids.length; index += TASKS_AT_ONCE) {
     if (signal.aborted) return undefined;
-    const some = ids.slice(index, index + TASKS_AT_ONCE);
-    const note = async (rescues: readonly Rescue[], later: number) => {
-      // A worker that stops in good order leaves its tasks at their nodes.
-      const lost = rescues.filter((it) => "part" in it || !remains.stopping).map(({ id }) => id);
+    const batchIds = ids.slice(index, index + TASKS_AT_ONCE);
+    const recordLoss = async (rescues: readonly Rescue[], later: number) => {
+      // A rescue with a `part` requeues or ends its task; any other adopts a call. A worker that
+      // stops in good order leaves its calls for adoption, so those do not count as lost.
+      const lost = rescues
+        .filter((each) => "part" in each || !remains.stopping)
+        .map(({ id }) => id);
       if (lost.length === 0) return;
-      const count = lost.length + later + ids.length - some.length;
+      const count = lost.length + later + ids.length - batchIds.length;
       await noteLoss(store, { ...who, remains, at: runtime.clock.now(), ids: lost, count });
     };
-    done = (await rescue.run(some, index === 0 && !wasRestored ? note : undefined)) && done;
+    done =
+      (await rescue.run(batchIds, index === 0 && !wasRestored ? recordLoss : undefined)) && done;
   }
   const inUse = { tasks: rescue.left, isLent: (key: string) => grace.needsPermit(key) };
   if (done && lists.length > 0) done = await freePermitsOf(store, who.worker, goneAt, inUse);
-  // What remains is left to the next rescuer, which needs the whole list.
-  if (done && rescue.left.size === 0) await forgetLists(store, who.worker, lists);
-  // A spared task can still be cancelled.
+  // If any task is left, the lists stay for the next rescuer, which needs all of them.
+  if (done && rescue.left.size === 0) await deleteLists(store, who.worker, lists);
+  // A spared task can still be cancelled, so its worker's signals stay.
   if (!signal.aborted && grace.retryInMs === undefined) await clearSignals(store, who.worker);
   return grace.retryInMs;
 }
 
-/** A batch of a live worker. */
+/** One batch of tasks that a live worker has taken, by its number. */
 export interface OwnBatch {
   readonly worker: string;
   readonly batch: number;
@@ -149,8 +160,8 @@ export interface OwnBatch {
 }
 
 /**
- * Lets a worker rescue tasks of one of its own batches that it does not run. Returns whether none
- * of them runs in that batch any more.
+ * Lets a live worker rescue tasks that the store shows as running in one of its batches, although
+ * the worker does not run them. Returns whether none of them runs in that batch any more.
  */
 export async function rescueOwn(
   store: Store,
@@ -160,6 +171,7 @@ export async function rescueOwn(
 ): Promise<boolean> {
   const { worker } = own;
   const accepted = await listAcceptances(store);
+  // An empty `stray` blames none of these tasks.
   const remains = { stopping: false, count: ids.length, newest: [], stray: "" };
   const from = keyPresent(workerKey(worker));
   const rescue = new TaskRescue(store, runtime, { ...own, by: worker, from, remains, accepted });
@@ -172,7 +184,7 @@ export interface InFlightList {
   readonly ids: readonly string[];
 }
 
-/** Skips damaged entries, which stay for an operator to inspect. */
+/** Decodes in-flight lists. Skips damaged ones, which stay for an operator to inspect. */
 export function readLists(entries: readonly Entry[]): InFlightList[] {
   return entries.flatMap((entry) => {
     const record = readOr(entry, decodeInFlight);
@@ -188,6 +200,10 @@ async function isFromBeforeRestore(store: Store, lists: readonly Entry[]): Promi
   return lists.every(({ modRevision }) => modRevision <= noticedAt);
 }
 
+/**
+ * Summarizes for the blame what the worker held and how it ended. The `stray` key names the task
+ * whose unhandled error ended the process, and `exited` says that the process exited.
+ */
 function remainsOf(worker: string, lists: readonly InFlightList[]): Remains {
   const stray = lists.find(({ key }) => key === strayKey(worker));
   const taken = lists.filter((list) => list.ids.length > 0 && list !== stray);
@@ -200,7 +216,7 @@ function remainsOf(worker: string, lists: readonly InFlightList[]): Remains {
   };
 }
 
-async function forgetLists(
+async function deleteLists(
   store: Store,
   worker: string,
   lists: readonly InFlightList[],
@@ -211,7 +227,10 @@ async function forgetLists(
   }
 }
 
-/** A revision at which a guard found the worker's key absent. A read could be stale. */
+/**
+ * Returns a revision at which the worker's key was absent; `undefined` if it exists. This commits a
+ * no-op with a guard, because a plain read could be stale.
+ */
 async function goneRevision(store: Store, worker: string): Promise<Revision | undefined> {
   const key = workerKey(worker);
   const [result] = await store.commit([{ guards: [keyAbsent(key)], writes: [del(key)] }]);
@@ -228,7 +247,7 @@ export async function clearSignals(store: Store, worker: string): Promise<void> 
   }
 }
 
-/** Most tasks that are named. */
+/** Most task ids in the record of a lost worker. */
 const TASKS_MAX = 20;
 
 /** A worker that is gone, and the tasks that ran on it. */
@@ -243,8 +262,8 @@ interface Loss {
 }
 
 /**
- * Records for people that a worker died with tasks, before these are put back. Of several rescuers
- * the first one counts: the others find fewer tasks.
+ * Writes `lost/{worker}`, which tells operators that a worker died with tasks. It is written before
+ * the tasks are requeued, and only by the first rescuer, because later ones find fewer tasks.
  */
 async function noteLoss(
   store: Store,

@@ -1,3 +1,16 @@
+/**
+ * Builds the transactions for the *rescue* of a task whose worker has died: {@link rescuePart}
+ * requeues the task, or ends it if it must not run again. `task-rescue.ts` commits them.
+ *
+ * A task that keeps killing its workers must finally fail, so each loss may count against it
+ * (`suspects.ts`). To keep innocent tasks from being blamed, a worker records why it ends, if it
+ * can: {@link stoppingPart}, {@link exitedPart} and {@link strayPart}. Their guard `alive` holds
+ * while the worker is registered.
+ *
+ * A `Part` is one conditional transaction: writes that apply only if all of its guards hold. A
+ * `witness` is a key whose value shows, after a lost response, whether the part was applied.
+ */
+
 import {
   del,
   type Guard,
@@ -36,15 +49,17 @@ import { attemptWrite } from "./wait-again.ts";
 /** How long the loss of a worker counts against the tasks that it ran. */
 export const LOSS_COUNTS_MS = 86_400_000;
 
-/** The facts that {@link rescuePart} needs. */
+/** What {@link rescuePart} needs to know besides the task. */
 export interface RescueFacts {
+  /** The time of the rescue. */
   readonly at: number;
   /** The worker that rescues. */
   readonly by: string;
+  /** How long the task is retained if the rescue ends it. */
   readonly failedMs: number;
-  /** Holds while the task's worker is gone, or is the one that rescues. */
+  /** A guard that holds while the task's worker is gone, or is itself the rescuer. */
   readonly from: Guard;
-  /** The tasks that the vanished worker held. */
+  /** The tasks that the dead worker held and how it ended, from which the blame is assigned. */
   readonly remains: Remains;
   /** The parent, if the task is a step. */
   readonly parent?: ParentSeen | undefined;
@@ -52,17 +67,20 @@ export interface RescueFacts {
   readonly hasProgressed?: boolean;
   /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
   readonly isAfterOutage?: boolean;
-  /** The store has seeds, so a hook gets one; see `task/steps/seeds.ts`. */
+  /** The store's layout supports seeds for idempotency keys, so an `onFailed` hook gets one. */
   readonly seeds?: boolean;
 }
 
 /**
- * Returns the running task of a vanished worker to its old position in the queue, or ends it: as
- * failed if it is blamed for the loss of its workers ({@link blameFor}) or must not begin again, as
- * cancelled if that was requested.
+ * Builds the rescue of a running task, and says which state it leads to. The first case applies:
  *
- * It applies if the worker is gone, the task still runs under it, and no cancellation was requested
- * or answered meanwhile. Any number of rescuers may try.
+ * 1. A cancel was requested: the task is cancelled.
+ * 2. It has begun under `atMostOnce` (`state.began`), or is found guilty of killing its workers
+ *    ({@link blameFor}): it fails.
+ * 3. Otherwise it returns to its old position in the queue.
+ *
+ * The part applies if the worker is gone, the task still runs under it, and no cancellation was
+ * requested or answered meanwhile. So any number of rescuers may try.
  */
 export function rescuePart(
   stateEntry: Pick<Entry, "key" | "modRevision">,
@@ -70,7 +88,7 @@ export function rescuePart(
   { spec, cancel, attempts }: Pick<StoredTask, "spec" | "cancel" | "attempts">,
   facts: RescueFacts,
 ): { part: Part; state: "pending" | "failed" | "cancelled" } {
-  const from = state.worker as string;
+  const lostWorker = state.worker as string;
   const { at, failedMs, parent, seeds, hasProgressed = false } = facts;
   const losses = hasProgressed ? [] : countedLosses(state, attempts, facts.at);
   const { lost, accused, guilty } = blameFor(
@@ -92,23 +110,27 @@ export function rescuePart(
     keyUnchanged(stateEntry.key, stateEntry.modRevision),
     cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey),
   ];
-  const ends = (as: "failed" | "cancelled") => (undoesFirst(state, as) ? "pending" : as);
+  // A workflow with steps to undo becomes pending first, and ends after its undos.
+  const nextState = (as: "failed" | "cancelled") => (undoesFirst(state, as) ? "pending" : as);
   if (cancel) {
     const ending = { ...changes, cancel: cancelFacts(cancel) };
     const final = toEnded(state, "cancelled", at, failedMs, ending);
-    const also = acknowledgeWrites(spec.id, from);
+    const also = acknowledgeWrites(spec.id, lostWorker);
     return {
       part: movePart(spec, state, final, { guards, also, parent, seeds }),
-      state: ends("cancelled"),
+      state: nextState("cancelled"),
     };
   }
   if ((guilty && !facts.isAfterOutage) || state.began) {
     const error = state.began
-      ? outcomeUnknown(spec, `its worker ${from} was lost`)
-      : workerLost([...losses.map(({ worker }) => worker), from], lost);
+      ? outcomeUnknown(spec, `its worker ${lostWorker} was lost`)
+      : workerLost([...losses.map(({ worker }) => worker), lostWorker], lost);
     const failing = { ...changes, error, reason: "worker-lost" } as const;
     const final = toEnded(state, "failed", at, failedMs, failing);
-    return { part: movePart(spec, state, final, { guards, parent, seeds }), state: ends("failed") };
+    return {
+      part: movePart(spec, state, final, { guards, parent, seeds }),
+      state: nextState("failed"),
+    };
   }
   const position = { ...positionOf(spec, state), reserved: state.reserved };
   const pending = toPending(state, at, { ...changes, ...position });
@@ -118,8 +140,8 @@ export function rescuePart(
 }
 
 /**
- * The lost attempts that still count. Because clocks differ, one that seems to lie in the future
- * counts like one that is equally long ago.
+ * The records of the lost attempts that still count against the task: the last `lossesOf(state)` of
+ * them, unless they are too old. Clocks differ, so the age is taken as an absolute value.
  */
 function countedLosses(
   state: StateRecord,
@@ -132,7 +154,7 @@ function countedLosses(
     .filter(({ endedAt }) => Math.abs(now - endedAt) < LOSS_COUNTS_MS);
 }
 
-/** The failure of a task with `atMostOnce` that was cut off; see {@link OutcomeUnknownError}. */
+/** The error of a task with `atMostOnce` that was interrupted; see {@link OutcomeUnknownError}. */
 export function outcomeUnknown(task: TaskInTree, why: string): TaskFailure {
   const { stack: _ours, ...failure } = failureOf(new OutcomeUnknownError(task, why));
   return failure;
@@ -149,22 +171,22 @@ function workerLost(workers: readonly string[], lost: number): TaskFailure {
 }
 
 /**
- * Records that a live worker was told to stop. If it is killed before it has returned all its
- * tasks, its rescuer returns them without blame.
+ * Records that a live worker was told to stop. If it is killed before it has requeued all its
+ * tasks, its rescuer requeues them without blame.
  */
 export function stoppingPart(worker: string, alive: Guard): Part {
   const key = stoppingKey(worker);
   return { guards: [alive], writes: [put(key, encodeRecord(NO_TASKS))], witness: key };
 }
 
-/** Records that a worker's process exits without revoking its lease; see {@link Remains}. */
+/** Records that a worker's process exits without revoking its lease; see {@link Remains.exited}. */
 export function exitedPart(worker: string, alive: Guard): Part {
   return { guards: [alive], writes: [put(exitedKey(worker), encodeRecord(NO_TASKS))] };
 }
 
 /**
- * Records, when an unhandled error ends a worker's process, which task caused it: one of this
- * worker, or of another worker in the process. The other tasks are returned without blame.
+ * Records which task's unhandled error is ending the worker's process, so that only this task is
+ * blamed. If it belongs to another worker in the same process, the record names no task.
  */
 export function strayPart(
   worker: string,
@@ -175,12 +197,12 @@ export function strayPart(
   return { guards: [alive], writes: [put(strayKey(worker), encodeRecord({ queues }))] };
 }
 
-/** Deletes the list of one batch of a vanished worker, once none of its tasks runs any more. */
+/** Deletes a dead worker's list of the tasks of one batch, once none of them runs any more. */
 export function forgetInFlightPart(key: string, worker: string): Part {
   return { guards: [keyAbsent(workerKey(worker))], writes: [del(key)] };
 }
 
-/** The known facts of a task whose spec is missing or damaged. */
+/** A stand-in for a spec that is missing or damaged, with the fields that index entries need. */
 export function unknownTask(id: string, state: StateRecord): SpecSummary {
   const { queue = DEFAULT_QUEUE, priority = DEFAULT_PRIORITY } = state;
   return { id, name: "unknown", queue, priority };

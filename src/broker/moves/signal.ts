@@ -1,16 +1,17 @@
 /**
- * Sends signals to tasks.
+ * Sends signals to workflows.
  *
- * A signal is stored under `mail/` until its task asks for it, even if it was sent long before. The
- * part that writes it applies only if the task has not ended, and wakes a task that sleeps on it.
- * For a running task it also writes the bell, so that the task reads again before it sleeps.
+ * A signal is stored as *mail* (a key under `mail/`) until the workflow waits for it, however long
+ * that takes. The commit that stores it applies only if the task has not ended. If the task sleeps
+ * and waits for this signal, the same commit wakes it. If the task is running, the commit writes
+ * its *bell*: a key that makes the task read its mail again before it sleeps.
  *
- * A signal with an id leaves a record of its acceptance, which makes every repetition a no-op. One
- * without an id leaves a receipt: if the answer to its commit is lost, the task may consume the
- * signal before the commit is sent again.
+ * Every signal also leaves a second record, which remains after the task has consumed the mail. For
+ * a signal with an `id`, that record makes every repetition a no-op. For one without, it is a
+ * receipt that keeps a commit which is resent after a lost response from storing the signal twice.
  *
- * Unread signals are deleted with the task. If the task has no steps, nothing shows that it has
- * mail, so Beat checks from time to time whether the mail is still needed.
+ * Unread signals are deleted with their task. But nothing in the state of a task without steps
+ * shows that it has mail, so the Beat checks such mail from time to time ({@link wakeForMail}).
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -48,7 +49,8 @@ import { requireSignalName } from "../../task/steps/step-names.ts";
 import { whoAndWhy } from "./cancel.ts";
 import { bellWrite, wakeWrites } from "./parent-update.ts";
 
-const POLL_MS = 300_000;
+/** How often the Beat checks the mail of a task without steps. */
+const MAIL_CHECK_MS = 300_000;
 const ID_LENGTH_MAX = 200;
 
 /** The content of a signal. */
@@ -56,6 +58,7 @@ export interface SentSignal {
   readonly name: string;
   readonly value: unknown;
   readonly id: string | undefined;
+  /** Who sent the signal and why, for the task's list of actions. */
   readonly author?: ActionOptions;
   /** Its sender waits for an answer, so it has an id. */
   readonly asks?: true;
@@ -63,7 +66,7 @@ export interface SentSignal {
   readonly starts?: true;
 }
 
-/** The key of the record that a signal with an id leaves. */
+/** The key of the record which shows that a signal with this name and id was accepted. */
 export function keyOfSent(task: string, signal: SentSignal): string {
   return sentKey(task, digestOfSent(signal));
 }
@@ -123,15 +126,19 @@ export async function sendSignal(
   const { name, id: signalId } = signal;
   const sequence = nextSequence();
   const hasId = signalId !== undefined;
-  const sent = hasId ? keyOfSent(id, signal) : receiptKey(id, sequence);
+  const recordKey = hasId ? keyOfSent(id, signal) : receiptKey(id, sequence);
+  // `actOnTask` calls `decide` again whenever the task has changed. A receipt cannot exist before
+  // the first try, so that try saves the read.
   let mayBeStored = hasId;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    const before = mayBeStored ? await readSent(store, sent, task.spec) : undefined;
+    const earlier = mayBeStored ? await readSent(store, recordKey, task.spec) : undefined;
     mayBeStored = true;
-    // An earlier task with the same id may have left the record.
-    if (before && before.modRevision >= task.createRevision) {
+    // The signal was accepted before, unless the record is from an earlier task with the same id.
+    if (earlier && earlier.modRevision >= task.createRevision) {
+      // If a retry has discarded the wait that received this signal, no answer will ever come. The
+      // sender is told so now, because the task's next attempt may be far away.
       if (signal.asks) await refuseForgottenAsks(store, clock, task);
-      return { answer: before.modRevision };
+      return { answer: earlier.modRevision };
     }
     const state = currentState(task.spec, task.state);
     const at = clock.now();
@@ -140,11 +147,15 @@ export async function sendSignal(
         `Task ${id} has already ended (${state.state}), so signal ${name} was not sent.`,
       );
     }
+    // Throws if the task is encoded and this process lacks the codec's key for it.
     if (signal.value !== undefined) requireKey(task.spec, "send it a value");
     const mail = signalWrites(task, state, signal, { at, sequence });
-    const writes = hasId ? mail.writes : [...mail.writes, put(sent, WITH_STEPS.encode({ at }))];
-    const once = keyUnchanged(sent, before?.modRevision ?? 0);
-    const part = { guards: [...taskAsRead(task), once], writes, witness: sent };
+    const writes = hasId
+      ? mail.writes
+      : [...mail.writes, put(recordKey, WITH_STEPS.encode({ at }))];
+    const notSentSince = keyUnchanged(recordKey, earlier?.modRevision ?? 0);
+    // After a lost response, the value of the `witness` key shows whether the commit was applied.
+    const part = { guards: [...taskAsRead(task), notSentSince], writes, witness: recordKey };
     return { part, answer: undefined, extras };
   };
   const action = { action: "signal", at: clock.now(), ...signal.author, detail: name } as const;
@@ -152,7 +163,10 @@ export async function sendSignal(
   return answer ?? revision;
 }
 
-/** The record that a signal with an id has left, unless that signal was discarded. */
+/**
+ * Reads the record of an accepted signal. A retry with a new input discards the unread signals up
+ * to the revision `signalsAfter`, so for a record that old, those are deleted first.
+ */
 export async function readSent(
   store: Store,
   key: string,
@@ -172,7 +186,8 @@ export function signalWrites(
   { at, sequence }: { readonly at: number; readonly sequence: string },
 ): { readonly key: string; readonly writes: readonly Write[] } {
   const { name, value, asks, starts } = signal;
-  // Signals are ordered by when they were accepted, whatever the clocks of their senders.
+  // The key begins with the revision at which the task was read, in place of a time. So signals are
+  // ordered by when they were accepted, whatever the clocks of their senders.
   const key = mailKey(id, name, sequenceWithin(sequenceFloor(readRevision), sequence));
   const mail: MailRecord = {
     ...(value !== undefined && { value }),
@@ -183,8 +198,9 @@ export function signalWrites(
   const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
   if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
   else if (state.state === "running") writes.push(bellWrite(id, at));
-  // compat(data): an older Beat would delete the mail of a task that it can no longer read by then.
-  if (!hasSteps(state)) writes.push(deadlineWrite(at + POLL_MS, id, NEWEST));
+  // Schedules the Beat's check of the mail. compat(data): it has the newest format, because an
+  // older Beat would delete the mail of a task that it can no longer read by then.
+  if (!hasSteps(state)) writes.push(deadlineWrite(at + MAIL_CHECK_MS, id, NEWEST));
   if (signal.id !== undefined) {
     writes.push(put(keyOfSent(id, signal), WITH_STEPS.encode({ at, key })));
   }
@@ -192,8 +208,9 @@ export function signalWrites(
 }
 
 /**
- * Checks the mail of a task that may have no steps. Returns when to check again; `undefined` means
- * never. A task without steps is removed without its mail, which is deleted here afterwards.
+ * The Beat's check of the mail of a task without steps. Such a task is removed without its mail, so
+ * this deletes the mail and the bell once the task is gone. Returns when to check again;
+ * `undefined` means never.
  */
 export async function wakeForMail(
   store: Store,
@@ -208,8 +225,8 @@ export async function wakeForMail(
     own.map((range) => store.range(range, { limit: 1, keysOnly: true })),
   );
   if (found.every(({ entries }) => entries.length === 0)) return undefined;
-  // Even if it has ended, it may run again.
-  if (task) return now + POLL_MS;
+  // The task exists, so its mail stays. Even if it has ended, it may run again.
+  if (task) return now + MAIL_CHECK_MS;
   for (const range of own) await deleteRange(store, range, taskAsRead(read));
   return undefined;
 }

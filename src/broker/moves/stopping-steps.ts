@@ -6,16 +6,22 @@ import { isDeferred } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 
-/** Up to `most` tasks below this one that its ended run has left, and that have not stopped yet. */
+/**
+ * Finds the tasks that are still stopping below a workflow whose run has ended: its steps, at any
+ * depth, that have not ended yet. Returns up to `max` of them, without large inputs or results.
+ *
+ * The run has ended if the workflow is in an end state, or is *deferred*, which means that a new
+ * run waits for these very tasks. For any other workflow the result is empty.
+ */
 export async function stoppingSteps(
   store: Store,
   { id, state }: StoredTask,
-  most: number,
+  max: number,
 ): Promise<StoredTask[]> {
   if (!state || !(isFinal(state.state) || isDeferred(state))) return [];
   const open: StoredTask[] = [];
   for await (const below of tasksBelow(store, id)) {
-    if (!stepEnded(below) && open.push(outlineOf(below.task)) >= most) break;
+    if (!stepEnded(below) && open.push(outlineOf(below.task)) >= max) break;
   }
   return open;
 }

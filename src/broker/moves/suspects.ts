@@ -1,34 +1,34 @@
 /**
- * Decides which tasks are blamed when a worker vanishes, so that a task that kills its process
- * finally fails, and the tasks beside it do not.
+ * Decides which tasks are blamed when a worker dies, so that a task that kills its process finally
+ * fails, and the tasks beside it do not. The rescuer of the dead worker calls {@link blameFor} for
+ * each task. Workers use the other functions to start suspicious tasks in isolation.
  *
- * Usually nothing shows what killed a process, only which tasks the worker held. So a loss counts
- * against all of them, unless the worker had been told to stop: then the process was ended from
- * outside. After an unhandled error, the process may record which task caused it
- * (`worker/run/strays.ts`), and the loss counts against that task alone.
+ * **Counting losses.** Usually nothing shows what killed a process, so the *loss* counts against
+ * all tasks that the worker held. There are three exceptions:
  *
- * A task that was lost {@link SUSPECT_FROM} times is a suspect and starts alone: for a while, or
- * until it has ended, its worker starts nothing else (`worker/take/probation.ts`). If it is lost
- * again as the only task of its worker, it fails.
+ * - The worker had been told to stop, and so was killed from outside. No task is blamed.
+ * - The process has recorded the task whose unhandled error ended it, the *stray*
+ *   (`worker/run/strays.ts`). Only that task is blamed.
+ * - The process exited, and knows that no task which was lost before made it do so. This is
+ *   probably a crash loop that has nothing to do with its tasks, so they fail only after
+ *   {@link LOST_WORKERS_MAX} losses. Each of those takes a lease time (`worker/departure.ts`).
  *
- * If other tasks ran beside it, the suspect that was started last is accused, because a task that
- * kills its process soon will do so again. It starts before all others next time, so it is alone on
- * a restarted worker. If it is the last one again, no other task was started before the loss. After
- * {@link ACCUSED_MAX} times in a row it fails. The time for which a suspect runs alone grows with
- * each loss, for tasks that take longer to kill their process. In any case, a task fails after
- * {@link LOST_WORKERS_MAX} losses.
+ * **Isolating suspects.** A task with {@link SUSPECT_FROM} losses is a *suspect*. After starting
+ * it, its worker starts nothing else for a while (`worker/take/probation.ts`). That time doubles
+ * with each loss, for tasks that take longer to kill their process. A worker with many slots may
+ * lose many tasks at once, so new suspects first start in at most {@link GROUPS} groups. The tasks
+ * of a group that is lost then start one by one.
  *
- * A process that exits knows whether a task that was lost before has made it do so. If none has,
- * this is probably a crash loop that has nothing to do with its tasks. They then fail only after
- * {@link LOST_WORKERS_MAX} losses, which takes as many leases (`worker/departure.ts`).
+ * **Failing.** A suspect fails if it is lost as the only task of its worker. If other tasks ran
+ * beside it, the suspect that was started last is *accused*, because a task that kills its process
+ * quickly is the last to start. An accused task starts before all others next time, so it is alone
+ * on a restarted worker. It fails after {@link ACCUSED_MAX} accusations in a row. In any case, a
+ * task fails after {@link LOST_WORKERS_MAX} losses.
  *
- * A worker with many slots may lose many tasks at once. So suspects first start in groups, at most
- * {@link GROUPS} of them. The tasks of a group that is lost then start one by one.
- *
- * A task that ends an attempt itself is no longer a suspect. The same holds for a workflow that
- * makes progress: its losses count from zero once its attempt has recorded a step. A workflow that
- * kills its workers reaches the same step each time, and records nothing new before that. Steps
- * that run as tasks elsewhere prove nothing about the workflow, so their ends do not count.
+ * **Acquittal.** A task whose attempt ends without the loss of its worker is no longer a suspect. A
+ * workflow's losses also count from zero once its attempt has recorded a step: one that kills its
+ * workers would reach the same step each time, and record nothing new. Steps that run as tasks
+ * elsewhere prove nothing about the workflow, so their ends do not count.
  */
 
 import { hasSteps, lossesOf } from "../../task/records/current.ts";
@@ -44,14 +44,16 @@ const LOST_WORKERS_MAX = 10;
 /** A suspect fails after being started last this many times in a row, even beside other tasks. */
 const ACCUSED_MAX = 3;
 
+/** A group of new suspects may fill this fraction (1/32) of a worker's slots. */
 const GROUPS = 32;
 
+/** How long a new suspect runs alone, and the most to which that time grows. */
 const ALONE_MS = 10_000;
 const ALONE_MS_MAX = 160_000;
 
 /** The tasks that a vanished worker held, and how it ended. */
 export interface Remains {
-  /** It had been told to stop, or the store has lost writes. */
+  /** The worker had been told to stop, or the store has lost writes. No task is blamed then. */
   readonly stopping: boolean;
   /** Its process has exited while it held a task that had lost a worker before. */
   readonly exited?: boolean;
@@ -60,8 +62,8 @@ export interface Remains {
   /** The tasks of its last batch. */
   readonly newest: readonly string[];
   /**
-   * The task that ended the process, by an unhandled error or an exit, as far as known. Empty if it
-   * was a task of another worker in the process.
+   * The id of the task that ended the process by an unhandled error or an exit, if that is known.
+   * An empty string means a task of another worker in the same process.
    */
   readonly stray?: string;
 }
@@ -76,27 +78,27 @@ export interface Blame {
   readonly guilty: boolean;
 }
 
-/** Judges a task of a vanished worker, by what counted against it before. */
+/** Judges task `id` of a dead worker, given its counts before this loss. */
 export function blameFor(
   id: string,
-  { lost: before, accused: accusedBefore }: Omit<Blame, "guilty">,
+  { lost: lostBefore, accused: accusedBefore }: Omit<Blame, "guilty">,
   { stopping, exited, count, newest, stray }: Remains,
 ): Blame {
   if (stopping || (stray !== undefined && stray !== id)) {
-    return { lost: before, accused: accusedBefore, guilty: false };
+    return { lost: lostBefore, accused: accusedBefore, guilty: false };
   }
-  const lost = before + 1;
-  // The first exit has cost no lease, so it is not one of those losses.
+  const lost = lostBefore + 1;
+  // `>` rather than `>=`: the first exit did not wait for a lease to expire, so it is not counted.
   if (exited && stray === undefined) return { lost, accused: 0, guilty: lost > LOST_WORKERS_MAX };
-  const suspect = before >= SUSPECT_FROM;
-  const last = suspect && newest.length === 1 && newest[0] === id;
-  const accused = last ? accusedBefore + 1 : 0;
+  const suspect = lostBefore >= SUSPECT_FROM;
+  const wasStartedLast = suspect && newest.length === 1 && newest[0] === id;
+  const accused = wasStartedLast ? accusedBefore + 1 : 0;
   const alone = count === 1 || stray !== undefined;
   const guilty = (suspect && alone) || accused >= ACCUSED_MAX || lost >= LOST_WORKERS_MAX;
   return { lost, accused, guilty };
 }
 
-/** Whether a task starts alone. */
+/** Whether a task with these counters is a suspect, and so must start in isolation. */
 export function isSuspect(counts: Partial<Counts>): boolean {
   return lossesOf(counts) >= SUSPECT_FROM;
 }
@@ -106,7 +108,12 @@ export function aloneMs(counts: Partial<Counts>): number {
   return Math.min(ALONE_MS_MAX, ALONE_MS * 2 ** (lossesOf(counts) - SUSPECT_FROM));
 }
 
-/** The leading tasks of a list that a worker with `slots` slots may start together. */
+/**
+ * Chooses which of these tasks a worker with `slots` slots may start at once. Without suspects,
+ * that is all of them. An accused task goes first, and alone. Otherwise it is the leading tasks
+ * with the same level of suspicion: all unsuspected ones, a group of new suspects, or one other
+ * suspect.
+ */
 export function startedTogether<Task extends Partial<Counts>>(
   tasks: readonly Task[],
   slots: number,
@@ -114,20 +121,20 @@ export function startedTogether<Task extends Partial<Counts>>(
   if (!tasks.some(isSuspect)) return tasks;
   const accused = tasks.find((task) => task.accused);
   if (accused) return [accused];
-  const level = levelOf(tasks[0]);
-  const other = tasks.findIndex((task) => levelOf(task) !== level);
-  const alike = other < 0 ? tasks : tasks.slice(0, other);
+  const level = suspicionLevel(tasks[0]);
+  const firstOther = tasks.findIndex((task) => suspicionLevel(task) !== level);
+  const alike = firstOther < 0 ? tasks : tasks.slice(0, firstOther);
   if (level === 0) return alike;
   return alike.slice(0, level === SUSPECT_FROM ? Math.ceil(slots / GROUPS) : 1);
 }
 
-/** 0 for no suspect, one level for suspects that start in groups, and one for the others. */
-function levelOf(counts?: Partial<Counts>): number {
+/** 0 for no suspect, `SUSPECT_FROM` for a new one, and one more for all with further losses. */
+function suspicionLevel(counts?: Partial<Counts>): number {
   const lost = lossesOf(counts);
   return lost < SUSPECT_FROM ? 0 : Math.min(lost, SUSPECT_FROM + 1);
 }
 
-/** Changes to the counts of a task that has ended an attempt itself. */
+/** The new counters of a task whose attempt has ended without the loss of its worker. */
 export function acquitted(counts: Partial<Counts>): Partial<Counts> {
   return afterAcquittal(counts, hasSteps(counts) ? 0 : SUSPECT_FROM - 1);
 }

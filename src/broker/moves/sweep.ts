@@ -1,3 +1,16 @@
+/**
+ * Builds the transactions that remove ended tasks whose retention is over.
+ *
+ * The commit that ends a task also writes an *expire entry*, a key that is sorted by the time at
+ * which the task is to be removed. It has one of two forms:
+ *
+ * - `expire/{minute}/{id}` is for one task.
+ * - `expire/{minute}/#{ULID}` is shared by tasks that ended in one commit, and lists their ids.
+ *
+ * The entry's value says which records the tasks have, so they can be removed without being read. A
+ * `Part` is one conditional transaction: writes that apply only if all of its guards hold.
+ */
+
 import { del, keyPresent, keyUnchanged, type Part, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import {
@@ -15,8 +28,9 @@ import type { ExpireRecord } from "../../task/records/records.ts";
 import { intentDeletes, recordDeletes } from "../../task/removal/remove-part.ts";
 
 /**
- * Removes a task that has just ended, with its own expire entry. It applies if that entry exists:
- * every removal deletes it, so a new task with the same id is not touched.
+ * Removes a task that has just ended and is not retained, together with its own expire entry. The
+ * part applies only if that entry exists. Every removal deletes the entry, so a new task with the
+ * same id is not touched.
  */
 export function sweepPart(expireKey: string, id: string, record: ExpireRecord): Part {
   return {
@@ -26,15 +40,17 @@ export function sweepPart(expireKey: string, id: string, record: ExpireRecord): 
 }
 
 /**
- * Removes an expire entry and its tasks, in one commit. The first part deletes the entry, and the
- * task if the entry is for a single one. For a shared entry, each further part removes one task.
- * Empty if the key is not an expire entry of etask, if a newer etask wrote the entry, or if it is
- * damaged and lists no tasks, which is reported.
+ * The parts that remove an expire entry and its tasks, for one commit. The first part deletes the
+ * entry, and also the task if the entry is for a single one. For a shared entry, each further part
+ * removes one task.
  *
- * The first part is guarded by the entry as it was read, the others by the task's state still being
- * the one written with the entry. So an old entry never removes a task that was retried, or created
- * again with the same id, and no task has to be read. The parts only delete, so they also work when
- * the store is full, and applying them twice is harmless.
+ * The first part is guarded by the entry as it was read, the others by the task's state still
+ * having the entry's revision. So an old entry never removes a task that was retried, or created
+ * again with the same id. The parts only delete, so they also work when the store is full, and
+ * applying them twice is harmless.
+ *
+ * The result is empty if the key is not an expire entry of etask, if a newer etask wrote the entry,
+ * or if a shared entry is damaged, which is reported.
  */
 export function sweepParts(entry: Entry): Part[] {
   const { key, value, modRevision } = entry;
@@ -42,10 +58,11 @@ export function sweepParts(entry: Entry): Part[] {
   const guards = [keyUnchanged(key, modRevision)];
   if (!id.startsWith("#")) {
     if (!isId(id)) return [];
-    const own = readExpire(value);
-    if (!own && isNewerRecord(value)) return [];
-    const note = mayHaveSteps(key) ? intentDeletes(id) : [];
-    return [{ guards, writes: [del(key), ...note, ...taskDeletes(id, own)] }];
+    const ownRecord = readExpire(value);
+    if (!ownRecord && isNewerRecord(value)) return [];
+    // A workflow may also have keys which record that its removal has begun.
+    const workflowDeletes = mayHaveSteps(key) ? intentDeletes(id) : [];
+    return [{ guards, writes: [del(key), ...workflowDeletes, ...taskDeletes(id, ownRecord)] }];
   }
   // Only this entry lists its tasks, so a damaged one is left for an operator.
   const record = readOr(entry, decodeExpire);
@@ -58,9 +75,9 @@ export function sweepParts(entry: Entry): Part[] {
 }
 
 /**
- * Deletes all records of an ended task except its expire entry, which says what exists. If it says
- * nothing, or is damaged, all possible keys are deleted, except that of a dead letter, which is
- * unknown.
+ * Deletes the records of an ended task, except its expire entry. `record` is the value of that
+ * entry. If it is empty or damaged, every key that the task might have is deleted, except its entry
+ * in the index of failed tasks, whose key cannot be computed then.
  */
 function taskDeletes(id: string, record: ExpireRecord | undefined): Write[] {
   const { attempts = 0, logged } = record ?? { attempts: ATTEMPTS_KEPT, logged: true };

@@ -1,12 +1,16 @@
 /**
- * Takes a task in the same commit that makes it ready. When the end of a step creates the next step
- * or wakes the parent, the worker that ended it runs that task at once. Otherwise each step of a
- * chain would cost two successive commits.
+ * Lets a worker end one task and take the next in a single commit.
  *
- * If the take would be refused, so is the end, and the worker then commits the end alone. Such a
- * take has no ready entry to guard it, so after a lost answer a late copy could apply it at any
- * time, for example once a task with the same id has been removed. It is therefore always guarded
- * by the key with which a worker makes its takes void (`refused-takes.ts`).
+ * When the end of a step creates the next step or wakes the parent workflow, the same worker runs
+ * that task at once. Otherwise each step of a chain would cost two successive commits. So this file
+ * merges two *parts* (conditional transactions) into one: the end, and the *take*, which makes the
+ * next task run under this worker. If the merged part is refused, the worker commits the end alone.
+ *
+ * An ordinary take is guarded by the task's *ready entry*, its key in the queue, and so can apply
+ * only once. Here that entry may never be stored. After a lost response, a delayed copy of the
+ * commit could therefore apply at any time, for example once a task with the same id has been
+ * removed. To prevent that, the merged part is always guarded by the worker's `refused` key, which
+ * the worker rewrites to invalidate such copies (`refused-takes.ts`).
  */
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
@@ -24,7 +28,7 @@ export interface EndWithNext {
   readonly take: TakeBatch;
 }
 
-/** The ready entry that a part writes, as if it were new in the store. */
+/** The first ready entry that a part would write. Its revision is 0, as it is not stored yet. */
 export function readiedBy({ writes }: Part): Entry | undefined {
   for (const write of writes) {
     if (write.op !== "put" || !write.key.startsWith(PREFIX.ready)) continue;
@@ -34,8 +38,9 @@ export function readiedBy({ writes }: Part): Entry | undefined {
 }
 
 /**
- * Extends `end` so that it also takes `next`, as batch `hand` of a worker. Either `end` makes that
- * task ready, or it frees the permit for which the task waits.
+ * Extends the part `end` so that it also takes the task `next`, as the worker's batch number
+ * `hand`. Either `end` makes that task ready, or it frees the permit of a limit for which the task
+ * waits.
  */
 export function endWithNext(
   end: Part,
@@ -44,22 +49,26 @@ export function endWithNext(
   { hand, at }: { readonly hand: number; readonly at: number },
 ): EndWithNext {
   const take = takeBatch(taker, hand, [next], at);
-  // The entry of a task that becomes ready is never stored.
-  const unstored = next.modRevision === 0 ? next.key : undefined;
-  const taken = take.parts.flatMap(({ writes }) => writes).filter(({ key }) => key !== unstored);
+  // If `end` makes the task ready, its entry is never stored, so nothing may guard or delete it.
+  const unstoredKey = next.modRevision === 0 ? next.key : undefined;
+  const takeWrites = take.parts
+    .flatMap(({ writes }) => writes)
+    .filter(({ key }) => key !== unstoredKey);
   const notVoid = keyUnchanged(refusedKey(taker.worker), taker.refusedAt ?? 0);
   const guards = take.parts
     .flatMap((part) => part.guards)
-    .filter(({ key }) => key !== unstored && key !== notVoid.key);
-  const replaced = new Set([next.key, ...taken.map(({ key }) => key)]);
+    .filter(({ key }) => key !== unstoredKey && key !== notVoid.key);
+  // A part may write each key only once, so the take's writes replace those of the end.
+  const overriddenKeys = new Set([next.key, ...takeWrites.map(({ key }) => key)]);
   const part: Part = {
     ...end,
     guards: [...new Set([...end.guards, ...guards, notVoid])],
-    writes: [...end.writes.filter(({ key }) => !replaced.has(key)), ...taken],
+    writes: [...end.writes.filter(({ key }) => !overriddenKeys.has(key)), ...takeWrites],
   };
   return {
     part,
     attempt: (revision) => {
+      // The batch expects two results: one for its list of taken tasks, and one for the task.
       const result = { applied: true, revision, reads: [] };
       return take.attempts([result, result])[0];
     },

@@ -1,3 +1,21 @@
+/**
+ * Builds the commit by which a worker *takes* pending tasks, which makes them run under it, and
+ * interprets the store's response. The entry point is {@link takeBatch}; the small functions before
+ * it answer questions about a waiting task.
+ *
+ * - A `Part` is one conditional transaction: guards and writes. A commit has several parts, each of
+ *   which is applied or refused by itself. If a part is refused, the store returns the entries at
+ *   its `otherwise` keys. Its `witness` key shows after a lost response whether it was applied.
+ * - A *ready entry* is the key that lists a pending task in its queue.
+ * - The *in-flight list* (`hand/`) names the tasks of one batch, so that they can be requeued if
+ *   the worker dies. The field `hand` is the number of that batch.
+ * - A *permit* is a key that stands for one unit of a limit. A task has *kept* a permit if it holds
+ *   it from an earlier attempt. A *lent* permit belongs to the worker, which reuses it for one task
+ *   after another. A *start* permit records one start under a rate limit.
+ * - An attempt's `fence` is the revision of its take, which guards all its later writes.
+ * - A task's *format* is the version of its records, which depends on the features that it uses.
+ */
+
 import {
   del,
   type Guard,
@@ -39,10 +57,11 @@ import type { Waiter } from "../limits/budget.ts";
 import type { Permits } from "../limits/permit-cache.ts";
 
 /**
- * The value of `hand/{worker}/permits`, in a format that older versions cannot read: they would
- * delete the entry without checking permits; compat(data).
+ * The value of `hand/{worker}/permits`, which says that the worker may hold lent permits.
+ * compat(data): older versions cannot read this format. They would otherwise delete the key without
+ * freeing those permits.
  */
-const LENDS = formatOf({ limits: [] }).encode(NO_TASKS);
+const LENT_PERMITS_VALUE = formatOf({ limits: [] }).encode(NO_TASKS);
 
 /** A parsed entry of the ready index. */
 export interface ReadyEntry {
@@ -51,9 +70,9 @@ export interface ReadyEntry {
   readonly record: ReadyRecord;
   /** The size of the entry: about that of the task's spec, if that is small. */
   readonly bytes: number;
-  /** The position in the key. */
+  /** The task's queue, priority and age, parsed from the key. */
   readonly position: ReadyPosition;
-  /** The permits that the task gets. Required for every task that waits in a subqueue. */
+  /** The permits that the worker has chosen for the take. Required for a task with limits. */
   readonly permits?: Permits;
 }
 
@@ -63,7 +82,7 @@ export function isTooLate({ record }: ReadyEntry, now: number): boolean {
   return expiresAt !== undefined && expiresAt <= now && !hasBegun(record);
 }
 
-/** Whether a picked task has a rate limit or a budget, and so must begin by a certain time. */
+/** Whether the take counts against a rate limit or a budget, so the task must begin in time. */
 export function hasDatedStart({ permits }: ReadyEntry): boolean {
   return permits?.startBy !== undefined || permits?.costs !== undefined;
 }
@@ -78,7 +97,10 @@ export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "r
   return position.idle === true && isPreemptible(record);
 }
 
-/** A task's rank among those that wait for a budget. `count` orders those of one millisecond. */
+/**
+ * Describes a task that begins to wait for a budget at `now`. Its `rank` sorts by priority, then by
+ * that time, then by `count`. `line` is the key prefix of the tasks with the same limits and keys.
+ */
 export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
   const since = `${sequenceFloor(now)}${String(count).padStart(16, "0")}`;
   return {
@@ -91,28 +113,31 @@ export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): W
 /** The worker that takes tasks, and its guards. */
 export interface TakerFacts {
   readonly worker: string;
+  /** The version of the user's code that the worker runs. */
   readonly release?: string | undefined;
+  /** A guard that holds while the worker's session lasts. */
   readonly alive: Guard;
   /** Set if the take also records that a task with `atMostOnce` has begun: the state's `began`. */
   readonly began?: number;
   /** The revision of a queue's settings as the worker knows them; 0 without a record. */
   settingsRevision(queue: string): Revision;
   /**
-   * Revision of the worker's `refused` key, which voids late copies of earlier takes; see
-   * `refused-takes.ts`. Absent if something else voids late copies of this take.
+   * The revision of the worker's `refused` key. Takes are guarded by it, so the worker can
+   * invalidate delayed copies of them by rewriting the key (`refused-takes.ts`). Absent if
+   * something else invalidates such copies.
    */
   readonly refusedAt?: Revision;
 }
 
 /**
- * A task whose take was refused, and which needs more than to be forgotten: it still waits, or a
- * copy of the take may have left permits behind.
+ * A task whose take was refused, and which the worker cannot simply drop: it is still pending, or
+ * another copy of the take may have left permits behind.
  */
 export interface HeldBack {
   readonly entry: ReadyEntry;
-  /** Its entry is unchanged: another guard failed. */
+  /** The task is still pending: its ready entry is unchanged, and another guard failed. */
   readonly waits: boolean;
-  /** An answer was lost, so there may be another copy of its take. */
+  /** A response was lost and the take was sent again, so there may be another copy of it. */
   readonly wasResent: boolean;
   /** It has limits and its take was sent again, so an earlier copy may have got permits. */
   readonly mayHavePermits: boolean;
@@ -126,7 +151,10 @@ export interface HeldBack {
   readonly refusedAt: Revision;
 }
 
-/** Whether another copy of a refused take may be applied unseen; see `refused-takes.ts`. */
+/**
+ * Whether the cause of a refusal may go away, so that another copy of the take could be applied
+ * without the worker noticing. Such a take must be settled by `refused-takes.ts`.
+ */
 export function mayPass({ entry, over, mayHavePermits }: HeldBack): boolean {
   return entry.permits !== undefined || over !== undefined || mayHavePermits;
 }
@@ -136,27 +164,28 @@ export interface TakeBatch {
   readonly parts: readonly Part[];
   /** The attempts that the worker now holds. */
   attempts(results: readonly PartResult[]): Attempt[];
-  /** Refused tasks that the worker has to check; those that wait can be taken after that. */
+  /** The refused tasks that the worker has to check. Those still pending can be taken later. */
   heldBack(results: readonly PartResult[]): HeldBack[];
-  /** The attempt of this batch at a task, if the task's state belongs to it. */
+  /** The attempt at a task, if its stored `state` shows that this batch has taken it. */
   attemptIn(entry: ReadyEntry, state: Entry | undefined): Attempt | undefined;
   /** Whether this batch wrote a permit for a task. */
   wrote(entry: ReadyEntry, permit: Entry): boolean;
 }
 
 /**
- * Takes ready tasks for a worker, each by a part of its own: it deletes the ready entry, makes the
- * state `running`, and counts the attempt. One more part writes the batch's in-flight list
- * (`hand/`), so that a rescuer finds the tasks of this worker. All tasks of a batch have the same
- * format ({@link takenTogether}), because a worker that may rescue some of them may not be allowed
- * to touch others.
+ * Builds the commit that takes `entries` as the worker's batch number `batch`. The first part
+ * writes the in-flight list. Each task has a part of its own, which deletes the ready entry, makes
+ * the state `running`, and counts the attempt. All tasks must have the same format
+ * ({@link takenTogether}), because a rescuer that can read some of them may not be allowed to touch
+ * others.
  *
- * The guards are the ready entry as it was read, the worker's live session, the queue's settings as
- * the worker knows them and, for a step, that no task above it has ended. So a worker without a
- * session takes nothing, `hand/{worker}/` is complete once the worker's key is gone, and after the
- * revision of a pause, or of the end of a tree, none of the tasks concerned is taken. The state
- * needs no guard of its own: every part that changes it while the task waits also deletes or
- * rewrites the ready entry.
+ * A task's part has these guards:
+ *
+ * - Its ready entry is as it was read. The state needs no guard of its own, because every change of
+ *   a waiting task also deletes or rewrites that entry.
+ * - The worker's session lasts. So the in-flight lists are complete once the worker's key is gone.
+ * - The queue's settings are as the worker knows them. So no task is taken after a pause.
+ * - For a step: no workflow above it has ended or is being cancelled.
  */
 export function takeBatch(
   taker: TakerFacts,
@@ -165,9 +194,11 @@ export function takeBatch(
   at: number,
 ): TakeBatch {
   const format = formatIn(entries[0]);
+  // Most tasks are taken for the first time and have no limits, so they share one encoded state.
   const fresh = running(freshState(taker, batch, at), format);
   const states = entries.map((entry) => {
-    const state = entry.record.attempt === undefined ? fresh.state : stateAgain(fresh.state, entry);
+    const state =
+      entry.record.attempt === undefined ? fresh.state : retakenState(fresh.state, entry);
     const { costs } = entry.permits ?? {};
     const charged = costs ? toRunning(state, at, { paid: costs.paid }) : state;
     const permitted = withPermits(charged, entry);
@@ -179,7 +210,7 @@ export function takeBatch(
     witness: inFlightKey(taker.worker, batch),
   };
   const isLent = ({ permits }: ReadyEntry) => permits?.wanted.some(({ lentFor }) => lentFor);
-  if (entries.some(isLent)) inFlight.writes.push(put(lentKey(taker.worker), LENDS));
+  if (entries.some(isLent)) inFlight.writes.push(put(lentKey(taker.worker), LENT_PERMITS_VALUE));
   const settings = entries.map(({ position }) => taker.settingsRevision(position.queue));
   const { refusedAt } = taker;
   const refused =
@@ -208,39 +239,43 @@ export function takeBatch(
       entries.flatMap((entry, index) => {
         const { applied, reads = [], revision = 0, resent } = results[index + 1] ?? {};
         if (applied) return [];
-        const [ready, found, voided, ...ends] = reads;
+        // `reads` has the entries at the `otherwise` keys of `takePart`, in that order.
+        const [ready, found, voided, ...stopKeys] = reads;
         const waits = applied === false && ready?.modRevision === entry.modRevision;
-        const over = ends.find((end) => end !== undefined);
-        const held =
+        const over = stopKeys.find((stop) => stop !== undefined);
+        const isBlocked =
           (found?.modRevision ?? 0) !== settings[index] ||
           entry.permits !== undefined ||
           over !== undefined ||
           (voided?.modRevision ?? refusedAt) !== refusedAt;
-        const now = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
+        const current = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
         const wasResent = resent === true;
         const mayHavePermits = wasResent && entry.record.limits !== undefined;
-        return (waits && held) || mayHavePermits
-          ? [{ entry, waits, wasResent, mayHavePermits, ...now }]
+        return (waits && isBlocked) || mayHavePermits
+          ? [{ entry, waits, wasResent, mayHavePermits, ...current }]
           : [];
       }),
   };
 }
 
+/** Whether this batch of this worker wrote `permit` for the task in `entry`. */
 function isWrittenBy(worker: string, batch: number, entry: ReadyEntry, permit: Entry): boolean {
   const record = readOr(permit, decodePermit);
   if (record?.worker !== worker) return false;
   if (record.at === undefined) return record.hand === batch;
-  // The permit of a start names no batch.
+  // A start permit names no batch, so it is recognized by its task and its time.
   return record.id === entry.record.id && record.at === entry.permits?.startBy;
 }
 
 /**
- * Splits tasks into batches that can each be one commit; usually one batch holds all. Its tasks
- * have one format. A worker whose view is behind may give a task the permit that another one has
- * kept; these go apart, because a commit whose parts write the same key is refused as a whole.
+ * Splits tasks into batches that can each be one commit; usually one batch holds all. A task goes
+ * into a later batch for one of three reasons:
  *
- * Tasks that are taken ahead start batch by batch, so no task goes into an earlier batch than one
- * of a higher priority.
+ * - It has another format than the first task.
+ * - It would touch a permit that another task of the batch has kept, which happens if the worker's
+ *   view is outdated. A commit whose parts write the same key is refused as a whole.
+ * - A task of a higher priority has gone into a later batch. Tasks that are taken ahead start batch
+ *   by batch, so this one would overtake it.
  */
 export function takenTogether<Taken extends { readonly entry: ReadyEntry }>(
   taken: readonly Taken[],
@@ -251,16 +286,16 @@ export function takenTogether<Taken extends { readonly entry: ReadyEntry }>(
   for (const each of taken) {
     const { entry } = each;
     const clashes = (other: Taken) =>
-      namesKept(entry, other.entry) || namesKept(other.entry, entry);
+      touchesKeptPermit(entry, other.entry) || touchesKeptPermit(other.entry, entry);
     const fits = formatIn(entry) === format && !(entry.record.limits && batch.some(clashes));
-    const passes = rest[0] && levelOf(rest[0].entry.position) < levelOf(entry.position);
-    (fits && !passes ? batch : rest).push(each);
+    const wouldOvertake = rest[0] && levelOf(rest[0].entry.position) < levelOf(entry.position);
+    (fits && !wouldOvertake ? batch : rest).push(each);
   }
   return rest.length === 0 ? [taken] : [batch, ...takenTogether(rest)];
 }
 
 /** Whether the take of a task reads or writes a permit that `keeper` has kept. */
-function namesKept({ record, permits }: ReadyEntry, keeper: ReadyEntry): boolean {
+function touchesKeptPermit({ record, permits }: ReadyEntry, keeper: ReadyEntry): boolean {
   const { kept } = keeper.record;
   if (!kept) return false;
   const named = [...(permits?.wanted ?? NONE), ...(permits?.guards ?? NONE)].map(({ key }) => key);
@@ -271,6 +306,7 @@ function formatIn(entry: ReadyEntry | undefined): TaskFormat {
   return formatOf(entry?.record ?? {}, entry?.record);
 }
 
+/** The attempt that a take applied at the revision `fence` has begun. */
 function attemptOf(
   { record, position, bytes, permits }: ReadyEntry,
   state: RunningState,
@@ -279,6 +315,7 @@ function attemptOf(
   const { id } = record;
   if (!permits) return { id, fence, state, ready: record, position, bytes };
   const { startBy = Number.POSITIVE_INFINITY, wanted, costs } = permits;
+  // The time by which the handler must begin; infinite without a rate limit or a budget.
   const by = Math.min(startBy, costs?.startBy ?? startBy);
   const attempt = {
     id,
@@ -295,7 +332,7 @@ function attemptOf(
   return { ...attempt, start: { by, permits: starts } };
 }
 
-/** The permits that a worker lends to a task taken at `fence`. */
+/** The lent permits that a task uses: those that the worker had, and those that this take got. */
 function lentBy({ wanted, lent }: Permits, fence: Revision): readonly LentPermit[] {
   if (wanted.length === 0) return lent;
   const more = wanted.flatMap(({ key, number, lentFor }): LentPermit | readonly never[] =>
@@ -314,7 +351,7 @@ function inFlightOf(entries: readonly ReadyEntry[]): InFlightRecord {
   return { queues: Object.fromEntries(queues) };
 }
 
-/** The state of a taken task, and its record, which most tasks of a batch share. */
+/** The state of a taken task, and its encoded bytes, which most tasks of a batch share. */
 interface Running {
   readonly state: RunningState;
   readonly record: Uint8Array;
@@ -330,26 +367,28 @@ function freshState(taker: TakerFacts, hand: number, at: number): RunningState {
   return toRunning(NEVER_TAKEN, at, { attempt: 1, worker, hand, takenAt: at, began, release });
 }
 
-/** The state of any other task, with its counts and its position. */
-function stateAgain(fresh: RunningState, { record, position }: ReadyEntry): RunningState {
+/** The state of a task that is not new: `fresh`, with the task's counters and queue position. */
+function retakenState(fresh: RunningState, { record, position }: ReadyEntry): RunningState {
   const counts = countsOf(record);
   const own = { attempt: counts.attempt + 1, reserved: record.reserved };
   return toRunning(fresh, fresh.at, Object.assign(counts, own, position));
 }
 
-/** The state with the permits that the task gets. */
+/** Adds the task's permits to its state: `permits` for this attempt, `kept` until its end. */
 function withPermits(state: RunningState, { record, permits }: ReadyEntry): RunningState {
   if (record.limits === undefined) return state;
+  // Only a limit of the kind `ready` has no permits.
   if (!permits && openLimits(record, record).some(({ kind }) => kind !== "ready")) {
     throw new Error(`Task ${record.id} must not be taken without permits.`);
   }
-  const running = keysOf(permits, "running");
-  const kept = keysOf(permits, "unfinished");
+  const running = permitKeys(permits, "running");
+  const kept = permitKeys(permits, "unfinished");
   if (!running && !kept) return state;
   return toRunning(state, state.at, { permits: running, kept: kept ?? state.kept });
 }
 
-function keysOf(permits: Permits | undefined, kind: LimitKind): readonly string[] | undefined {
+/** The keys of the task's own new permits for limits of one kind; `undefined` if there are none. */
+function permitKeys(permits: Permits | undefined, kind: LimitKind): readonly string[] | undefined {
   let keys: string[] | undefined;
   for (const wanted of permits?.wanted ?? NONE) {
     if (wanted.kind !== kind || wanted.lentFor) continue;
@@ -371,6 +410,7 @@ function settingsGuards(taker: TakerFacts): (queue: string) => Guard {
   };
 }
 
+/** The part that takes one task. `refused` has the guard on the worker's `refused` key, if any. */
 function takePart(
   taker: TakerFacts,
   entry: ReadyEntry,
@@ -386,9 +426,10 @@ function takePart(
   if (record.limits) addPermits(guards, writes, entry, { worker: taker.worker, hand });
   if (record.parent || entry.permits) guards.push(...refused);
   if (!record.parent) return { guards, writes, otherwise: [key, settingsKey], witness: stateKey };
-  const ends = stopKeysOf(record);
-  for (const end of ends) guards.push(keyAbsent(end));
-  const otherwise = [key, settingsKey, refusedKey(taker.worker), ...ends];
+  // These keys exist once a workflow above the step has ended or is being cancelled.
+  const stopKeys = stopKeysOf(record);
+  for (const stopKey of stopKeys) guards.push(keyAbsent(stopKey));
+  const otherwise = [key, settingsKey, refusedKey(taker.worker), ...stopKeys];
   return { guards, writes, otherwise, witness: stateKey };
 }
 
@@ -413,7 +454,7 @@ function addPermits(
   for (const { key, revision, startRecord, lentFor, kind } of permits.wanted) {
     guards.push(keyUnchanged(key, revision));
     const own = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
-    // No state lists a start or a permit of the worker, so all versions may read those.
+    // No state lists a start permit or a lent permit, so those have the format that all can read.
     const encode = startRecord || lentFor ? encodeRecord : encodePermit;
     writes.push(put(key, encode(startRecord ? { ...own, ...startRecord } : { ...own, hand })));
   }

@@ -1,12 +1,15 @@
 /**
- * Cancels a task without running any of its code: `cancel(id, { undo: false })`.
+ * Cancels a task by force, without running any of its code: `cancel(id, { undo: false })`.
  *
- * One commit ends the task, whatever its state, so no worker is needed. A running attempt loses its
- * fence, and its worker gets a signal. Its permits stay until the handler has ended (`permits.ts`).
- *
- * The same commit marks a workflow (`task/steps/no-undo-marker.ts`). The marker is the recorded
- * intent to end all tasks and hooks below it in the same way. The caller does that, or else the
- * Beat. A worker that finds a marker above an undo or a hook does it too, instead of starting them.
+ * 1. One *part* (a conditional transaction, {@link terminatePart}) ends the task, whatever its
+ *    state, so no worker is needed. If the task is running, the store refuses all further writes of
+ *    the attempt, and its worker gets a message to stop the handler. The task's permits of limits
+ *    stay taken until the handler has ended (`permits.ts`).
+ * 2. For a workflow, the same part writes a *marker* (`task/steps/no-undo-marker.ts`). That key
+ *    records the intent to end everything below the workflow in the same way: its steps at any
+ *    depth, and their *hooks*, the tasks that run `onFailed`.
+ * 3. {@link terminateBelow} ends those tasks and deletes the marker. The caller does that, or else
+ *    the Beat. So does a worker that finds a marker above an undo or a hook that it was to start.
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
@@ -37,9 +40,12 @@ import { move } from "./move.ts";
 import { type ParentSeen, parentIn, readParent } from "./parent-update.ts";
 
 /** Most tasks that one commit ends. */
-const TOGETHER_MAX = 90;
+const TASKS_PER_COMMIT_MAX = 90;
 
-/** The part that ends and marks a task as it was read; none if it has ended and has no steps. */
+/**
+ * Builds the part that ends a task, and writes the marker if it has steps. A workflow that has
+ * ended already only gets the marker. For any other ended task, the result is `undefined`.
+ */
 export async function terminatePart(
   store: Store,
   task: StoredTask,
@@ -58,7 +64,10 @@ export async function terminatePart(
     : part;
 }
 
-/** Ends a task that has not ended. The caller writes `over/{id}` for its steps. */
+/**
+ * Ends an unfinished task, which is then retained for `failedMs`. If it has steps, the caller must
+ * add the key `over/{id}`, which keeps them from starting.
+ */
 function endPart(
   store: Store,
   task: StoredTask,
@@ -70,12 +79,12 @@ function endPart(
   const isRunning = current.state === "running";
   const final = toEnded(current, "cancelled", at, failedMs, {
     cancel: { ...cancelFacts(cancel), undo: false, ...(isRunning && { forced: true }) },
-    // A retry resumes the workflow, not its undos.
+    // Resets the undo phase, so that a manual retry resumes the workflow and not its undos.
     ...(isUndoing(current) && { undo: UNDO.declared }),
-    // Only the worker knows whether a running attempt has written a log.
+    // Only the worker knows whether a running attempt has written a log, so assume that it has.
     ...(isRunning && { logged: 1 }),
   });
-  // The signal has all that the worker needs, because the task may be removed at once.
+  // The message has all that the worker needs, because the task may be removed at once.
   const signal = encodeRecord({ kind: "ended", at, graceMs, undo: false });
   const also = isRunning
     ? [del(taskKey(task.id, "cancel")), put(signalKey(current.worker ?? "", task.id), signal)]
@@ -89,6 +98,7 @@ function endPart(
  * processes may do this at once.
  */
 export async function terminateBelow(store: Store, clock: Clock, id: string): Promise<void> {
+  // Passes are repeated (`AGAIN`) until one finds nothing left to end.
   const pass = async () => {
     const marker = await readNoUndoMarker(store, id);
     if (!marker) return true;
@@ -99,7 +109,10 @@ export async function terminateBelow(store: Store, clock: Clock, id: string): Pr
   await untilHeld(pass, () => new TaskRunningError(`The steps of task ${id} kept changing.`));
 }
 
-/** One pass over the tasks below a marked one. It ends those whose parents have ended. */
+/**
+ * One pass over the tasks below a marked workflow. It ends only the tasks whose parents have ended,
+ * so a tree is ended from the top, level by level.
+ */
 class Pass {
   readonly #store: Store;
   readonly #clock: Clock;
@@ -121,27 +134,28 @@ class Pass {
   async run(): Promise<boolean> {
     const { id } = this.#marker;
     const top = await this.#store.get(taskKey(id, "state"));
-    const parents = new Map([[id, parentIn(id, top)]]);
+    const endedParents = new Map([[id, parentIn(id, top)]]);
     for await (const { task } of tasksBelow(this.#store, id)) {
       const { spec, state, stateRevision: revision } = task;
       for (const hook of state?.hooks ?? []) await this.#endHook(hook);
       if (!state || !isFinal(state.state))
-        await this.#end(task, parents.get(spec.parent?.id ?? ""));
-      else if (hasSteps(state)) parents.set(task.id, { id: task.id, state: undefined, revision });
+        await this.#endStep(task, endedParents.get(spec.parent?.id ?? ""));
+      else if (hasSteps(state))
+        endedParents.set(task.id, { id: task.id, state: undefined, revision });
     }
     await this.#commit();
     return this.#hasFoundOpen;
   }
 
-  async #end(task: StoredTask, parent: ParentSeen | undefined): Promise<void> {
+  async #endStep(task: StoredTask, parent: ParentSeen | undefined): Promise<void> {
     this.#hasFoundOpen = true;
-    // Its end would wake its parent, so it waits for the next pass.
+    // The parent has not ended, and the end of this step would wake it. A later pass ends the step.
     if (!parent) return;
     const failedMs = await this.#failedMsOf(task);
     const part = await endPart(this.#store, task, this.#cancel, { failedMs, parent });
     const over = hasSteps(task.state) ? [overWrite(task.id, this.#cancel.at)] : [];
-    this.#parts.push(this.#underMarker({ ...part, writes: [...part.writes, ...over] }));
-    if (this.#parts.length === TOGETHER_MAX) await this.#commit();
+    this.#parts.push(this.#guardedByMarker({ ...part, writes: [...part.writes, ...over] }));
+    if (this.#parts.length === TASKS_PER_COMMIT_MAX) await this.#commit();
   }
 
   /** A hook is a top-level task, so it gets a marker of its own. */
@@ -149,11 +163,12 @@ class Pass {
     const { task } = await readRecords(this.#store, id);
     const part = task && (await terminatePart(this.#store, task, this.#cancel));
     if (!part) return;
-    const [result] = await this.#store.commit([this.#underMarker(part)]);
+    const [result] = await this.#store.commit([this.#guardedByMarker(part)]);
     if (!result?.applied) this.#hasFoundOpen = true;
     else if (hasSteps(task.state)) await terminateBelow(this.#store, this.#clock, id);
   }
 
+  /** How long the cancelled task is retained: by its own option, or else by its queue's setting. */
   async #failedMsOf({ spec, state }: StoredTask): Promise<number> {
     if (spec.retention) return spec.retention.failedMs;
     const { queue } = positionOf(spec, state);
@@ -163,11 +178,11 @@ class Pass {
     return failedMs;
   }
 
-  #underMarker(part: Part): Part {
+  #guardedByMarker(part: Part): Part {
     return { ...part, guards: [...part.guards, ...this.#marker.guards] };
   }
 
-  /** The next pass finds the tasks whose parts are refused. */
+  /** Commits the collected parts. The next pass finds the tasks whose parts are refused. */
   async #commit(): Promise<void> {
     if (this.#parts.length > 0) await commitEach(this.#store, this.#parts.splice(0));
   }

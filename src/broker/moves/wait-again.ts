@@ -1,7 +1,20 @@
 /**
- * Makes a task wait again after an attempt: for the next attempt, for a time, for its steps or for
- * an agent. Each part is guarded by the attempt's fence and by the absence of a requested
- * cancellation.
+ * Builds the transaction that ends an attempt without ending its task, so that the task waits
+ * again. `finish.ts` calls one function for each such outcome:
+ *
+ * - {@link retried}: the attempt failed, and another one follows.
+ * - {@link released}, {@link deferred}, {@link redefined}: the worker gives the task back.
+ * - {@link snoozed}: the task is put off until a time, or until an agent is available.
+ * - {@link sleeps}: a workflow waits for its steps.
+ *
+ * Only a failure uses up the attempt. The other outcomes store `attempt - 1`, so the next attempt
+ * gets the same number.
+ *
+ * Each function returns a *part*: writes that apply only if their guards hold. Every part requires
+ * that the attempt still holds the task, and that no cancel was requested. `facts` has the time
+ * (`at`), the task's spec, and further writes for the part (`also`). A task's *sequence* is the
+ * ULID that orders it by age in its queue. `acquitted` clears the suspicion that a task kills its
+ * workers.
  */
 
 import { RecordMalformedError } from "../../base/errors.ts";
@@ -50,7 +63,7 @@ import { movePart } from "./move.ts";
 import { permitsMoved } from "./permits.ts";
 import { acquitted } from "./suspects.ts";
 
-/** Records an attempt that did not end its task. */
+/** The write that adds an attempt which did not end its task to the task's history of attempts. */
 export function attemptWrite(
   id: string,
   state: StateRecord,
@@ -75,12 +88,19 @@ export function attemptWrite(
   return put(attemptKey(id, attempt), encodeRecord(whole));
 }
 
-/** Places the task behind all waiting ones; a step keeps the age of its parent. */
+/**
+ * The sequence of a task that is requeued. The new ULID `own` places it behind all waiting tasks. A
+ * step keeps the time of its old sequence, and so the age of its workflow.
+ */
 export function requeueSequence({ ready, position }: Attempt, own: string): string {
   return ready.parent ? sequenceWithin(position.sequence, own) : own;
 }
 
-/** The task waits for another attempt, after a pause. */
+/**
+ * The attempt has failed, and the task waits `delayMs` for the next one. If the failure was that of
+ * a workflow's step, `step` writes the step's record, and the failure does not count against the
+ * task.
+ */
 export function retried(
   attempt: Attempt,
   { error, outcome, delayMs, dated, step }: Outcome & { kind: "retry" },
@@ -109,41 +129,51 @@ export function retried(
   return waitsAgain(attempt, state, { ...facts, also });
 }
 
-/** The task waits as if it had not been taken. */
+/** The task returns to its old position in the queue, as if it had not been taken. */
 export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
-  const waits = waitChanges(attempt, attempt.state.attempt - 1);
-  const starts = hasSteps(attempt.state) && startsOf(attempt.state);
-  const state = toPending(attempt.state, facts.at, { ...waits, ...starts });
+  const changes = waitChanges(attempt, attempt.state.attempt - 1);
+  const startTimes = hasSteps(attempt.state) && startsOf(attempt.state);
+  const state = toPending(attempt.state, facts.at, { ...changes, ...startTimes });
   return waitsAgain(attempt, state, withExpiry(attempt, facts));
 }
 
-/** The task waits as if it had not been taken, and is not taken until other tasks have ended. */
+/**
+ * Like {@link released}, but the task stays scheduled until other tasks have ended. Meanwhile the
+ * key `over/{id}` keeps its steps from starting.
+ */
 export function deferred(attempt: Attempt, deferral: Deferral, facts: FinishFacts): FinishPart {
   const { at } = facts;
-  const waits = waitChanges(attempt, attempt.state.attempt - 1);
-  const starts = hasSteps(attempt.state) && startsOf(attempt.state);
+  const changes = waitChanges(attempt, attempt.state.attempt - 1);
+  const startTimes = hasSteps(attempt.state) && startsOf(attempt.state);
   const deferring = deferredFor(deferral.waitsFor, at, undefined);
-  const state = toScheduled(attempt.state, at, { ...waits, ...starts, ...deferring });
+  const state = toScheduled(attempt.state, at, { ...changes, ...startTimes, ...deferring });
   const also = [overWrite(attempt.id, at), ...facts.also];
   return waitsAgain(attempt, state, withExpiry(attempt, { ...facts, also }));
 }
 
-/** The task waits as if it had not been taken, with a spec that may have more limits and times. */
+/**
+ * Like {@link released}, but with a new `spec`. The worker has added the options of the definition,
+ * such as limits and deadlines, to a task that was enqueued by name.
+ */
 export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts): FinishPart {
-  // Kept permits would pass for those of all its limits, so it takes them again.
+  // The task gives up the limit permits that it has `kept`, and takes them again. They would
+  // otherwise be mistaken for the permits of all its limits, including the new ones.
   const changes = { ...waitChanges(attempt, attempt.state.attempt - 1), kept: undefined };
   const state = toPending(attempt.state, facts.at, changes);
   return waitsWith(attempt, { spec, state, writes: [] }, facts);
 }
 
-/** The task waits with another spec, as it does when it starts over (`retry/next-run.ts`). */
+/**
+ * The task waits with another spec and state, as when it starts over (`retry/next-run.ts`). Its
+ * deadline entries are moved, and its permits are rewritten if its record format changes.
+ */
 export function waitsWith(attempt: Attempt, next: StartOver, facts: FinishFacts): FinishPart {
   const { spec, state, writes } = next;
-  const last = requireSpec(attempt, facts);
+  const oldSpec = requireSpec(attempt, facts);
   const format = formatOf(spec, state);
   const also = [
-    ...deadlinesMoved([last, attempt.state], [spec, state]),
-    ...(format === formatOf(last, attempt.state) ? [] : permitsMoved(attempt, state, format)),
+    ...deadlinesMoved([oldSpec, attempt.state], [spec, state]),
+    ...(format === formatOf(oldSpec, attempt.state) ? [] : permitsMoved(attempt, state, format)),
     ...writes,
     ...facts.also.filter(({ key }) => !writes.some((write) => write.key === key)),
   ];
@@ -155,7 +185,10 @@ function requireSpec({ id }: Attempt, { spec }: FinishFacts): SpecRecord {
   throw new RecordMalformedError(`The spec of task ${id} is missing or damaged.`);
 }
 
-/** The start deadline applies again, and Beat may have removed its entry while the task ran. */
+/**
+ * Adds the write of the index entry for the task's start deadline (`expiresAt`). The task counts as
+ * not started again, and the Beat may have removed that entry while the task ran.
+ */
 function withExpiry({ id, ready, state }: Attempt, facts: FinishFacts): FinishFacts {
   const expiresAt = ready.spec?.expiresAt ?? ready.expiresAt;
   const format = formatOf(ready, state);
@@ -167,19 +200,30 @@ function withExpiry({ id, ready, state }: Attempt, facts: FinishFacts): FinishFa
 
 type Snoozed = Outcome & { kind: "snoozed" };
 
-/** The task waits as if it had not been taken, but becomes ready later. */
+/**
+ * The task is scheduled for `delayMs` from now. There are three causes:
+ *
+ * - The handler has snoozed it.
+ * - It waits for an agent (`calls`). `unbegun` says that no agent has accepted this attempt's call,
+ *   and `stopped` that the agent stopped while it had the call.
+ * - This worker cannot go on with the task. `pause` is the kind of cause, and `pausedBy` the error.
+ *
+ * A wait for an agent is guarded by the agent's key as the worker saw it, so that no wake-up is
+ * missed. If that guard fails, see {@link snoozeAgain}.
+ */
 export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts): FinishPart {
   const { delayMs, calls, stopped, unbegun, unguarded, pause, pausedBy } = outcome;
   const waitsFor = pause ? PAUSE_MARKERS[pause] : outcome.waitsFor;
   const { at } = facts;
   const { refused = 0 } = attempt.state;
-  const earlier = attempt.state.attempt - 1;
+  const earlierAttempts = attempt.state.attempt - 1;
   const state = toScheduled(attempt.state, at, {
-    ...waitChanges(attempt, earlier),
-    ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlier)),
+    ...waitChanges(attempt, earlierAttempts),
+    ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlierAttempts)),
     ...acquitted(attempt.state),
-    // A whole backlog may be paused in this way, and would keep all newer tasks waiting.
+    // A whole backlog may be paused in this way and would block newer tasks, so each goes last.
     ...(pause === "worker" && { sequence: requeueSequence(attempt, facts.nextSequence()) }),
+    // Counts either a call that no agent accepted, or a snooze.
     ...(!isUnprepared(outcome) &&
       (unbegun
         ? { refused: refused + 1 }
@@ -192,25 +236,25 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
   });
   const guards = calls && !unguarded ? agentAsSeen(calls) : [];
   const otherwise = [taskKey(attempt.id, "cancel"), ...guards.map(({ key }) => key)];
-  const all = unbegun || isUnprepared(outcome) ? withExpiry(attempt, facts) : facts;
-  return waitsAgain(attempt, state, all, guards, otherwise);
+  const allFacts = unbegun || isUnprepared(outcome) ? withExpiry(attempt, facts) : facts;
+  return waitsAgain(attempt, state, allFacts, guards, otherwise);
 }
 
 /**
- * Whether the worker lacks the key, the schema or the files for the task. That counts as nothing,
- * not even as a snooze, so the task may still expire, and the record of a call at an agent still
- * decides its next attempt.
+ * Whether the worker could not even start the task, because it lacks the codec key, the schema or
+ * the files. Such a pause is not counted, not even as a snooze. So the task may still expire, and
+ * the record of a call at an agent still decides its next attempt.
  */
 function isUnprepared({ pause }: Snoozed): boolean {
   return pause === "key" || pause === "release" || pause === "worker";
 }
 
-/** A task that no agent has accepted keeps no permit, and may expire. */
+/** The changes for a task that no agent has accepted yet: it keeps no permit, and may expire. */
 function neverBegun(attempts: number): SharedChanges {
   return { kept: undefined, ...(attempts > 0 && { unbegun: attempts }) };
 }
 
-/** Holds while nothing has happened to the agent that would release or cancel the task. */
+/** Guards that hold while nothing has happened to the agent that would wake or cancel the task. */
 function agentAsSeen({ agent, seen, unreachable, forgottenSeen }: AgentWait): Guard[] {
   if (agent === undefined) return [];
   return [
@@ -221,14 +265,17 @@ function agentAsSeen({ agent, seen, unreachable, forgottenSeen }: AgentWait): Gu
 }
 
 /**
- * Delay after an agent got a free slot while its task was put off. The worker that takes the task
- * next may not have seen that yet.
+ * How soon a task is tried again if its agent got a free slot while the task was being put off. The
+ * delay is needed because the worker that takes the task next may not have seen that slot yet.
  */
 const CALL_AGAIN_MS = 200;
 
 /**
- * What to try after a snooze was refused, given the entries read then; `undefined` if the
- * attempt has lost its task.
+ * Returns the outcome to commit after the store has refused a snooze. `found` has the entries that
+ * the store returned. If the agent's key has changed but the agent still has no capacity, the same
+ * wait is tried with the new revision. Otherwise the task waits briefly, without that guard.
+ *
+ * Returns `undefined` if the snooze had no guard on an agent: the attempt has lost its task then.
  */
 export function snoozeAgain(
   outcome: Snoozed,
@@ -259,7 +306,10 @@ function waitChanges({ position }: Attempt, attempt: number): SharedChanges {
   return { attempt, pausedAt: undefined, ...position };
 }
 
-/** Builds the part, which applies only if no cancellation was requested. */
+/**
+ * Builds the part that stores `state`. `guards` are added to the two common ones, and `otherwise`
+ * names the keys that the store returns if it refuses the part. `next` is a new spec, if any.
+ */
 function waitsAgain(
   attempt: Attempt,
   state: StateRecord,

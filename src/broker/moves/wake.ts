@@ -1,3 +1,15 @@
+/**
+ * Wakes a sleeping workflow although none of the events that it waits for has happened.
+ *
+ * A worker puts a workflow to sleep when its handler seems to wait only for steps. But the handler
+ * may have a branch that is still doing I/O, and that requests a step later. The worker then calls
+ * {@link wake}, so that the workflow is replayed and stays awake for longer. A stopping worker
+ * cannot wait to see that, and calls {@link wakeAfter} (`worker/run/abandoned-handlers.ts`).
+ *
+ * Both use `changeTask`, which reads the task, commits the `part` (guards and writes) that the
+ * callback returns, and repeats if the task has changed meanwhile.
+ */
+
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
@@ -8,12 +20,15 @@ import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { wakeWrites } from "./parent-update.ts";
 
-/** What became of a {@link wake}. `later`: the task is awake now, and may sleep again. */
+/**
+ * The result of {@link wake}. `later`: the task is not asleep now, so try again later. `over`:
+ * there is nothing left to do.
+ */
 export type Woken = "woken" | "later" | "over";
 
 /**
- * Wakes a task that sleeps on its steps, for a handler that then stays awake for `awakeMs`. Does
- * nothing if the task has another generation by now.
+ * Wakes a sleeping task, and records that its handler is to stay awake for `awakeMs`. Does nothing
+ * if the task has ended or has another `generation`, which means that it was retried manually.
  *
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) and what the store throws.
  */
@@ -25,9 +40,9 @@ export async function wake(
 ): Promise<Woken> {
   const { answer } = await changeTask<Woken>(store, id, (task) => {
     const state = currentState(task.spec, task.state);
-    const isOther = generationOf(state) !== generation || isFinal(state.state);
-    // Another branch, or another attempt, has asked for more.
-    if (isOther || (state.awakeMs ?? 0) >= awakeMs) return { answer: "over" };
+    const isRunOver = generationOf(state) !== generation || isFinal(state.state);
+    // Another branch or attempt may have asked for at least as much time already.
+    if (isRunOver || (state.awakeMs ?? 0) >= awakeMs) return { answer: "over" };
     if (!state.asleep) return { answer: "later" };
     const writes = wakeWrites(amended(state, { awakeMs }), state.asleep, clock.now());
     const part = { guards: taskAsRead(task), writes, witness: taskKey(id, "state") };
@@ -36,7 +51,10 @@ export async function wake(
   return answer;
 }
 
-/** Wakes a task if it is still in the sleep with which that attempt ended. Throws like `wake`. */
+/**
+ * Wakes a task if it is still in the sleep that ended a particular attempt: the one that `worker`
+ * took at `takenAt`. Throws like {@link wake}.
+ */
 export async function wakeAfter(
   store: Store,
   clock: Clock,

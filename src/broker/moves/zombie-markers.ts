@@ -1,15 +1,19 @@
 /**
- * Records the zombies that a task with `unique.replace` waits for: handlers at or below another
- * task with its key that go on after their attempt has ended.
+ * Records *zombies*: handlers that keep running after their attempt was ended by force.
  *
- * The commit that ends such an attempt writes a marker under the claim, so no removal of a task
- * hides it. The worker deletes the marker when the handler has ended, and keeps the attempt's
- * in-flight list (`hand/`) until then. A marker has the record and the key family of a permit, so
- * the rescuer of a dead worker deletes it. So does a cancel with `undo: false`
- * (`release-successor.ts`).
+ * A task with `unique.replace` must not start while a handler of the task that it replaces, or of
+ * one of its steps, still runs. The state of the old task no longer shows that. So the commit that
+ * ends such an attempt writes a *marker*: a key that is named after the `unique` key (the *claim*),
+ * and so survives the removal of the old task. The new task looks for markers before it starts.
+ *
+ * Normally the worker deletes the marker when the handler has ended. A marker is stored like the
+ * permit of a limit, so it is also deleted with the permits of a dead worker. A cancel with
+ * `undo: false` deletes it too (`release-successor.ts`).
  *
  * The Beat may end an attempt whose worker never learns of the marker. So a marker counts only
- * while that list exists, and the permit sweeper deletes the others.
+ * while the attempt's *in-flight list* exists: the list of the tasks that the worker took in the
+ * batch number `hand`, which the worker keeps until the handler has ended. The permit sweeper
+ * deletes the markers that no longer count.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { put, type Write } from "../../store/part.ts";
@@ -25,21 +29,19 @@ import { isChatTag } from "../../task/tags.ts";
 
 type Task = Pick<SpecRecord, "id" | "name" | "parent" | "replace">;
 
-/** A handler of task `id` that goes on in `worker`. */
+/** A handler of task `id` that still runs in `worker`. */
 export interface Zombie {
   readonly id: string;
   /** The topmost task above it, or else the task itself. */
   readonly root: string;
   readonly worker: string;
-  /**
-   * If it was found by its marker: the marker and its in-flight list. It counts while both exist.
-   */
+  /** Set if it was found by its marker: the keys of the marker and of its in-flight list. */
   readonly keys?: readonly string[];
 }
 
 /**
- * The claim whose next holder waits for the zombies of this task. A chat has none, because a tool
- * that hangs must not keep a person from the next answer.
+ * The claim whose next holder has to wait for the zombies of this task; for a step, that of its
+ * topmost task. A chat has none, because a tool that hangs must not delay a person's next answer.
  */
 export function awaitingClaim({ name, parent, replace }: Task): string | undefined {
   if (parent) return parent.claim;
@@ -68,7 +70,7 @@ export async function zombieOf(store: Store, marker: Entry): Promise<Zombie | un
   return batch && { id, root: root ?? id, worker, keys: [marker.key, batch.key] };
 }
 
-/** One of the zombies that keep a top-level task from starting. Its own do not. */
+/** Finds a zombie that keeps a top-level task from starting. The task's own zombies do not. */
 export async function awaitedZombie(store: Store, task: Task): Promise<Zombie | undefined> {
   const claim = awaitingClaim(task);
   if (claim === undefined) return undefined;

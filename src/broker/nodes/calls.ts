@@ -1,4 +1,13 @@
-/** Lists the calls that run on a node, from its agent's records and from the running tasks. */
+/**
+ * Lists the calls that are running on nodes, for `app.agents`, the dashboard and diagnosis. A call
+ * is one run of an agent's method for a task. The list is merged from three sources:
+ *
+ * - *Recorded* calls. Normally an agent stores an `Acceptance` record before it begins a method.
+ * - *Unrecorded* calls, of agents that store no such records. They are found by reading the running
+ *   tasks, whose progress records name their agents.
+ * - *Stray* calls, which were declared lost although their methods still run. The agent lists them
+ *   in its own record.
+ */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
@@ -36,7 +45,7 @@ export async function readRecordedCalls(store: Store, agent: string): Promise<No
   );
 }
 
-/** Describes the record of a call that is under way. */
+/** Describes a recorded call that is under way. `task` is `undefined` if it has been removed. */
 export async function recordedCall(
   store: Store,
   { agent, id, record }: Acceptance,
@@ -45,16 +54,17 @@ export async function recordedCall(
   const state = task && currentState(task.spec, task.state).state;
   const call = { id, name: task?.spec.name, state, startedAt: new Date(record.at) };
   const restart = await readRestart(store, agent, id);
+  // A method that reboots its node stores a restart record. `edition` identifies the task's run.
   if (restart?.edition === record.edition) return { ...call, status: "rebooting" };
   return { ...call, status: state === "running" ? "running" : "abandoned" };
 }
 
 /**
- * All calls of a node. Those that are not recorded are only known from their tasks, so this reads
- * all running tasks.
+ * The recorded and unrecorded calls of a node. To find the latter, this reads all running tasks.
  */
 export async function readNodeCalls(store: Store, agent: string): Promise<NodeCall[]> {
   const recorded = await readRecordedCalls(store, agent);
+  // `listHeld` returns the ids of all tasks that workers may be running.
   const running = new Set(await listHeld(store));
   for (const { id } of await listAcceptances(store)) running.delete(id);
   for (const { id } of recorded) running.delete(id);
@@ -66,10 +76,11 @@ export async function readNodeCalls(store: Store, agent: string): Promise<NodeCa
   return [...recorded, ...others];
 }
 
-/** The calls that these running tasks say they make, with the names of the tasks. */
+/** The calls that these running tasks are making, according to the tasks' own records. */
 async function readUnrecordedCalls(store: Store, ids: readonly string[]) {
   const calls = await readBounded(store, ids, async (id, store) => {
-    // Most tasks call no node, and their inputs may be large.
+    // Most tasks call no node and may have large inputs, so the small progress record is read
+    // first.
     const progress = await store.get(taskKey(id, "progress"));
     const task = progress && readOr(progress, decodeProgress)?.agent && (await readTask(store, id));
     const agent = task && agentRunning(task);
@@ -79,7 +90,7 @@ async function readUnrecordedCalls(store: Store, ids: readonly string[]) {
   return calls.flat();
 }
 
-/** Adds the lost calls whose methods the agent still runs. They hold no permits. */
+/** Adds the agent's stray calls to `calls`. They hold no permits of limits. */
 export async function withStrayCalls(
   store: Store,
   agent: string,
@@ -105,7 +116,10 @@ export interface CallOfNode {
   readonly at: number;
 }
 
-/** The calls of all nodes, the oldest first. Not `complete` if too many tasks run to check all. */
+/**
+ * The calls of all nodes, by node and the oldest first. `live` has the records of the live agents.
+ * The result is not `complete` if too many tasks are running to check them all.
+ */
 export async function readCallsOfNodes(
   store: Store,
   live: ReadonlyMap<string, AgentRecord>,

@@ -1,4 +1,7 @@
-/** All that one node has: its calls, its waiting tasks and its permits. */
+/**
+ * Implements `app.agents.get`: reads one node with its running calls, the tasks that wait for it,
+ * and the permits (units of limits) that are taken because of it.
+ */
 import { listAll } from "../../coordination/follower.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
@@ -30,13 +33,19 @@ export interface NodeDetails extends NodeView, NodeWaiters {
   readonly failing?: NodeFailures | undefined;
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */
+/**
+ * Reads the details of a node.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node.
+ */
 export async function readNodeDetails(store: Store, name: string): Promise<NodeDetails> {
   const node = await requireNode(store, name);
   const waiters = await readNodeWaiters(store, name);
   const calls = await readNodeCalls(store, name);
-  const ofCalls = await readBounded(store, calls, (call, store) => permitsOfCall(store, call));
-  const held = (await listNodePermits(store, name)).map(
+  const callPermits = await readBounded(store, calls, (call, store) => permitsOfCall(store, call));
+  // These permits stay taken although their attempts have ended. `overdue` means that the node has
+  // not come back from a reboot.
+  const outlastingPermits = (await listNodePermits(store, name)).map(
     ({ limit, key, task, overdue }): NodePermitView => ({
       limit,
       key,
@@ -44,27 +53,35 @@ export async function readNodeDetails(store: Store, name: string): Promise<NodeD
       heldBy: overdue ? "node" : "call",
     }),
   );
-  // A call that outlives its task is in both lists.
+  // The permit of a call that outlives its task is in both lists, so duplicates are dropped.
   const permits = new Map(
-    [...ofCalls.flat(), ...held].map((each) => [`${each.limit} ${each.task}`, each]),
+    [...callPermits.flat(), ...outlastingPermits].map((each) => [
+      `${each.limit} ${each.task}`,
+      each,
+    ]),
   );
   const all = await withStrayCalls(store, name, calls);
   return { ...node, calls: all, ...waiters, permits: [...permits.values()] };
 }
 
+/**
+ * The permits of a call's task, derived from the limits in its spec. A `running` limit counts while
+ * the handler runs, and an `unfinished` limit from the first start until the task has ended.
+ */
 async function permitsOfCall(store: Store, { id, state }: NodeCall): Promise<NodePermitView[]> {
   const permits: NodePermitView[] = [];
   for (const { name, key, kind } of (await readTask(store, id))?.spec.limits ?? []) {
-    // A running task may use a permit that is in its worker's name.
+    // A running task may use a permit that is stored in its worker's name, so it is not looked up.
     const isHeld =
       kind === "running" ||
-      (kind === "unfinished" && (state === "running" || (await holds(store, id, name, key))));
+      (kind === "unfinished" && (state === "running" || (await hasPermit(store, id, name, key))));
     if (isHeld) permits.push({ limit: name, key: key && keyText(key), task: id, heldBy: "call" });
   }
   return permits;
 }
 
-async function holds(store: Store, id: string, name: string, key = ""): Promise<boolean> {
+/** Whether a stored permit of the limit `name` and this key names task `id`. */
+async function hasPermit(store: Store, id: string, name: string, key = ""): Promise<boolean> {
   const { entries } = await listAll(store, permitRange({ name, key }));
   return entries.some((entry) => readOr(entry, decodePermit)?.id === id);
 }

@@ -1,4 +1,11 @@
-/** Drains and resumes nodes. */
+/**
+ * Implements draining and resuming a node. A drained node finishes its running calls and gets no
+ * new ones, for example before maintenance.
+ *
+ * A drain is the key `drain/{name}`. An agent records each call before it begins it, in a commit
+ * that requires this key to be absent. The agent also follows the key, and reports in its own
+ * record that it has no `free` slots, and later that it is `drained`: its last call has ended.
+ */
 
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -29,7 +36,10 @@ export interface DrainNodeOptions {
   readonly wait?: Duration;
 }
 
-/** Lets a node finish its calls and gives it no new ones. False if it was drained already. */
+/**
+ * Drains a node. With `wait`, also waits until its calls have ended, and throws if they do not end
+ * in time. Returns false if the node was drained already.
+ */
 export async function drainNode(
   store: Store,
   clock: Clock,
@@ -50,7 +60,8 @@ export async function drainNode(
   const [result] = await store.commit([
     { guards: [keyAbsent(key)], writes: [put(key, record)], witness: key },
   ]);
-  // Calls without a record are not guarded by the key, so the agent has to know of it.
+  // The key only blocks calls that are recorded. For the others, the agent must have seen the
+  // drain.
   await pollUntil(clock, CONFIRM_MS, async () => !(await readAgent(store, name))?.free);
   const isDone = () => hasNoCalls(store, name);
   if (waitMs === undefined || (await pollUntil(clock, waitMs, isDone))) {
@@ -65,7 +76,10 @@ export async function drainNode(
   );
 }
 
-/** An agent that has lost its lease goes on with its calls, so a missing key proves nothing. */
+/**
+ * Whether all calls of a drained node have ended. An agent that has lost its lease goes on with its
+ * calls, so if its record is missing, the running tasks are checked as well.
+ */
 async function hasNoCalls(store: Store, name: string): Promise<boolean> {
   const agent = await readAgent(store, name);
   if (agent && !agent.drained) return false;
@@ -78,14 +92,14 @@ async function readAgent(store: Store, name: string): Promise<AgentRecord | unde
   return entry && agentIn(entry);
 }
 
-/** Whether a condition came true in time. */
+/** Polls a condition for at most `ms`, and returns whether it came true. */
 async function pollUntil(
   clock: Clock,
   ms: number,
-  holds: () => Promise<boolean>,
+  condition: () => Promise<boolean>,
 ): Promise<boolean> {
   for (const until = clock.monotonic() + ms; ; await clock.sleep(POLL_MS)) {
-    if (await holds()) return true;
+    if (await condition()) return true;
     if (clock.monotonic() >= until) return false;
   }
 }

@@ -16,7 +16,7 @@ const RESTARTS_MS = 900_000;
 /** An agent has recovered once it has run for this long, and for twice its longest recent run. */
 const STEADY_MS = 120_000;
 
-/** The signs of a fault of a node, by its name. */
+/** Looks up by a node's name whether calls fail there, and whether its agent keeps restarting. */
 export type NodeFaults = (name: string) => Pick<NodeSigns, "isFailing" | "isRestarting">;
 
 /** An agent that keeps restarting. */
@@ -26,7 +26,7 @@ export interface RestartingAgent {
   readonly starts: readonly number[];
 }
 
-/** Reads all evidence, for `judgeNode`. */
+/** Reads both kinds of faults for all nodes, in the form that `judgeNode` takes. */
 export async function readNodeFaults(store: Store, now: number): Promise<NodeFaults> {
   const [failing, restarting] = await Promise.all([
     readFailingNodes(store),
@@ -35,15 +35,20 @@ export async function readNodeFaults(store: Store, now: number): Promise<NodeFau
   return (name) => ({ isFailing: failing.has(name), isRestarting: restarting.has(name) });
 }
 
-/** The nodes that have the finding `failures-on-node`, each with the type that fails most. */
+/**
+ * The nodes on which a task type fails far more often than on the others (the finding
+ * `failures-on-node`), each with the type that fails most. The counts come from the live workers.
+ */
 export async function readFailingNodes(store: Store): Promise<Map<string, NodeFailures>> {
-  const types = [...groupBy(outcomeRows(await readWorkers(store)), ({ name }) => name)];
-  const found = types.flatMap(([name, own]) =>
-    clustersSharing("node", own).map(({ subject, rows }) => {
+  const rowsByType = [...groupBy(outcomeRows(await readWorkers(store)), ({ name }) => name)];
+  const found = rowsByType.flatMap(([name, typeRows]) =>
+    // Each cluster is a node (`subject`) that stands out, with its counts of outcomes (`rows`).
+    clustersSharing("node", typeRows).map(({ subject, rows }) => {
       const { failed, succeeded } = sumOfTallies(rows);
       return [subject, { name, failed, attempts: failed + succeeded }] as const;
     }),
   );
+  // A later entry of a Map replaces an earlier one, so the type with the most failures remains.
   return new Map(found.sort(([, a], [, b]) => a.failed - b.failed));
 }
 
@@ -56,8 +61,9 @@ export async function readRestartingAgents(
   for (const [name, { host, restarts = [] }] of await readNamed(store, NODES_RANGE, decodeNode)) {
     const last = restarts.at(-1) ?? 0;
     const starts = restarts.filter((at) => Math.abs(last - at) < RESTARTS_MS);
-    const runs = starts.slice(1).map((at, index) => at - (starts[index] ?? at));
-    const steadyMs = Math.max(STEADY_MS, 2 * Math.max(...runs.slice(1 - RESTARTS_MIN)));
+    const uptimes = starts.slice(1).map((at, index) => at - (starts[index] ?? at));
+    // The negative index selects the uptimes between the last `RESTARTS_MIN` starts.
+    const steadyMs = Math.max(STEADY_MS, 2 * Math.max(...uptimes.slice(1 - RESTARTS_MIN)));
     if (starts.length >= RESTARTS_MIN && Math.abs(now - last) < steadyMs) {
       found.set(name, { host, starts });
     }

@@ -1,12 +1,16 @@
 /**
- * Forgets a node, so that the next machine of its name gets none of its work.
+ * Implements `app.agents.forget`, which removes a retired node, so that the next machine of the
+ * same name gets none of its work.
  *
- * First `forgotten/{name}` is written, then the node's tasks are cancelled, and last the node is
- * deleted with its drain. So if the caller dies, the same call does the rest.
+ * 1. It writes the key `forgotten/{name}`, provided that the node has no live agent.
+ * 2. It cancels the node's unfinished tasks, and ends its open calls.
+ * 3. It deletes the node's record and its drain. This comes last, so if the caller dies, repeating
+ *    the call does the rest.
  *
- * The records of some tasks do not name their agent, for example if they were enqueued without
- * their definition. The worker that computes the agent of such a task cancels it, if it is older
- * than `forgotten/{name}`. That key also guards the wait of such a task for its agent.
+ * Step 2 misses tasks whose records do not name their agent, such as those that were enqueued
+ * without their definition. The worker that computes the agent of such a task cancels the task if
+ * it is older than `forgotten/{name}` ({@link cancelForForgottenNode}). The commit that makes such
+ * a task wait for its agent is guarded by that key too.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -45,7 +49,7 @@ export interface ForgetNodeReport {
   readonly ids: readonly string[];
 }
 
-/** Removes a node that is off from the list, with its drain, and cancels its tasks. */
+/** Removes a node that is off from the list of nodes, with its drain, and cancels its tasks. */
 export async function forgetNode(
   store: Store,
   clock: Clock,
@@ -62,6 +66,7 @@ export async function forgetNode(
   if (!begin?.applied) {
     throw new InvalidOptionsError(`Node ${name} has a live agent. Stop the agent first.`);
   }
+  // With `keepTasks` this is a dry run, so `done` counts the tasks that stay.
   const { done, skipped, ids } = await cancelTasksOf(store, clock, name, { keepTasks, ...author });
   await releaseNode(store, name);
   if (!(await deleteIfOffSince(store, name, begin.revision))) {
@@ -74,8 +79,9 @@ export async function forgetNode(
 }
 
 /**
- * Deletes a node, unless an agent has registered after `since`: even if that is gone again, it may
- * have left a call that holds permits. Each registration writes the node's record.
+ * Deletes a node, unless an agent has registered there after the revision `since`. Even if that
+ * agent is gone again, it may have left a call that holds permits of limits. Each registration
+ * writes the node's record, so its revision shows this. Returns whether the node is gone.
  */
 async function deleteIfOffSince(store: Store, name: string, since: Revision): Promise<boolean> {
   const [node, agent] = [nodeKey(name), agentKey(name)];
@@ -89,7 +95,10 @@ async function deleteIfOffSince(store: Store, name: string, since: Revision): Pr
   return applied || reads.every((entry) => entry === undefined);
 }
 
-/** Reads all tasks by id, because one that moves between two indexes could be missed in both. */
+/**
+ * Cancels the unfinished tasks that need this node. It scans all tasks in the order of their ids,
+ * because a task that moves between two indexes, such as due and ready, could be missed in both.
+ */
 async function cancelTasksOf(
   store: Store,
   clock: Clock,
@@ -103,10 +112,11 @@ async function cancelTasksOf(
     const { id, spec, state } = task;
     if (state?.state !== "running") return agentOfTask(task) === agent;
     const call = calls.get(id);
-    // The next attempt of a task with labels goes to another node.
+    // Without a call of its current run (`edition`) here, a task needs the node only if it names
+    // it. The same holds if it chose the node by labels, because its next attempt goes elsewhere.
     if (!call || call.byLabels || !isOfEdition(call, editionOf(spec, state)))
       return spec.agent === agent;
-    // A result, or a reboot, ends the task without another attempt.
+    // A call that has a result, or has rebooted the node, ends the task without another attempt.
     const reboots = !call.retriedAs && restarts.get(id)?.edition === call.edition;
     return call.end?.is !== "result" && !reboots;
   };
@@ -128,8 +138,9 @@ async function cancelTasksOf(
 }
 
 /**
- * Cancels a task if it got its input, or was last retried, before a node of this name was
- * forgotten. Otherwise returns the revision of `forgotten/{name}`, or 0 if that is absent.
+ * Called by a worker that has computed the agent of task `id`. Cancels the task if it got its
+ * input, or was last retried, before a node of this name was forgotten. Otherwise returns the
+ * revision of `forgotten/{name}`, or 0 if that key is absent.
  */
 export async function cancelForForgottenNode(
   store: Store,

@@ -1,9 +1,11 @@
 /**
- * Says how a node is. Routing, findings, `why`, the dashboard and `agents list` all ask here, so
- * that they agree, and so that no advice undoes another.
+ * Derives the condition of a node, and the advice for its operator, from what is known about it.
+ * The routing of calls, findings, `etask tasks why`, the dashboard and `etask agents list` all use
+ * this function. So they agree, and one of them never advises a drain while another advises a
+ * resume.
  */
 
-/** What is known of a node. An absent sign does not apply, or does not matter to the caller. */
+/** What is known of a node. An optional flag that is absent counts as false. */
 export interface NodeSigns {
   /** It has no live agent. */
   readonly isOff: boolean;
@@ -20,7 +22,7 @@ export interface NodeSigns {
   readonly isFull?: boolean;
 }
 
-/** The first of these that applies. `down`: off or unreachable, drained or not. */
+/** A node has the first condition in this list that applies. `down` means off or unreachable. */
 export type NodeCondition = "rebooting" | "down" | "drained" | "failing" | "busy" | "ready";
 
 /** How a node is, and what follows from that. */
@@ -28,7 +30,9 @@ export interface NodeVerdict {
   readonly condition: NodeCondition;
   /** It is off, and neither a drain nor a reboot explains that. */
   readonly isMissing: boolean;
-  /** The one operation that may be advised. Resuming is, only if it would not cause a finding. */
+  /**
+   * The operation to advise, if any: drain a faulty node, or resume a drained one that is healthy.
+   */
   readonly advice: "drainAgent" | "resumeAgent" | undefined;
 }
 

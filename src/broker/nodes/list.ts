@@ -1,4 +1,12 @@
-/** Nodes as operators see them: whether their agents are there or not, and which are drained. */
+/**
+ * Lists nodes as operators see them, for `app.agents.nodes` and the dashboard. A node is a machine
+ * on which an agent runs or has run. Its view is joined from several records with the node's name:
+ *
+ * - `agent/` exists while its agent is alive, and `node/` from the agent's first registration on;
+ * - `away/` is written by the Beat when the agent has gone;
+ * - `drain/` exists while the node is drained;
+ * - `unreachable/` is written by a worker that cannot reach the agent.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
@@ -71,7 +79,10 @@ export async function listNodes(store: Store, options: ListNodesOptions = {}): P
   return nodes.filter(({ labels }) => wanted.every(([name, value]) => labels[name] === value));
 }
 
-/** All nodes. `live` is read first, so an agent that leaves meanwhile is not missed. */
+/**
+ * The views of all nodes, given the records of the `live` agents. Those are read before the other
+ * records, so an agent that leaves meanwhile is not missed.
+ */
 export async function nodesWith(
   store: Store,
   live: ReadonlyMap<string, AgentRecord>,
@@ -93,22 +104,23 @@ export async function nodesWith(
     const drain = drains.get(name);
     const report = reports.get(name);
     const { labels = {}, host = "" } = agent ?? known.get(name) ?? gone ?? {};
-    const isCutOff = report !== undefined && report.incarnation === agent?.incarnation;
+    // An `incarnation` is one process of the agent. A report about an earlier one is obsolete.
+    const isUnreachable = report !== undefined && report.incarnation === agent?.incarnation;
     return {
       name,
-      state: stateOf(agent, drain !== undefined, isCutOff),
+      state: stateOf(agent, drain !== undefined, isUnreachable),
       labels,
       host,
       offSince: !agent && gone ? new Date(gone.since) : undefined,
       reboot: reboots.get(name),
       drain: drain && { at: new Date(drain.at), by: drain.by, reason: drain.reason },
-      unreachable: isCutOff ? `From ${report.from}: ${report.error}` : undefined,
+      unreachable: isUnreachable ? `From ${report.from}: ${report.error}` : undefined,
       recordsCalls: agent ? agent.records === true : known.has(name),
     };
   });
 }
 
-/** What a node's view says of it, for `judgeNode`. */
+/** Converts a node's view to the flags that `judgeNode` takes. */
 export function signsOfNode(node: NodeView): NodeSigns {
   return {
     isOff: node.state === "off",
@@ -131,14 +143,23 @@ export async function hasNodes(store: Store): Promise<boolean> {
   return false;
 }
 
-function stateOf(agent: AgentRecord | undefined, isDrained: boolean, isCutOff: boolean): NodeState {
+function stateOf(
+  agent: AgentRecord | undefined,
+  isDrained: boolean,
+  isUnreachable: boolean,
+): NodeState {
   if (!agent) return "off";
   if (agent.leaving) return "leaving";
+  // Only an agent that `records` its calls obeys a drain. It sets `drained` after its last call.
   if (isDrained && agent.records) return agent.drained ? "drained" : "draining";
-  return isCutOff ? "unreachable" : "open";
+  return isUnreachable ? "unreachable" : "open";
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */
+/**
+ * Returns the view of one node.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node.
+ */
 export async function requireNode(store: Store, name: string): Promise<NodeView> {
   requireTaskName(name, "the node's name");
   const nodes = await listNodes(store);

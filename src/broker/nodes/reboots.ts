@@ -25,7 +25,15 @@ export function isRebooting({ reboot }: { readonly reboot: NodeReboot | undefine
   return reboot?.overdue === false;
 }
 
-/** The reboots from which nodes are not back yet, by node; with `only`, that of one node. */
+/**
+ * The reboots from which nodes are not back yet, by node; with `only`, that of one node. `live` has
+ * the records of the live agents, and `away` says since when the others are off.
+ *
+ * A reboot is a restart record together with the agent's record of the call that announced it
+ * (`listAcceptances`). It is reported while that call is open and no new agent process has
+ * registered. It is also reported, as `overdue`, if its deadline has passed and the node is still
+ * off.
+ */
 export async function readReboots(
   store: Store,
   live: ReadonlyMap<string, AgentRecord>,
@@ -38,12 +46,14 @@ export async function readReboots(
   for (const call of restarts.size > 0 ? await listAcceptances(store, only) : []) {
     const { agent, id, record } = call;
     const restart = restarts.get(restartKey(agent, id));
+    // The `edition` identifies a run of the task. Both records must be of the same run.
     if (restart?.edition !== record.edition) continue;
-    const current = live.get(agent)?.incarnation;
-    const overdue = isDown(call) && current === undefined;
-    const isSameProcess = current === undefined || current === record.incarnation;
+    // An `incarnation` identifies one process of the agent.
+    const liveProcess = live.get(agent)?.incarnation;
+    const overdue = isDown(call) && liveProcess === undefined;
+    const isSameProcess = liveProcess === undefined || liveProcess === record.incarnation;
     if (!overdue && !(isUnderWay(call) && isSameProcess)) continue;
-    const since = (current === undefined && away.get(agent)?.since) || record.at;
+    const since = (liveProcess === undefined && away.get(agent)?.since) || record.at;
     reboots.set(agent, { since: new Date(since), until: new Date(restart.by), overdue });
   }
   return reboots;

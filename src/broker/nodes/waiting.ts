@@ -1,4 +1,13 @@
-/** The tasks that wait for a node: in its waitlist, in a queue, for a limit, or for a time. */
+/**
+ * Finds the tasks that wait for a node, for `app.agents.get` and diagnosis.
+ *
+ * No single index has them all, so candidates are collected from several, and then read and sorted:
+ *
+ * - the node's *waitlist*, which has the tasks that found its agent away or full;
+ * - the waitlists of tasks that choose a node by labels, if those labels select this node;
+ * - its *expected* tasks, which name the agent and are pending, or were just taken by a worker;
+ * - the general indexes of pending (`ready`) and scheduled (`due`) tasks, searched up to a bound.
+ */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
@@ -20,6 +29,7 @@ import { positionOf } from "../../task/records/position.ts";
 import type { DueRecord } from "../../task/records/records.ts";
 import type { NodeView } from "./list.ts";
 
+/** Most tasks in the result. */
 const SHOWN_MAX = 100;
 /** Most entries of an index that are searched, and most of its tasks that are read. */
 const ENTRIES_MAX = 10_000;
@@ -58,6 +68,7 @@ export async function readNodeWaiters(store: Store, agent: string): Promise<Node
   ]);
   const named = [...waitlist, ...expected].map(({ id }) => id);
   const ids = new Set([...named, ...ready.ids, ...due.ids, ...labelled]);
+  // A task that waits by labels names no agent, so it is not checked against this one.
   const read = (id: string, store: Store) =>
     readWaiter(store, labelled.includes(id) ? undefined : agent, id);
   const found = (await readBounded(store, [...ids], read))
@@ -69,12 +80,13 @@ export async function readNodeWaiters(store: Store, agent: string): Promise<Node
   };
 }
 
-/** Of these nodes, the first that a task waits for: by name, or else by labels. */
+/** The name of the first of these nodes that a task waits for: by name, or else by labels. */
 export async function firstAwaited(
   store: Store,
   nodes: readonly NodeView[],
 ): Promise<string | undefined> {
   if (nodes.length === 0) return undefined;
+  // Reads one key of each waitlist. Its `callee` is an agent's name, or stands for a set of labels.
   const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, RANGES_MAX);
   const callees = new Set(firsts.map(({ key }) => parseCallKey(key)?.callee));
   const named = nodes.find(({ name }) => callees.has(name));
@@ -88,12 +100,13 @@ export async function firstAwaited(
   return nodes.find(isSelected)?.name;
 }
 
-/** The first tasks that wait by labels which select the node. */
+/** The ids of the first tasks in the waitlists whose labels select this node. */
 async function readLabelled(store: Store, agent: string): Promise<string[]> {
   const { waitlists } = await readLabelWaitlists(store);
   if (waitlists.length === 0) return [];
   const node = (await listLiveAgents(store)).get(agent) ?? (await readKnownNodes(store)).get(agent);
   const own = waitlists.filter(
+    // A task with `after` waits for the end of its earlier call on that node.
     ({ selector }) => selector.after === agent || (node && selects(selector, agent, node)),
   );
   const heads = await mapConcurrent(own, ({ callee }) =>
@@ -103,7 +116,10 @@ async function readLabelled(store: Store, agent: string): Promise<string[]> {
   return first.slice(0, SHOWN_MAX + 1).map(({ id }) => id);
 }
 
-/** `undefined` if the task does not wait, or is meant for another node than a given `agent`. */
+/**
+ * Reads a task, with the key (`order`) that sorts it by priority and age. Returns `undefined` if
+ * the task does not wait, or if `agent` is given and the task is meant for another node.
+ */
 async function readWaiter(store: Store, agent: string | undefined, id: string) {
   const task = await readTask(store, id);
   if (!task || (agent !== undefined && agentOfTask(task) !== agent)) return undefined;
@@ -121,7 +137,10 @@ async function readWaiter(store: Store, agent: string | undefined, id: string) {
   return { waiter, order: callOrder(positionOf(task.spec, task.state)) };
 }
 
-/** The tasks in an index that may be meant for an agent. Most entries have a copy of the spec. */
+/**
+ * The ids of the tasks in an index that may be meant for `agent`. Most entries have a copy of the
+ * task's spec, which names the agent. An entry without one is always a candidate.
+ */
 async function candidatesIn(
   store: Store,
   index: KeyRange,

@@ -1,3 +1,11 @@
+/**
+ * Lists failed tasks, for `app.tasks.failed` and the dashboard.
+ *
+ * Each failed task has a *dead letter*: a small index entry with its name, reason and error, sorted
+ * by queue and time of failure. Most filters need only these entries. A filter by node or by
+ * `roots` also reads each task, and a filter by tag goes through the tag's index instead.
+ */
+
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
@@ -83,35 +91,41 @@ export async function listDeadLetters(
   requireKnownKeys("tasks.failed", options, [...FILTER_OPTIONS, "limit", "cursor", "at"]);
   const query = { store, clock, ...selectionOf(options, clock.now()), ...pagingOf(options) };
   const needsTasks = (options.node ?? options.agent) !== undefined || options.roots;
-  const read = query.tag ? taggedLettersOf : needsTasks ? checkedLettersOf : lettersOf;
+  const read = query.tag ? lettersByTag : needsTasks ? lettersByTask : lettersFromIndex;
   const { items, cursor, revision } = await read(query);
   return { letters: items, cursor, revision };
 }
 
-/** Reads all kept tasks that had failed at a revision, or as many as may be read at once. */
+/**
+ * Reads the dead letters that were written up to the revision `until`. The result is not `complete`
+ * if there are more than one query may read.
+ */
 export async function readFailures(
   store: Store,
   until: Revision = Number.POSITIVE_INFINITY,
 ): Promise<{ readonly letters: readonly DeadLetter[]; readonly complete: boolean }> {
   const all = { ...selectionOf({}, 0), limit: Number.POSITIVE_INFINITY, cursor: undefined };
-  const { items, cursor } = await lettersOf({ store, clock: systemClock, ...all }, until);
+  const { items, cursor } = await lettersFromIndex({ store, clock: systemClock, ...all }, until);
   return { letters: items, complete: cursor === undefined };
 }
 
-function lettersOf(
+/** Reads a page from the index entries alone, skipping those written after the revision `until`. */
+function lettersFromIndex(
   query: Omit<Query, "order">,
   until: Revision = Number.POSITIVE_INFINITY,
 ): Promise<QueryPage<DeadLetter>> {
   const letterOf = ({ entry }: Listed) =>
     entry && entry.modRevision <= until ? readLetter(entry) : undefined;
+  // The 0 is the cost of an item: no task has to be read.
   return queryIndex({ ...query, order: "letters" }, letterOf, 0);
 }
 
-/** Reads failed tasks from a tag's index. */
-function taggedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
+/** Reads a page through a tag's index. */
+function lettersByTag(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
   const letterOf = async (listed: Listed, store: Store) => {
     const task = await readTask(store, listed.id);
     if (task?.state?.state !== "failed" || task.state.at > query.untilMs) return undefined;
+    // The tag's index has no dead letters, so the letter is rebuilt from the task.
     const { key, value } = failedEntry(task.spec, task.state);
     return (
       (await matchOf(query, { ...listed, task })) && readLetter(unwritten({ key, value: value() }))
@@ -120,8 +134,8 @@ function taggedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLet
   return queryIndex({ ...query, order: "letters" }, letterOf);
 }
 
-/** Reads failed tasks for a filter that needs the whole task. */
-function checkedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
+/** Reads a page for a filter that needs the whole task. */
+function lettersByTask(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
   const letterOf = async (listed: Listed, store: Store) =>
     listed.entry &&
     (await matchOf({ store, fits: query.fits }, listed)) &&

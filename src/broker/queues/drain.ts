@@ -1,10 +1,12 @@
 /**
- * Waits until no task of a paused queue runs.
+ * Waits until no task of a paused queue is running, for `app.queues.drain`.
  *
- * The in-flight lists (`hand/`) name every task that may run, and workers add none of the queue
- * once it is paused. So the queue is drained when one pass over these lists finds no task of it
- * running. If a task is found running, only that one is polled until it has ended, so a long wait
- * reads one key per poll. If the store is away, polling goes on once it is back.
+ * With each batch of tasks that it takes, a worker stores an *in-flight list* (`hand/`) of their
+ * ids. These lists name every task that may be running, and get no new tasks of a paused queue. So
+ * the queue is drained when one pass over the lists finds none of its tasks running.
+ *
+ * If a pass finds a running task, only that task is polled until it has ended, so a long wait reads
+ * one key per poll. If the store is unavailable, polling goes on once it is back.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -19,9 +21,9 @@ import { decodeInFlight, decodeState } from "../../task/records/decode.ts";
 const POLL_MS_FIRST = 20;
 const POLL_MS_MAX = 1_000;
 
-interface Held {
+interface ListedTask {
   readonly id: string;
-  /** Key under which its worker listed it. */
+  /** The key of the in-flight list that names the task. */
   readonly listKey: string;
 }
 
@@ -36,7 +38,7 @@ export async function untilDrained(
   queue: string,
   signal: AbortSignal,
 ): Promise<void> {
-  let last: Held | undefined;
+  let last: ListedTask | undefined;
   const findRunning = async () =>
     last && (await isRunning(store, last)) ? last : await firstRunning(store, queue);
   for (let polls = 0; ; polls += 1) {
@@ -49,25 +51,25 @@ export async function untilDrained(
   }
 }
 
-async function firstRunning(store: Store, queue: string): Promise<Held | undefined> {
+async function firstRunning(store: Store, queue: string): Promise<ListedTask | undefined> {
   const { entries } = await listAll(store, inFlightRange());
   for (const entry of entries) {
     const { queues = {} } = readOr(entry, decodeInFlight) ?? {};
     // A queue may have the name of an inherited property, such as `toString`.
     const ids = Object.hasOwn(queues, queue) ? queues[queue] : undefined;
     for (const id of ids ?? []) {
-      const held = { id, listKey: entry.key };
-      if (await isRunning(store, held)) return held;
+      const listed = { id, listKey: entry.key };
+      if (await isRunning(store, listed)) return listed;
     }
   }
   return undefined;
 }
 
 /**
- * Whether a task still runs as listed. If it was put back and taken again, it is in another list,
- * maybe for another queue.
+ * Whether a task still runs in the batch that lists it (`state.hand` is the batch's number). If it
+ * was requeued and taken again, it is in another list, maybe for another queue.
  */
-async function isRunning(store: Store, { id, listKey }: Held): Promise<boolean> {
+async function isRunning(store: Store, { id, listKey }: ListedTask): Promise<boolean> {
   const entry = await store.get(taskKey(id, "state"));
   const state = entry && readOr(entry, decodeState);
   if (state?.state !== "running" || state.hand === undefined) return false;

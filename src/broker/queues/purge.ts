@@ -1,12 +1,20 @@
 /**
- * Removes the tasks that waited in a queue when the purge began. Each one is removed by a part of
- * its own, guarded by the task being unchanged. Tasks that are taken meanwhile run, and tasks that
- * are enqueued later stay. Tasks with steps that have begun stay too, and so do these steps: they
- * must be cancelled as a whole. If the process dies half way, another purge removes the rest.
+ * Implements `app.queues.purge`, which removes the tasks that waited in a queue when the purge
+ * began.
  *
- * Most tasks have not changed since they were enqueued. Their index entries tell all that is
- * needed, so many of them are removed in one commit without being read. All others, and those that
- * change meanwhile, are read one by one.
+ * It pages through the index of pending tasks and, on request, that of scheduled tasks. Each task
+ * is removed by a `Part` of its own: a conditional transaction that applies only if the task is
+ * unchanged. Most tasks are *fresh*, which means unchanged since their enqueue. Their index entries
+ * have a copy of the spec, so many are removed per commit without being read. All others, and those
+ * that change meanwhile, are read one by one. If the process dies half way, another purge removes
+ * the rest.
+ *
+ * These tasks stay:
+ *
+ * - tasks that a worker takes meanwhile, and tasks that are enqueued later;
+ * - workflows that have begun steps, and these steps (`hasFamily`), which must be cancelled as a
+ *   whole;
+ * - tasks that run the `onFailed` hook of another task (`hookOf`).
  */
 
 import { CLOCKS_APART_MS, type Clock } from "../../base/time/clock.ts";
@@ -59,8 +67,8 @@ export async function purgeQueue(
 ): Promise<number> {
   const begin = await currentRevision(store);
   let removed = 0;
-  const run = async (purged: Purged) => {
-    for await (const count of purge(store, begin, purged)) {
+  const run = async (scan: IndexScan) => {
+    for await (const count of purge(store, begin, scan)) {
       removed += count;
       onProgress?.(removed);
       signal?.throwIfAborted();
@@ -72,6 +80,7 @@ export async function purgeQueue(
     waitingIn: (entry) => {
       const ready = readOr(entry, decodeReady);
       if (ready && (hasFamily(ready, ready) || ready.spec?.hookOf)) return undefined;
+      // The entry has `attempt` only if the task has a state record, and so is not fresh.
       const fresh = ready?.attempt === undefined ? ready?.spec : undefined;
       return ready && { id: ready.id, part: fresh && removeFreshPart(entry, fresh) };
     },
@@ -81,11 +90,12 @@ export async function purgeQueue(
   // Reads the scheduled tasks of all queues.
   await run({
     range: dueRange(INSTANT_MS_MAX),
-    // Tasks that may have become due meanwhile have left this index, so they are read as of the
-    // beginning. The more has changed since, the more that costs the store.
+    // A task that becomes due during the purge leaves this index and would be missed. So entries
+    // that may be due by now are read as of the purge's start. The others are read at the current
+    // revision, because reading the past costs the store more.
     revisionFrom: (key) => {
-      const later = (dueTime(key) ?? 0) > clock.now() + CLOCKS_APART_MS;
-      return later ? undefined : begin;
+      const isNotDueYet = (dueTime(key) ?? 0) > clock.now() + CLOCKS_APART_MS;
+      return isNotDueYet ? undefined : begin;
     },
     waitingIn: (entry) => {
       const due = readOr(entry, decodeDue);
@@ -106,25 +116,27 @@ interface WaitingTask {
   readonly part: Part | undefined;
 }
 
-/** The tasks to remove from a range. */
-interface Purged {
+/** Describes one index, and which of its tasks to remove. */
+interface IndexScan {
   readonly range: KeyRange;
   /** Revision at which to read from a key on; by default, and if `undefined`, the current one. */
   readonly revisionFrom?: (key: string) => Revision | undefined;
+  /** The task in an index entry; `undefined` if the entry shows that the task stays. */
   waitingIn(entry: Entry): WaitingTask | undefined;
+  /** Whether to remove a task that had to be read. */
   fits(task: StoredTask): boolean;
 }
 
-/** Yields the number of removed tasks after each page. */
+/** Purges the entries that the index had at the revision `begin`. Yields a count for each page. */
 async function* purge(
   store: Store,
   begin: Revision,
-  { range, revisionFrom, waitingIn, fits }: Purged,
+  { range, revisionFrom, waitingIn, fits }: IndexScan,
 ): AsyncGenerator<number, void> {
   const decide = (task: StoredTask) => {
     // A task that waited at the beginning may have begun steps since.
-    const stays = hasFamily(task.spec, task.state) || task.specRevision > begin || !fits(task);
-    return stays ? { answer: false } : { part: removePart(task), answer: true };
+    const mustStay = hasFamily(task.spec, task.state) || task.specRevision > begin || !fits(task);
+    return mustStay ? { answer: false } : { part: removePart(task), answer: true };
   };
   const reader = new PageReader(store);
   const source = { range: (rest: KeyRange) => pageAsOf(reader, rest, revisionFrom?.(rest.start)) };
@@ -133,7 +145,7 @@ async function* purge(
     const waiting = entries.flatMap((entry) => waitingIn(entry) ?? []);
     const left = await removeFresh(store, waiting);
     const done = await readBounded(store, left, async ({ id }, store) => {
-      const { answer } = await changeTask(store, id, decide).catch(unlessGone);
+      const { answer } = await changeTask(store, id, decide).catch(ignoreNotFound);
       return answer;
     });
     yield waiting.length - left.length + done.filter(Boolean).length;
@@ -150,8 +162,8 @@ async function removeFresh(store: Store, waiting: readonly WaitingTask[]): Promi
 }
 
 /**
- * Removes a task that has no state yet. Guarded by its index entry, because every change of the
- * task deletes or rewrites that.
+ * Removes a fresh task with all its index entries. One guard on the entry is enough, because every
+ * change of the task deletes or rewrites that entry.
  */
 function removeFreshPart({ key, modRevision }: Entry, spec: SpecRecord): Part {
   const others = [...deadlineWrites(spec), ...expectedEntry(spec, undefined)];
@@ -176,14 +188,14 @@ async function pageAsOf(
   }
 }
 
-/** A hook stays: it belongs to a task that has ended. */
+/** Whether a task is pending or scheduled in this queue, and is not the hook of another task. */
 function waitsIn(queue: string, { spec, state: record }: StoredTask): boolean {
   const { state } = currentState(spec, record);
   const waits = state === "pending" || state === "scheduled";
   return waits && !spec.hookOf && positionOf(spec, record).queue === queue;
 }
 
-function unlessGone(error: unknown): { answer: boolean } {
+function ignoreNotFound(error: unknown): { answer: boolean } {
   if (error instanceof TaskNotFoundError) return { answer: false };
   throw error;
 }

@@ -1,4 +1,10 @@
-/** Counts the scheduled and failed tasks of queues from their indexes, with bounded reads. */
+/**
+ * Adds the numbers of scheduled and failed tasks to the views of queues.
+ *
+ * No counters are stored, so the tasks are counted from two indexes: that of failed tasks, which is
+ * sorted by queue, and that of scheduled tasks (`due`), which is sorted by time and mixes all
+ * queues. The reads are bounded. If a bound is reached, the count is reported as not exact.
+ */
 
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -16,11 +22,11 @@ import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { decodeDue } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
 
-/** Entries that are counted of the scheduled tasks of a store, and of one queue's failed tasks. */
+/** Most scheduled tasks that are counted in the whole store, and most failed tasks per queue. */
 const ENTRIES_MAX = 10_000;
 /** Pages of failed tasks that are read for all queues together. */
 const FAILED_PAGES_MAX = 50;
-/** Tasks that are read because their entry has no queue, and the bytes after which that stops. */
+/** A due entry may not name its queue. Most such tasks that are read, and most bytes of them. */
 const TASKS_MAX = 200;
 const TASK_BYTES_MAX = 8_388_608;
 
@@ -36,18 +42,18 @@ export interface QueueCounts {
   readonly failedExact: boolean;
 }
 
-/** Adds their counts to the views of queues. `most` is a multiple of 1,000, the size of a page. */
+/** Adds the counts to these views. `maxEntries` is a multiple of 1,000, the size of a page. */
 export async function withCounts<View extends { readonly queue: string }>(
   store: Store,
   now: number,
   views: readonly View[],
-  most: number = ENTRIES_MAX,
+  maxEntries: number = ENTRIES_MAX,
 ): Promise<(View & QueueCounts)[]> {
   if (views.length === 0) return [];
   const only = views.length === 1 ? views[0]?.queue : undefined;
   const [scheduled, failed] = await Promise.all([
-    countScheduled(store, now, most),
-    countFailed(store, only, most),
+    countScheduled(store, now, maxEntries),
+    countFailed(store, only, maxEntries),
   ]);
   return views.map((view) => ({
     ...view,
@@ -62,9 +68,12 @@ function add(counts: Map<string, number>, queue: string | undefined): void {
   if (queue !== undefined) counts.set(queue, (counts.get(queue) ?? 0) + 1);
 }
 
-/** Skips the rest of a queue with many failures, so that it does not hide the next ones. */
-async function countFailed(store: Store, only: string | undefined, most: number) {
-  const [reader, counts, cut] = [new PageReader(store), new Map<string, number>(), new Set()];
+/**
+ * Counts the failed tasks of all queues, or `only` of one. After `maxEntries` tasks of a queue it
+ * skips to the next queue, so that one queue with many failures does not hide the others.
+ */
+async function countFailed(store: Store, only: string | undefined, maxEntries: number) {
+  const [reader, counts, truncated] = [new PageReader(store), new Map<string, number>(), new Set()];
   const range = failedRange(only);
   let { start } = range;
   for (let pages = 0; pages < FAILED_PAGES_MAX && start < range.end; pages += 1) {
@@ -73,20 +82,21 @@ async function countFailed(store: Store, only: string | undefined, most: number)
     const last = more ? entries.at(-1)?.key : undefined;
     start = last === undefined ? range.end : afterKey(last);
     const queue = parseFailedKey(last ?? "")?.queue;
-    if (queue === undefined || (counts.get(queue) ?? 0) < most) continue;
-    cut.add(queue);
+    if (queue === undefined || (counts.get(queue) ?? 0) < maxEntries) continue;
+    truncated.add(queue);
     start = failedRange(queue).end;
   }
-  const isExact = (queue: string) => !cut.has(queue) && failedRange(queue).end <= start;
+  // A count is exact if the scan has passed the queue's whole range without skipping.
+  const isExact = (queue: string) => !truncated.has(queue) && failedRange(queue).end <= start;
   return { counts, isExact };
 }
 
-async function countScheduled(store: Store, now: number, most: number) {
+async function countScheduled(store: Store, now: number, maxEntries: number) {
   const counts = new Map<string, number>();
   // A task that is rescheduled meanwhile may be on two pages.
   const seen = new Set<string>();
   const withoutQueue: string[] = [];
-  const isWhole = await readDue(store, now, most, (entry) => {
+  const isWhole = await readDue(store, now, maxEntries, (entry) => {
     const id = idOfDueKey(entry.key);
     if (id === undefined || seen.has(id)) return;
     seen.add(id);
@@ -109,13 +119,13 @@ async function countScheduled(store: Store, now: number, most: number) {
 }
 
 /**
- * Visits the entries that are due first, and returns whether those were all. If not, it also visits
- * a page at each of some later times, where other queues may have tasks.
+ * Visits the scheduled tasks that are due first, and returns whether those were all. If not, it
+ * also samples a short page at each of several later times, where other queues may have tasks.
  */
 async function readDue(
   store: Store,
   now: number,
-  most: number,
+  maxEntries: number,
   visit: (entry: Entry) => void,
 ): Promise<boolean> {
   const all = dueRange(INSTANT_MS_MAX);
@@ -124,11 +134,11 @@ async function readDue(
     entries.forEach(visit);
     read += entries.length;
     if (!more) return true;
-    if (read >= most) break;
+    if (read >= maxEntries) break;
   }
   for (const minutes of MINUTES_AHEAD) {
     const later = { start: dueRange(now + minutes * 60_000).end, end: all.end };
-    (await new PageReader(store).range(later, { limit: most / 100 })).entries.forEach(visit);
+    (await new PageReader(store).range(later, { limit: maxEntries / 100 })).entries.forEach(visit);
   }
   return false;
 }

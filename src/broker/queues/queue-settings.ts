@@ -1,3 +1,5 @@
+/** Validates, reads and writes the settings of a queue, which `app.queues.set` changes. */
+
 import type { Duration } from "../../base/time/duration.ts";
 import { type ByteSize, wholeBytes } from "../../base/values/byte-size.ts";
 import { requireInteger, requireKnownKeys, requireOneOf } from "../../base/values/options.ts";
@@ -17,7 +19,7 @@ import { encodeRecord, type RetentionRecord, type SpecRecord } from "../../task/
 
 /** Settings of a queue. Those that are left out stay as they are; `null` resets one. */
 export interface QueueOptions {
-  /** Used if neither the enqueue nor the task's definition sets one, like the next two. */
+  /** Used if neither the enqueue nor the task's definition sets it; so are the next two options. */
   readonly retry?: StoredRetryOptions | null;
   readonly timeout?: Duration | TimeoutOptions | null;
   readonly retention?: Duration | RetentionOptions | null;
@@ -64,7 +66,7 @@ export async function readQueueSettings(store: Store, queue: string): Promise<St
   return { record: readOr(entry, decodeQueue) ?? {}, revision: entry.modRevision };
 }
 
-/** How long a task is kept, as far as that is known without its definition. */
+/** How long an ended task is kept: by its spec, else by its queue's settings, else the default. */
 export async function readRetention(
   store: Store,
   { retention }: SpecRecord,
@@ -75,12 +77,13 @@ export async function readRetention(
 }
 
 /**
- * Writes the settings of a queue, guarded by their being unchanged since they were read.
+ * Builds the transaction that replaces the settings `read` with `next`, if they are unchanged.
+ * After a lost response, the value of the `witness` key shows whether it was applied.
  *
- * Takes are guarded by the revision of this record, or by its absence. A take whose answer was lost
- * may still be under way when its retry was refused and the worker has gone on. If the record were
- * deleted, the guard for its absence would hold again. So a queue whose last setting is reset keeps
- * an empty record.
+ * The record is never deleted, even if its last setting is reset. The commit by which a worker
+ * takes a task is guarded by the revision of this record, or by its absence. A delayed copy of such
+ * a commit may arrive after the worker has given up on it. If the record were deleted, a guard for
+ * its absence would hold again, and that copy would take the task.
  */
 export function settingsPart(queue: string, read: StoredSettings, next: QueueRecord): Part {
   const key = queueKey(queue);
@@ -91,36 +94,36 @@ export function settingsPart(queue: string, read: StoredSettings, next: QueueRec
   };
 }
 
-/** Validates options. The result applies them to the settings that are stored. */
+/** Validates options, and returns a function that applies them to the stored settings. */
 export function resolveQueueOptions(given: QueueOptions): (before: QueueRecord) => QueueRecord {
   requireKnownKeys("configure", given, QUEUE_OPTIONS);
   const changes = {
-    retry: resolved(given.retry, resolveStoredRetry),
-    timeout: resolved(given.timeout, resolveTimeout),
-    retention: resolved(given.retention, resolveRetention),
-    order: resolved(given.order, (order) => requireOneOf("order", order, ORDERS)),
-    concurrency: resolved(given.concurrency, (most) =>
+    retry: resolveIfSet(given.retry, resolveStoredRetry),
+    timeout: resolveIfSet(given.timeout, resolveTimeout),
+    retention: resolveIfSet(given.retention, resolveRetention),
+    order: resolveIfSet(given.order, (order) => requireOneOf("order", order, ORDERS)),
+    concurrency: resolveIfSet(given.concurrency, (most) =>
       requireInteger("concurrency", most, 1, CONCURRENCY_MAX),
     ),
   };
-  const keep = resolved(given.keep, resolveKeep);
+  const keep = resolveIfSet(given.keep, resolveKeep);
   return (before) => {
-    const kept = keep && laidOver(before.keep ?? {}, keep);
-    const nothing = kept && Object.keys(kept).length === 0;
-    return laidOver<QueueRecord>(before, { ...changes, keep: nothing ? null : kept });
+    const mergedKeep = keep && withChanges(before.keep ?? {}, keep);
+    const isKeepEmpty = mergedKeep && Object.keys(mergedKeep).length === 0;
+    return withChanges<QueueRecord>(before, { ...changes, keep: isKeepEmpty ? null : mergedKeep });
   };
 }
 
 function resolveKeep(keep: NonNullable<QueueOptions["keep"]>) {
   requireKnownKeys("keep", keep, ["count", "bytes"]);
   return {
-    count: resolved(keep.count, (count) => requireInteger("keep.count", count, 0, COUNT_MAX)),
-    bytes: resolved(keep.bytes, (bytes) => wholeBytes("keep.bytes", bytes, 0, BYTES_MAX)),
+    count: resolveIfSet(keep.count, (count) => requireInteger("keep.count", count, 0, COUNT_MAX)),
+    bytes: resolveIfSet(keep.bytes, (bytes) => wholeBytes("keep.bytes", bytes, 0, BYTES_MAX)),
   };
 }
 
 /** Resolves a value. `undefined` and `null` have their own meaning and are passed on. */
-function resolved<In, Out>(
+function resolveIfSet<In, Out>(
   given: In | null | undefined,
   resolve: (given: In) => Out,
 ): Out | null | undefined {
@@ -129,7 +132,7 @@ function resolved<In, Out>(
 }
 
 /** Fields of `changes` replace those of `before`; `null` removes one, `undefined` keeps it. */
-function laidOver<T extends object>(
+function withChanges<T extends object>(
   before: T,
   changes: { readonly [Member in keyof T]?: T[Member] | null | undefined },
 ): T {

@@ -1,6 +1,15 @@
 /**
- * Reads the queues for `app.queues`, the dashboard and diagnosis. Short queues are read whole. Of a
- * long one, the tasks are counted, and ages come from the first tasks of each shard and priority.
+ * Reads the load of queues for `app.queues`, the dashboard and diagnosis: their waiting and running
+ * tasks, their workers and their settings.
+ *
+ * Most of the work is the *depth* of a queue: how many tasks wait, and for how long. Each pending
+ * task has a key in the ready index. A queue's keys are spread over several *shards*, and tasks
+ * with limits are in one *subqueue* for each combination of limits and keys. Within each of these,
+ * keys are sorted by *level* (priority, with idle tasks last), and then by age.
+ *
+ * A short queue is read whole. Of a long one, the keys are counted, and the ages come from the
+ * first tasks of each level in each shard and subqueue. The periodic diagnosis reads through a
+ * store view with small samples (`usesSmallSamples`), and gets only counts.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -26,19 +35,20 @@ import type { QueueCounts } from "./queue-counts.ts";
 import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
 import { earliest, keysFirst, timeOf, type WaitingEntry, waitingIn } from "./waiting-entry.ts";
 
+/** Bounds the reads that look for queues with only failed or scheduled tasks. */
 const READS_MAX = 50;
 /** Tasks per read; one read covers several queues that have fewer. */
 const PAGE = { full: 100, small: 20 };
 
 /** Tasks read per priority to find the one that waits longest: steps may come before it. */
-const FIRST_MAX = 32;
+const LEVEL_HEAD_MAX = 32;
 
-/** Every priority, for idle tasks and others. */
+/** The number of levels: every priority, once for idle tasks and once for the others. */
 const LEVELS_MAX = 2 * (PRIORITY_MAX + 1);
 
 /** Number of tasks whose limits are checked first, and the factor by which it grows. */
-const JUDGED_FIRST = 1;
-const JUDGED_FACTOR = 16;
+const LIMIT_CHECKS_FIRST = 1;
+const LIMIT_CHECKS_FACTOR = 16;
 /** Most running tasks that are read for one queue. */
 const RUNNING_MAX = 10_000;
 
@@ -104,7 +114,7 @@ export async function viewQueues(
   const depths = await readDepths(store, mayStartAt(store, now));
   const names = new Set([
     ...depths.keys(),
-    ...(usesSmallSamples(store) ? [] : await quietQueues(store, now)),
+    ...(usesSmallSamples(store) ? [] : await failedOrScheduledQueues(store, now)),
     ...[...settings].flatMap(([queue, { record }]) =>
       Object.keys(record).length > 0 ? [queue] : [],
     ),
@@ -178,7 +188,11 @@ function withoutAges(waiting: number): Depth {
   return { ...NO_DEPTH, waiting, oldestExact: false };
 }
 
-/** Reads the depth of every queue that has waiting tasks. Keys of other programs are skipped. */
+/**
+ * Reads the depth of every queue that has waiting tasks, in one scan of the ready index. A queue
+ * that ends within a page is short, and is read whole. If a page ends in the middle of a queue,
+ * that queue is skipped, and sampled afterwards. Keys of other programs are ignored.
+ */
 async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string, Depth>> {
   const reader = new PageReader(store);
   const depths = new Map<string, Depth>();
@@ -188,19 +202,21 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
   for (let start: string | undefined = readyRange().start; start !== undefined; ) {
     const { entries, more } = await reader.range({ start, end }, { limit, keysOnly: true });
     const last = more ? entries.at(-1) : undefined;
-    const cut = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
-    const short = entries.filter(({ key }) => cut === undefined || key < readyRange(cut).start);
+    const longQueue = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
+    const shortKeys = entries.filter(
+      ({ key }) => longQueue === undefined || key < readyRange(longQueue).start,
+    );
     if (usesSmallSamples(store)) {
-      const queues = short.flatMap(({ key }) => parseReadyKey(key)?.queue ?? []);
+      const queues = shortKeys.flatMap(({ key }) => parseReadyKey(key)?.queue ?? []);
       for (const [queue, own] of groupBy(queues, (name) => name))
         depths.set(queue, withoutAges(own.length));
     }
-    const positions = usesSmallSamples(store) ? [] : await waitingAmong(store, short);
+    const positions = usesSmallSamples(store) ? [] : await waitingAmong(store, shortKeys);
     for (const [queue, waiting] of groupBy(positions, (position) => position.queue)) {
       depths.set(queue, await depthOf(store, waiting, mayStart));
     }
-    if (cut !== undefined) long.push(cut);
-    start = cut === undefined ? last && afterKey(last.key) : readyRange(cut).end;
+    if (longQueue !== undefined) long.push(longQueue);
+    start = longQueue === undefined ? last && afterKey(last.key) : readyRange(longQueue).end;
   }
   await mapConcurrent(long, async (queue) =>
     depths.set(queue, await readDepth(store, queue, mayStart)),
@@ -216,6 +232,7 @@ async function waitingAmong(store: Store, keys: readonly Entry[]): Promise<Waiti
   return waitingIn(entries, false);
 }
 
+/** The depth of a queue of which all waiting tasks were read. */
 async function depthOf(
   store: Store,
   waiting: readonly WaitingEntry[],
@@ -247,7 +264,10 @@ function dateOf(at: number | undefined): Date | undefined {
   return at === undefined ? undefined : new Date(at);
 }
 
-/** The task that has been ready for longest, among those that no limit holds back. */
+/**
+ * The task that has been ready for longest, among those that are not idle and that no limit holds
+ * back. Checking limits costs reads, so the tasks are checked oldest first, in growing batches.
+ */
 async function firstToTake(
   store: Store,
   waiting: readonly WaitingEntry[],
@@ -256,23 +276,29 @@ async function firstToTake(
   const byTime = (a: WaitingEntry, b: WaitingEntry) => Number(a.readyAt) - Number(b.readyAt);
   const rest = waiting.filter(({ idle, readyAt }) => !idle && readyAt !== undefined).sort(byTime);
   let found: WaitingEntry[] = [];
-  for (let size = JUDGED_FIRST; rest[0]; size *= JUDGED_FACTOR) {
+  for (let size = LIMIT_CHECKS_FIRST; rest[0]; size *= LIMIT_CHECKS_FACTOR) {
     if (found[0] && byTime(found[0], rest[0]) <= 0) break;
     const some = rest.splice(0, size);
-    const free = await mayStart(some.map(({ limits }) => limits));
-    found = await earliest(store, [...found, ...some.filter((_, at) => free[at])], "readyAt");
+    const canStart = await mayStart(some.map(({ limits }) => limits));
+    found = await earliest(store, [...found, ...some.filter((_, at) => canStart[at])], "readyAt");
   }
   return found[0];
 }
 
+/** Counts a queue's waiting tasks, and samples their ages. */
 async function readDepth(store: Store, queue: string, mayStart: MayStart): Promise<Depth> {
   const count = await countIn(store, readyRange(queue));
   if (count === 0) return NO_DEPTH;
   if (usesSmallSamples(store)) return withoutAges(count);
+  // `keysFirst` tries the cheaper way of reading only keys, and repeats with values if that fails.
   const depth = await keysFirst((prefersKeys) => sampleDepth(store, queue, mayStart, prefersKeys));
   return { waiting: count, ...depth };
 }
 
+/**
+ * Finds the ages and the idle tasks of a long queue. A short subqueue is known completely from its
+ * sample (`heads`). Of each shard and each `long` subqueue, the start of every level is read.
+ */
 async function sampleDepth(
   store: Store,
   queue: string,
@@ -302,15 +328,16 @@ async function sampleDepth(
   };
 }
 
-/** A shard or a subqueue, and whether its keys suffice. */
+/** A shard or a subqueue. With `keysOnly`, the values of its entries need not be read. */
 interface QueueRange extends Pick<LimitedSubqueue, "limits"> {
   readonly prefix: string;
   readonly keysOnly: boolean;
 }
 
 /**
- * The first tasks of each priority in a shard or subqueue. Within a priority, keys are in the order
- * of age, except that steps have the position of their task.
+ * The candidates for the oldest task of a shard or subqueue: the first task of each level. Keys are
+ * in the order of age, except that a step has the position of its workflow. So if the first task
+ * may have become ready later than its key says, the tasks behind it are read too.
  */
 async function oldestOfLevels(
   store: Store,
@@ -324,11 +351,12 @@ async function oldestOfLevels(
     const [first] = entries;
     if (!first) break;
     const idle = first.key.startsWith(idlePrefix(prefix));
+    // The key prefix of this level: it ends with the one digit for the priority.
     const level = first.key.slice(0, (idle ? idlePrefix(prefix) : prefix).length + 1);
     const isEnough = !more || hasWaitedLongest(waitingIn(entries, keysOnly, limits)[0]);
     const own = isEnough
       ? entries
-      : (await store.range(prefixRange(level), { limit: FIRST_MAX, keysOnly })).entries;
+      : (await store.range(prefixRange(level), { limit: LEVEL_HEAD_MAX, keysOnly })).entries;
     found.push(...waitingIn(own, keysOnly, limits));
     if (!more) break;
     start = prefixEnd(level);
@@ -343,7 +371,7 @@ function hasWaitedLongest(task: WaitingEntry | undefined): boolean {
 }
 
 /** The queues of failed tasks, and of a sample of scheduled ones, which have no index by queue. */
-async function quietQueues(store: Store, now: number): Promise<string[]> {
+async function failedOrScheduledQueues(store: Store, now: number): Promise<string[]> {
   const [failed, { due }] = await Promise.all([
     firstOfEach(new PageReader(store), failedRange(), READS_MAX),
     sampleScheduled(store, now, READS_MAX),

@@ -1,3 +1,13 @@
+/**
+ * Estimates how many slots a queue could use, for autoscalers (`probe/scale.ts`). That demand is
+ * the sum of three numbers: the running tasks that occupy a slot, the waiting tasks that could
+ * start now, and the scheduled tasks that come due soon.
+ *
+ * Waiting tasks without limits are in the queue's *shards*, and could all start. Tasks with limits
+ * are in *subqueues*, one for each combination of limits and keys, and count only as far as their
+ * limits have free permits. Idle tasks, which run only on spare capacity, never count.
+ */
+
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -41,11 +51,12 @@ export async function startableNow(
     return { count: waiting - waitingIdle, exact: true };
   }
   const counts = await mapConcurrent(shardsOf(queue), ({ prefix }) =>
+    // Idle tasks sort last in a shard, so this range has all the others.
     countIn(store, { start: prefix, end: idlePrefix(prefix) }),
   );
-  const free = counts.reduce((sum, count) => sum + count, 0);
-  const { count, exact } = await startableIn(store, queue, now);
-  return { count: Math.max(1, free + count), exact };
+  const withoutLimits = counts.reduce((sum, count) => sum + count, 0);
+  const { count, exact } = await startableWithLimits(store, queue, now);
+  return { count: Math.max(1, withoutLimits + count), exact };
 }
 
 /** How many scheduled tasks of a queue come due by `until`. */
@@ -61,23 +72,24 @@ export async function startableSoon(
     const task = await readTask(store, due.id);
     return task && viewOf(task).queue;
   };
-  let [count, looked] = [0, 0];
+  let [count, scanned] = [0, 0];
   for await (const { entries, more } of pagesOf(new PageReader(store), dueRange(until))) {
     count += (await readBounded(store, entries, queueOf)).filter((each) => each === queue).length;
-    looked += entries.length;
-    if (more && looked >= SOON_READS_MAX) return { count, exact: false };
+    scanned += entries.length;
+    if (more && scanned >= SOON_READS_MAX) return { count, exact: false };
   }
   return { count, exact: true };
 }
 
 /** Counts the tasks with limits that could get their permits now, excluding idle tasks. */
-async function startableIn(store: Store, queue: string, now: number): Promise<Startable> {
+async function startableWithLimits(store: Store, queue: string, now: number): Promise<Startable> {
   const { subqueues, complete } = await sampleSubqueues(store, queue);
   const waiting = await mapConcurrent(subqueues, async (subqueue) => {
     const { limits } = subqueue;
     return limits ? [{ limits, count: await lengthOf(store, subqueue) }] : [];
   });
   const allLimits = waiting.flat().flatMap(({ limits }) => limits);
+  // The permits are reserved only in this in-memory copy, to simulate the starts.
   const cache = await readPermitCache(store, allLimits);
   let startable = 0;
   for (const { limits, count } of waiting.flat()) {
@@ -89,6 +101,7 @@ async function startableIn(store: Store, queue: string, now: number): Promise<St
   return { count: startable, exact: complete };
 }
 
+/** The number of a subqueue's tasks that are not idle. Unless it is `long`, `heads` has all. */
 function lengthOf(store: Store, { range, heads, long }: SubqueueSeen): Promise<number> | number {
   if (long) return countIn(store, { start: range.start, end: idlePrefix(range.start) });
   return heads.filter(({ key }) => !parseReadyKey(key)?.idle).length;
@@ -102,6 +115,7 @@ export async function runningInSlots(
   store: Store,
   { queue, running }: Pick<QueueLoad, "queue" | "running">,
 ): Promise<number> {
+  // `awake` counts, by queue, the workflows that a worker keeps in memory while they wait.
   const reported = (await readWorkers(store)).flatMap(({ awake = {} }) => Object.entries(awake));
   const awake = reported.reduce((sum, [name, count]) => (name === queue ? sum + count : sum), 0);
   return Math.max(0, running - awake);

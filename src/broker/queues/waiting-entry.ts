@@ -1,8 +1,12 @@
 /**
- * Reads waiting tasks from the ready index, and finds those that have waited longest.
+ * Decodes the entries of the ready index, which lists the pending tasks, and finds the tasks that
+ * have waited longest. The views of queues and `etask tasks why` use it.
  *
- * No task is ready before the time in its key, and most are ready since then. So a search reads
- * tasks in the order of these times, and ends when no other key can beat what it has found.
+ * An entry's key ends with a *sequence*, a ULID that contains a time. For most tasks, that is when
+ * they became ready. Some became ready later, which only the entry's value shows; none did earlier.
+ * Reading keys alone is much cheaper, so a search starts with *unread* entries, whose times are
+ * lower bounds. It reads their values in the order of these times, and stops when no remaining key
+ * can beat what it has found.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -12,31 +16,31 @@ import { decodeReady } from "../../task/records/decode.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 
-/** Most tasks that are read one by one at a time. For more, reading pages is cheaper. */
+/** Most unread entries that one step of a search reads singly. For more, pages are cheaper. */
 const SINGLES_MAX = 100;
-/** The factor by which the reads of a search grow. */
+/** Each step of a search reads this many times as many entries as the step before. */
 const SEARCH_FACTOR = 4;
 
 /** A waiting task: its position, its times and its limits. */
 export interface WaitingEntry extends ReadyPosition {
-  /** Both are empty if its record was not read, or cannot be read. */
+  /** The id and the name are empty if the entry's value was not read, or is unreadable. */
   readonly id: string;
   readonly name: string;
   readonly enqueuedAt: number | undefined;
   readonly readyAt: number | undefined;
   readonly limits: readonly LimitRecord[];
-  /** Its key, if nothing else was read. The true times may be later then. */
+  /** The entry's key, if its value was not read. The true times may be later then. */
   readonly unread: string | undefined;
 }
 
-/** Reads a waiting task. One that was enqueued for later is ready from its time on. */
+/** Decodes an entry with its value. A task that was enqueued for later is ready from that time. */
 export function waitingOf(entry: Entry): WaitingEntry | undefined {
   const position = parseReadyKey(entry.key);
   if (!position) return undefined;
   const positionMs = timeOf(position.sequence);
   const ready = readOr(entry, decodeReady);
-  // A step has the position of its task, and a resumed workflow the one that it had before, so the
-  // position does not tell since when they are ready.
+  // A step has the position of its workflow, and a resumed workflow its old position, so their keys
+  // do not tell since when they are ready. The entry's `since` does, or a new step's `createdAt`.
   const { spec, since = ready?.parent && spec?.createdAt } = ready ?? {};
   const readyAt = since ?? (positionMs && Math.max(positionMs, spec?.dueAt ?? 0));
   const limits = ready ? openLimits(ready, ready) : [];
@@ -45,7 +49,10 @@ export function waitingOf(entry: Entry): WaitingEntry | undefined {
   return { ...position, id, name, enqueuedAt, readyAt, limits, unread: undefined };
 }
 
-/** The tasks in entries of a subqueue with these limits, which were read with or without values. */
+/**
+ * Decodes entries. With `keysOnly` they have no values: the tasks are then unread, and get the
+ * given `limits`, which are those of the key range that they were read from.
+ */
 export function waitingIn(
   entries: readonly Entry[],
   keysOnly: boolean,
@@ -69,19 +76,23 @@ export function timeOf(sequence: string): number | undefined {
   }
 }
 
+/** Aborts a search on keys alone; see {@link keysFirst}. */
 class TooManyUnread extends Error {}
 
-/** Runs `look` on keys alone, and again with values if it had to read too many of them singly. */
-export async function keysFirst<T>(look: (prefersKeys: boolean) => Promise<T>): Promise<T> {
+/** Runs `search` on keys alone, and again with values if it had to read too many of them singly. */
+export async function keysFirst<T>(search: (prefersKeys: boolean) => Promise<T>): Promise<T> {
   try {
-    return await look(true);
+    return await search(true);
   } catch (error) {
     if (!(error instanceof TooManyUnread)) throw error;
-    return look(false);
+    return search(false);
   }
 }
 
-/** Reads the unread tasks, and drops those that have left. Call it within {@link keysFirst}. */
+/**
+ * Reads the values of unread tasks, and drops tasks that no longer wait. Call it within
+ * {@link keysFirst}.
+ */
 export async function readWaiting<Task extends WaitingEntry>(
   store: Store,
   tasks: readonly Task[],

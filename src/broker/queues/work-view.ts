@@ -1,3 +1,8 @@
+/**
+ * Reads workers, running tasks and queues together, for the dashboard and `etask tasks why`. The
+ * views of workers and of queues both need the running tasks, which are read only once here.
+ */
+
 import type { Store } from "../../store/store.ts";
 import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";

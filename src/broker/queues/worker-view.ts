@@ -1,3 +1,5 @@
+/** The public views of live and lost workers, and the functions that build them from the store. */
+
 import type { Revision, Store } from "../../store/store.ts";
 import { LOST_RANGE } from "../../task/keys/keyspace.ts";
 import { nameInId } from "../../task/keys/worker-name.ts";
@@ -8,7 +10,9 @@ import { decodeLost } from "../../task/records/decode-members.ts";
 
 /** A live worker. One that only calls `app.tasks.take` has concurrency 0 and no queues. */
 export interface WorkerView {
-  /** New after each loss of its lease: random, behind the name if it was given one. */
+  /**
+   * A random id, after the worker's name if it was given one. It changes when the lease is lost.
+   */
   readonly id: string;
   /** The name that it was given, else that of its host. */
   readonly name: string;
@@ -30,7 +34,7 @@ export interface WorkerView {
   readonly hanging?: number;
   /** What has kept it from using a free slot for a second or more. */
   readonly obstacle?: ObstacleView;
-  /** Set if it has not renewed its lease for half its `leaseTtl`: a notice for people. */
+  /** A notice in words, set if the worker has not renewed its lease for half its `leaseTtl`. */
   readonly silent?: string;
   /** The bounds within which it chooses its number of slots; `undefined` if that is fixed. */
   readonly scale: { readonly min: number; readonly max: number } | undefined;
@@ -38,11 +42,14 @@ export interface WorkerView {
   readonly room: RoomView | undefined;
   /** Tasks that it runs now. */
   readonly running: number;
-  /** Those of them that wait for steps and use no slot, as of a few seconds ago. Absent if none. */
+  /**
+   * How many of the running tasks wait for steps and use no slot, as of a few seconds ago. Absent
+   * if there are none.
+   */
   readonly awake?: number;
   /** False if there were too many tasks to read; `running` is a lower bound then. */
   readonly runningExact: boolean;
-  /** By its own clock. */
+  /** When the worker started, by its own clock. */
   readonly startedAt: Date;
   /** The revision at which it registered. */
   readonly revision: Revision;
@@ -65,7 +72,7 @@ export interface ObstacleView {
 export interface RoomView {
   /** Whether idle tasks are taken. */
   readonly idle: boolean;
-  /** Reasons against it, in words. */
+  /** Why no idle tasks are taken, in words. */
   readonly why: readonly string[];
   /** Share of the worker's processors that other processes use, 0 to 1. */
   readonly cpu: number;
@@ -83,7 +90,7 @@ export interface LostWorkerView {
   readonly id: string;
   /** The name that it was given, else that of its host; its id if neither is known. */
   readonly name: string;
-  /** `undefined` if nobody was there to see it alive; also the process. */
+  /** The host and the process id are `undefined` if its rescuer had not seen the worker alive. */
   readonly host: string | undefined;
   readonly pid: number | undefined;
   /** When its tasks were put back. */
@@ -92,7 +99,7 @@ export interface LostWorkerView {
   readonly count: number;
   /** The ids of the first 20 of them; `app.tasks.get` tells what became of each. */
   readonly tasks: readonly string[];
-  /** It was about to stop, or an error that nobody handled ended its process. */
+  /** `stopping`: it had been told to stop. `crashed`: an unhandled error ended its process. */
   readonly how: "stopping" | "crashed" | undefined;
 }
 

@@ -1,11 +1,20 @@
 /**
- * A request is an enqueue, signal or cancel that a user's transaction has left for after its
- * commit. This carries out the waiting ones in order. Consecutive ones of one kind that concern
- * different tasks run together, so that they share commits. Enqueues of one id or key share them
- * too; see `shared-commit.ts`.
+ * Carries out *requests*: the enqueues, signals and cancels that users have made inside their own
+ * database transactions, and that are stored under `request/` once those have committed.
  *
- * A request that cannot be written now, as when its tenant's key is unavailable, stays. So do later
- * ones for the same id or key, and for a minute those of its transaction. All others go ahead.
+ * Requests are read in pages, in commit order. Each is carried out by the ordinary operation, whose
+ * commit also deletes the request (`consumption.ts`). There are three outcomes:
+ *
+ * - Normally the operation succeeds, and the request is gone.
+ * - If it can never succeed, the request is *refused*: it becomes a failed task.
+ * - If it cannot succeed now, as when its tenant's codec key is unavailable, the request *stays*.
+ *   So do later requests with the same subjects, and for a minute the later ones of its
+ *   transaction. All others go ahead.
+ *
+ * The *subjects* of a request are its task id and its *claim*, the key of `unique`, `throttle` or
+ * `debounce`. Consecutive requests of one operation that have different subjects run concurrently,
+ * so that they share commits. Enqueues with the same subjects can share one too: they run in order
+ * on a *draft*, an in-memory view of the store that is committed at the end (`shared-commit.ts`).
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -37,11 +46,14 @@ import { carryOutTogether, type DraftableRequest, gainsBySharing } from "./share
 import { subjectsOfRequest, subjectsOfValid } from "./subjects.ts";
 
 const PAGE = 96;
+/** For this long after its call, a request that stays blocks the rest of its transaction. */
 const HOLDS_TRANSACTION_MS = 60_000;
 
 /** What carrying out requests needs. */
 export interface RequestDeps extends Runtime {
+  /** The store with the app's codec: it encodes and decodes payloads. */
   readonly store: PlainStore;
+  /** The same store without the codec. */
   readonly stored: EncodedStore;
   /** Rejects if this process must leave all requests to the workers. */
   requireAble?(): Promise<void>;
@@ -51,12 +63,13 @@ export interface RequestDeps extends Runtime {
   hasTags?(name: string): boolean | undefined;
   /** Whether this app's definition of a type has `onFailed`, which may not be published yet. */
   readonly hasHook?: (name: string) => boolean;
+  /** Records how far a backlog has got, for diagnosis. */
   readonly noteProgress?: NoteProgress;
-  /** Called when a request is gone. */
+  /** Called when a request is gone: it was carried out or refused. */
   onConsumed?(): void;
-  /** Gets the options of each enqueue from SQL, which cannot be warned itself. Never rejects. */
+  /** Is told the options of each enqueue from SQL, to report missing ones. Never rejects. */
   noteSqlCall?(name: string, options: object): Promise<void>;
-  /** Enqueues a checked task. */
+  /** Enqueues a validated task. `extras` are the guards and writes that delete the request. */
   enqueue(
     extras: ExtrasFor,
     task: EnqueueRequest,
@@ -66,9 +79,11 @@ export interface RequestDeps extends Runtime {
   ): Promise<EnqueueReceipt>;
 }
 
+/** A request that is ready to run. A malformed one has no `op`, and its `run` refuses it. */
 interface Planned {
   readonly entry: Entry;
   readonly op?: string;
+  /** The time of the user's call. */
   readonly at?: number;
   /** The id and the claim that it concerns. */
   readonly subjects: readonly string[];
@@ -76,11 +91,14 @@ interface Planned {
 }
 
 interface PlannedValid extends Planned, DraftableRequest {
-  /** Called when it has been carried out. */
+  /** Reports progress; to be called when the request has been carried out. */
   note(): Promise<void>;
 }
 
-/** Returns the revision up to which no request is left. Throws the error of one that stays. */
+/**
+ * Carries out all stored requests. Returns the revision up to which none is left. If a request
+ * stays, throws its error after the others are done.
+ */
 export async function carryOutRequests(deps: RequestDeps, signal: AbortSignal): Promise<Revision> {
   const blocked: Blocked = { failures: [], held: new Set(), cancels: [] };
   let revision = 0;
@@ -93,7 +111,7 @@ export async function carryOutRequests(deps: RequestDeps, signal: AbortSignal): 
   return revision;
 }
 
-/** Carries out these requests in their order. Throws the error of one that stays. */
+/** Carries out these requests in their order. Throws like {@link carryOutRequests}. */
 export async function carryOutEntries(
   deps: RequestDeps,
   entries: readonly Entry[],
@@ -106,11 +124,13 @@ export async function carryOutEntries(
   if (blocked.failures.length > 0) throw blocked.failures[0];
 }
 
-/** The errors of requests that stay, and the subjects and transactions that these block. */
+/** What the requests that stay have blocked so far. */
 interface Blocked {
+  /** The first error, which is thrown at the end. */
   readonly failures: unknown[];
+  /** The blocked subjects, and the blocked transactions as `#{transaction}`. */
   readonly held: Set<string>;
-  /** The tasks of cancels that stay, until their claims are held too. */
+  /** The task ids of cancels that stay, whose claims have yet to be added to `held`. */
   readonly cancels: string[];
 }
 
@@ -129,12 +149,13 @@ async function carryOutPage(
 }
 
 /**
- * Plans the first requests that are of one kind. Planning gives a task its position in its queue.
+ * Plans the leading requests that have the same operation. Planning a request also generates the
+ * sequence that gives its task a position in the queue.
  */
 function planStretch(deps: RequestDeps, entries: readonly Entry[]): Planned[] {
   const stretch: Planned[] = [];
   for (const entry of entries) {
-    const next = planned(deps, entry);
+    const next = planRequest(deps, entry);
     if (stretch[0] && stretch[0].op !== next.op) break;
     stretch.push(next);
   }
@@ -145,6 +166,7 @@ function isEnqueue(request: Planned): request is PlannedValid {
   return request.op === "enqueue";
 }
 
+/** Carries out consecutive enqueues on drafts while that saves commits, and the rest singly. */
 async function carryOutEnqueues(
   deps: RequestDeps,
   requests: readonly PlannedValid[],
@@ -152,22 +174,29 @@ async function carryOutEnqueues(
   signal: AbortSignal,
 ): Promise<void> {
   let rest = requests;
-  for (let alone = 1; blocked.failures.length === 0 && !signal.aborted && gainsBySharing(rest); ) {
+  for (
+    let singles = 1;
+    blocked.failures.length === 0 && !signal.aborted && gainsBySharing(rest);
+  ) {
     const done = await carryOutTogether(deps.store, rest).catch(() => undefined);
     // Fall back to single commits, so that only the affected requests get the error.
     if (!done) break;
     await Promise.all(done.map(({ note }) => note().then(deps.onConsumed)));
     rest = rest.filter((request) => !done.includes(request));
     if (done.length > 0) continue;
-    // The first one may have to be refused. If many do, drafts are tried less and less often.
-    await carryOutEach(deps, rest.slice(0, alone), blocked, signal);
-    rest = rest.slice(alone);
-    alone *= 2;
+    // The draft got nowhere, perhaps because the first request has to be refused. So some run
+    // singly. Their number doubles, so that drafts are tried less and less often.
+    await carryOutEach(deps, rest.slice(0, singles), blocked, signal);
+    rest = rest.slice(singles);
+    singles *= 2;
   }
   await carryOutEach(deps, rest, blocked, signal);
 }
 
-/** Carries out requests of one kind, each with commits of its own. */
+/**
+ * Carries out requests of one operation, each with its own commits. They run concurrently, but a
+ * request whose subject is `busy` first waits for all that are running.
+ */
 async function carryOutEach(
   deps: RequestDeps,
   requests: readonly Planned[],
@@ -176,38 +205,46 @@ async function carryOutEach(
 ): Promise<void> {
   const running: Promise<void>[] = [];
   const busy = new Set<string>();
-  const settle = () => Promise.all(running.splice(0)).then(() => busy.clear());
+  const awaitRunning = () => Promise.all(running.splice(0)).then(() => busy.clear());
   for (const { entry, op, at = 0, subjects: given, run } of requests) {
     if (signal.aborted) break;
-    // An enqueue that joined such a task by its key would be cancelled with it.
+    // A cancel that stays also blocks its task's claim. An enqueue with the same key would
+    // otherwise join that task, and be cancelled with it.
     for (const id of op === "cancel" ? [] : cancels.splice(0)) {
       const { task } = await readRecords(deps.stored, id);
       held.add((task && claimOf(task.spec)) ?? id);
     }
     const isChange = op === "signal" || op === "cancel";
+    // If the enqueue of this id has joined an existing task, a change applies to that task.
     const subjects = isChange ? [await joinedId(deps.store, given[0] as string)] : given;
-    if (subjects.some((each) => busy.has(each))) await settle();
+    if (subjects.some((each) => busy.has(each))) await awaitRunning();
     for (const each of subjects) busy.add(each);
     const isRecent = deps.clock.now() < at + HOLDS_TRANSACTION_MS;
-    const all = isRecent ? [...subjects, `#${parseRequestKey(entry.key).transaction}`] : subjects;
-    const hold = (error?: unknown) => {
-      for (const each of all) held.add(each);
+    const blockers = isRecent
+      ? [...subjects, `#${parseRequestKey(entry.key).transaction}`]
+      : subjects;
+    const leaveWaiting = (error?: unknown) => {
+      for (const each of blockers) held.add(each);
       if (op === "cancel") cancels.push(...subjects);
       failures[0] ??= error;
     };
-    if (all.some((each) => held.has(each))) hold();
-    else running.push(run().then(deps.onConsumed, hold));
+    if (blockers.some((each) => held.has(each))) leaveWaiting();
+    else running.push(run().then(deps.onConsumed, leaveWaiting));
   }
-  await settle();
+  await awaitRunning();
 }
 
-function planned(deps: RequestDeps, entry: Entry): Planned | PlannedValid {
+/** Parses a stored request, and prepares the functions that carry it out. */
+function planRequest(deps: RequestDeps, entry: Entry): Planned | PlannedValid {
   const facts = { createdAt: deps.clock.now(), sequence: deps.nextSequence() };
   const refuse = (reason: unknown) => refuseRequest(deps.store, entry, reason, facts, deps.hasHook);
   try {
     const request = readRequest(entry, deps.payloadBytesMax);
     const { op, id, at, task } = request;
-    /** Returns false if the request was gone when the operation failed. */
+    /**
+     * Carries out or refuses the request. On a draft, every error is thrown instead. Returns false
+     * if the operation failed but the request is gone, as when another process was faster.
+     */
     const runOn = async (draft?: DraftStore) => {
       const consumption = new Consumption(entry, task && { id, at: requestedAt(request) });
       try {
@@ -252,14 +289,15 @@ async function perform(
     // The periods of a debounce and a throttle begin now; other times count from the call.
     const hasPeriod = task.claim !== undefined && task.claim.kind !== "unique";
     const createdAt = hasPeriod ? clock.now() : Math.min(request.at, clock.now());
-    // Until the type is published, a process that lacks it must refuse what its workers might.
-    const presumes = deps.hasTags?.(task.name) ?? task.options.settings.byName !== undefined;
-    const settings = { ...task.options.settings, [PRESUMES_TAGS]: presumes };
+    // If the task type is not published yet and this process lacks its definition, a call by name
+    // is presumed to have tags. So it is refused wherever the type's workers might refuse it.
+    const presumesTags = deps.hasTags?.(task.name) ?? task.options.settings.byName !== undefined;
+    const settings = { ...task.options.settings, [PRESUMES_TAGS]: presumesTags };
     const named = { ...task, options: { ...task.options, settings, id: request.id } };
     if (sent) requireStartable(task);
-    const first = sent && { ...sent, starts: true as const };
+    const startSignal = sent && { ...sent, starts: true as const };
     const facts = { createdAt, sequence, requestedAt: requestedAt(request) };
-    return (await deps.enqueue(extras, named, facts, first, draft)).id;
+    return (await deps.enqueue(extras, named, facts, startSignal, draft)).id;
   }
   const id = await joinedId(store, request.id);
   if (sent) await sendSignal(store, clock, deps.nextSequence, id, sent, extras(id));
@@ -267,7 +305,9 @@ async function perform(
   return id;
 }
 
-/** Since when the id refers to this request's task; 0 for a generated id, which has no other. */
+/**
+ * Since when the id refers to this request's task. 0 for a generated id, which no other task had.
+ */
 function requestedAt({ task, at }: RequestRecord): number {
   return task?.options.id === undefined ? 0 : at;
 }

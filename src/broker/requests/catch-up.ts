@@ -1,3 +1,12 @@
+/**
+ * Makes a direct call, such as a cancel, wait until the earlier requests for its task are done.
+ *
+ * A *request* is a call that a user made inside a database transaction, and that is carried out
+ * after the commit. A later call for the same *subjects* (task ids, and keys as for `unique`) must
+ * not overtake it. So `request-order.ts` lets that call wait here, while this process carries out
+ * those requests itself.
+ */
+
 import { pause } from "../../base/async/loop.ts";
 import { shared } from "../../base/async/shared.ts";
 import { within } from "../../base/async/within.ts";
@@ -7,13 +16,15 @@ import type { Subjects } from "./subjects.ts";
 
 /** A call gives up after this long without progress. */
 export const NO_PROGRESS_MS = 5_000;
-const AGAIN_MS = 100;
+/** The pause after a try that has failed. */
+const RETRY_PAUSE_MS = 100;
 
 /**
- * Carries out the committed requests for some subjects, for all calls that wait for them.
+ * Carries out the committed requests for some subjects, on behalf of all calls that wait for them.
  *
  * A call waits for as long as there is progress: a request is done, in any process, or the search
- * for a page advances, which may be slow beside a large backlog. A repeated try does not count.
+ * for requests advances, which may be slow beside a large backlog. A search that only repeats a
+ * fruitless try is no progress.
  */
 export class CatchUp {
   /** Why the last try has failed, if there was no progress since. */
@@ -21,40 +32,51 @@ export class CatchUp {
   readonly #deps: RequestDeps;
   readonly #subjects: Subjects;
   readonly #onUnused: () => void;
-  readonly #unused = new AbortController();
-  #calls = 0;
+  readonly #noCallsLeft = new AbortController();
+  #waitingCalls = 0;
   #progressAt = Number.NEGATIVE_INFINITY;
 
-  /** `onUnused` is called when the last call has left. No other may come then. */
+  /**
+   * `onUnused` is called when the last waiting call has left. The object is unusable after that.
+   */
   constructor(deps: RequestDeps, subjects: Subjects, onUnused: () => void) {
     this.#deps = deps;
     this.#subjects = subjects;
     this.#onUnused = onUnused;
   }
 
-  /** Whether the requests that were committed before are done; false if they stall, or on abort. */
+  /**
+   * Resolves to true when the requests that were committed before this call are done, and to false
+   * if they make no progress or `signal` aborts.
+   */
   async wait(signal: AbortSignal | undefined): Promise<boolean> {
     const { clock } = this.#deps;
     const signals = signal ? [signal] : [];
     const done = this.#run();
-    this.#calls += 1;
+    this.#waitingCalls += 1;
     try {
       for (let ms = NO_PROGRESS_MS; ms > 0 && !signal?.aborted; ) {
         if (await within(done, { ms, clock, signals })) return true;
+        // The timeout counts from the last progress, so only what remains of it is waited again.
         ms = Math.ceil(this.#progressAt + NO_PROGRESS_MS - clock.monotonic());
       }
       return false;
     } finally {
-      this.#calls -= 1;
-      if (this.#calls === 0) {
-        this.#unused.abort();
+      this.#waitingCalls -= 1;
+      if (this.#waitingCalls === 0) {
+        this.#noCallsLeft.abort();
         this.#onUnused();
       }
     }
   }
 
+  /**
+   * Carries out page after page until none is left. `shared` runs this once at a time, and gives
+   * each caller a run that begins after its call.
+   */
   readonly #run = shared(async () => {
-    const { signal } = this.#unused;
+    const { signal } = this.#noCallsLeft;
+    // `hasConsumed`: this try has completed a request. `isRepeat`: the last one failed or did not.
     let [isRepeat, hasConsumed] = [false, false];
     const onStep = () => {
       if (!isRepeat) this.#progressAt = this.#deps.clock.monotonic();
@@ -73,7 +95,7 @@ export class CatchUp {
       } catch (error) {
         this.failure = error;
         isRepeat = true;
-        await pause(this.#deps, AGAIN_MS, signal);
+        await pause(this.#deps, RETRY_PAUSE_MS, signal);
       }
     }
     return false;

@@ -1,3 +1,16 @@
+/**
+ * Makes sure that a request is carried out exactly once. A *request* is an enqueue, signal or
+ * cancel that a user made inside a database transaction, and that is stored until a process carries
+ * it out.
+ *
+ * That process runs the ordinary operation, and adds `Extras` to its commit: a guard that the
+ * request is still stored, and writes that delete it. So the effect and the deletion are atomic,
+ * and of two processes only one succeeds.
+ *
+ * An enqueue may *join* an existing task, as with `unique`. Its caller has already been given
+ * another id, so the commit also stores that id as an alias of the task (`joined/{id}`).
+ */
+
 import { commitWith, type Extras } from "../../store/extras.ts";
 import { del, keyPresent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -6,19 +19,19 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { joinedKey, parseRequestKey } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
-/** The id that an enqueue has returned to its caller, and `requestedAt` as in a spec. */
+/** The id that an enqueue has returned to its caller, and since when it refers to that call. */
 interface JoinableCall {
   readonly id: string;
   readonly at: number;
 }
 
 /**
- * Makes an ordinary enqueue, signal or cancel carry out a stored request exactly once, by adding
- * guards and writes (`Extras`) to its commit.
+ * The deletion of one request. Pass {@link extras} to the operation, and call {@link finish} after
+ * it.
  *
- * The part of the operation's effect is guarded by the request and deletes it. If that part is
- * full, {@link finish} deletes the request. Only a cancel or a `signalOrStart` can be that large,
- * and repeating them changes nothing.
+ * If the operation's commit has no space for the extra writes, `finish` deletes the request
+ * separately. Only a cancel or a `signalOrStart` can be that large, and repeating them changes
+ * nothing.
  */
 export class Consumption {
   /** Whether the request is gone. If another process was faster, the operation throws. */
@@ -26,18 +39,22 @@ export class Consumption {
   readonly #request: Entry;
   readonly #call: JoinableCall | undefined;
 
-  /** If the enqueue joins another task, the id of `call` becomes an alias of that task. */
+  /** `call` is given for an enqueue, whose id may have to become an alias. */
   constructor(request: Entry, call?: JoinableCall) {
     this.#request = request;
     this.#call = call;
   }
 
-  /** For the part that takes effect on `task`. */
+  /**
+   * The extras for the commit in which the operation takes effect on the task with the id `task`.
+   */
   readonly extras = (task?: string): Extras => {
     const { key, modRevision } = this.#request;
     return {
       guards: [keyUnchanged(key, modRevision)],
       writes: this.#writesFor(task),
+      // Gets the commit's outcome. `didFit` says whether the extra writes were included, and after
+      // a refusal `found` has the request if it still exists.
       settle: ({ applied, found: [request], didFit }) => {
         this.isDone = applied ? didFit : request === undefined;
         if (this.isDone && !applied) throw new Error(`${key} was carried out already.`);
@@ -45,16 +62,21 @@ export class Consumption {
     };
   };
 
-  /** Consumes the request if the operation on the task `id` has not done so. */
+  /** Deletes the request, unless the operation on the task `id` has done so. */
   async finish(store: Store, id: string): Promise<void> {
     if (!this.isDone && this.#call && this.#call.id !== id) {
-      // Nothing would clean up after a task that is gone already, as that of a throttle may be.
+      // The alias is deleted with its task, so it is written only if that task still exists. The
+      // task of a throttle, for example, may be gone already.
       const guards = [keyPresent(taskKey(id, "spec"))];
       await commitWith(store, [{ guards, writes: [] }], this.extras(id));
     }
     if (!this.isDone) await commitWith(store, [{ guards: [], writes: [] }], this.extras());
   }
 
+  /**
+   * Deletes the request and its index key (`marker`). If the enqueue has joined another task, also
+   * writes the alias, and a cleanup entry that deletes the alias once that task is removed.
+   */
   #writesFor(task: string | undefined): Write[] {
     const { marker, position } = parseRequestKey(this.#request.key);
     const writes = [del(this.#request.key), del(marker)];

@@ -1,9 +1,11 @@
 /**
- * Merges many commits into one. A draft wraps a store, and ordinary operations run on it unchanged.
- * It checks their guards itself, keeps the writes in memory, and shows them to later reads. At the
- * end, one part has the last write of each key. Its guards require that every key which was checked
- * or read by `get` is unchanged. So if it applies, the commits would have had the same results one
- * after another.
+ * Merges many commits into one, so that a series of dependent enqueues needs a single write.
+ *
+ * A *draft* wraps a store (`below`), and ordinary operations run on it unchanged. It checks the
+ * guards of their commits itself, keeps their writes in memory, and shows those to later reads. At
+ * the end, `send` commits one `Part` (a conditional transaction) with the last write of each key.
+ * Its guards require that every key which was checked or read by `get` is unchanged. So if it
+ * applies, the commits would have had the same results one after another.
  *
  * The revisions of a draft are provisional, so an operation must not store or return them. A draft
  * throws where it cannot stand in for the store. To the operation that is like an outage: what it
@@ -22,19 +24,20 @@ import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, PartResult, RangeOptions, RangePage, Revision } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 
-/** Above every revision of a store. */
+/** The draft's revisions count up from here, above every revision of a real store. */
 const PROVISIONAL: Revision = 2 ** 52;
-/** Far below the limit of a commit, which leaves space for a codec. */
+/** The size at which a draft is full: far below the limit of a commit, as a codec may add to it. */
 const BYTES_MAX = 4_194_304;
 
 /** Collects commits until {@link DraftStore.send}. */
 export class DraftStore extends PassingStore {
   /** The entries as they were first read; `undefined` for absent keys. */
   readonly #stored = new Map<string, Entry | undefined>();
-  /** The same, with the draft's writes. */
+  /** The entries as operations see them: `#stored` with the draft's writes applied. */
   readonly #current = new Map<string, Entry | undefined>();
   /** The ranges of which all entries are known. */
   readonly #ranges: KeyRange[] = [];
+  /** The keys that must be unchanged in the store when the draft is sent. */
   readonly #guarded = new Set<string>();
   readonly #writes = new Map<string, Write>();
   readonly #whenApplied: (() => void)[] = [];
@@ -46,7 +49,7 @@ export class DraftStore extends PassingStore {
     return writes.length > MERGED_OPS_MAX / 2 || partBytes({ guards: [], writes }) > BYTES_MAX;
   }
 
-  /** Takes an entry as read. */
+  /** Caches an entry that the caller has read already, which saves reading it again. */
   assume(entry: Entry): void {
     this.#remember(entry.key, entry);
   }
@@ -65,10 +68,10 @@ export class DraftStore extends PassingStore {
 
   override async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     const { limit = RANGE_LIMIT_MAX, revision = this.#revision, count } = options;
-    if (revision !== this.#revision || count) throw unable("count keys or read the past");
+    if (revision !== this.#revision || count) throw unsupported("count keys or read the past");
     if (!this.#ranges.some(({ start, end }) => start <= range.start && range.end <= end)) {
       const page = await this.below.range(range, { limit });
-      if (page.more) throw unable("read more than a page");
+      if (page.more) throw unsupported("read more than a page");
       for (const entry of page.entries) this.#remember(entry.key, entry);
       this.#ranges.push(range);
     }
@@ -79,17 +82,18 @@ export class DraftStore extends PassingStore {
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     checkCommit(parts, limitsOf(this));
-    if (parts.length > 1) throw unable("commit several parts");
+    if (parts.length > 1) throw unsupported("commit several parts");
     const [{ guards, writes, otherwise = [] }] = parts as readonly [Part];
+    // A part's `otherwise` names the keys to return if its guards fail.
     const keys = [...guards.map(({ key }) => key), ...otherwise];
     await Promise.all(keys.map((key) => this.get(key)));
     if (!guards.every((guard) => guardHolds(guard, this.#current.get(guard.key)))) {
       const reads = otherwise.map((key) => this.#current.get(key));
       return [{ applied: false, revision: this.#revision, reads }];
     }
-    // In one part, such a key would keep the revision of its first creation.
+    // Merged into one put, a key that is deleted and created again would keep its `createRevision`.
     if (writes.some(({ op, key }) => op === "put" && this.#writes.get(key)?.op === "delete")) {
-      throw unable("create a key again");
+      throw unsupported("create a key again");
     }
     this.#revision += 1;
     for (const write of writes) this.#write(write);
@@ -97,8 +101,8 @@ export class DraftStore extends PassingStore {
   }
 
   /**
-   * Commits the draft, and returns whether that was applied. It has no witness, so after a lost
-   * answer it may have been applied all the same.
+   * Commits the draft, and returns whether that was applied. After a lost response the store cannot
+   * tell, so the draft may have been applied although the result is false.
    */
   async send(): Promise<boolean> {
     if (this.#writes.size === 0) return true;
@@ -136,6 +140,7 @@ export class DraftStore extends PassingStore {
   }
 }
 
-function unable(what: string): StoreUnavailableError {
+/** The error for what a draft cannot do. `"no"` says that nothing was applied. */
+function unsupported(what: string): StoreUnavailableError {
   return new StoreUnavailableError(`A draft cannot ${what}.`, "no");
 }

@@ -1,4 +1,12 @@
-/** Stores a call as a request in the caller's transaction, using only that connection. */
+/**
+ * Stores a call that a user makes inside a database transaction (`tx`) as a *request*: a row in the
+ * store's inbox table, which a process carries out after the transaction has committed. This is for
+ * calls whose effect depends on the store's state at that time: a signal, a cancel, or an enqueue
+ * with a *claim* (the key of `unique`, `throttle` or `debounce`).
+ *
+ * Whatever can be checked already is checked here, so that the caller gets the error. All reads and
+ * writes use the transaction's own connection. A *deposit* is a row for the inbox.
+ */
 
 import { fieldsIn } from "../../base/values/json.ts";
 import { type BoundedStore, givenUp } from "../../store/bounded-store.ts";
@@ -35,7 +43,8 @@ interface Call {
 }
 
 /**
- * Requests tasks. Whether they are created or join others is decided after the commit.
+ * Stores a request for each enqueue. Whether it creates a task or joins an existing one is decided
+ * after the commit, so the receipts only say `requested`.
  *
  * @throws TagMismatchError (`TAG_MISMATCH`) if another tenant's task has one of the ids already, so
  *   that the caller does not go on to use that id.
@@ -47,7 +56,7 @@ export async function requestTasks(
   calls: readonly Call[],
 ): Promise<EnqueueReceipt[]> {
   const reader = readerIn(store, inbox, tx);
-  await requireOwnIds(reader, calls);
+  await requireIdsOfSameTenant(reader, calls);
   for (const call of calls) await checkCaller(reader, call);
   const deposits = calls.map(({ request, spec, signal }) => {
     const { id, name, tags, createdAt: at } = spec;
@@ -59,17 +68,20 @@ export async function requestTasks(
   const revision = await store
     .until(() => inbox.put(tx, deposits))
     .catch((error: unknown) => {
+      // If the caller gave up meanwhile, it is unknown whether the rows were inserted.
       throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
     });
   return calls.map(({ spec }) => {
+    // The handle keeps this description of the call, to recognize its task later.
     const deposited = { ...depositedCall(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
     return { id: spec.id, revision, created: false, requested: true, deposited };
   });
 }
 
 /**
- * Names the call in the settings of a task by name: the task will get a new `sequence`, and its
- * handle must still recognize it. Every release copies the settings into the spec.
+ * For an enqueue by name, adds the unique name of this call to the task's settings. The task gets a
+ * new `sequence` when the request is carried out, and its handle must still recognize it. The
+ * settings are used because every release copies them into the spec.
  */
 function withCall(request: EnqueueRequest, spec: SpecRecord): EnqueueRequest {
   if (!spec.byName) return request;
@@ -77,19 +89,27 @@ function withCall(request: EnqueueRequest, spec: SpecRecord): EnqueueRequest {
   return { ...request, options: { ...request.options, settings } };
 }
 
-async function requireOwnIds(reader: TransactionReader, calls: readonly Call[]): Promise<void> {
+/** Throws if an id that the caller has chosen belongs to a task with other tags. */
+async function requireIdsOfSameTenant(
+  reader: TransactionReader,
+  calls: readonly Call[],
+): Promise<void> {
+  // A spec has its own `sequence` only if its id was not generated.
   const named = calls.filter(({ spec }) => spec.sequence !== undefined);
   if (named.length === 0) return;
   const found = await reader.read(named.map(({ spec }) => taskKey(spec.id, "spec")));
   const known = new Map(found.map((entry) => [entry.key, entry]));
   for (const { spec } of named) {
-    const there = known.get(taskKey(spec.id, "spec"));
-    const clash = there && (await clashWith(reader, spec, there));
+    const existing = known.get(taskKey(spec.id, "spec"));
+    const clash = existing && (await clashWith(reader, spec, existing));
     if (clash instanceof TagMismatchError) throw clash;
   }
 }
 
-/** Checks now whether a handler uses its own task's key: after the commit it cannot be told. */
+/**
+ * Checks whether a handler (the task `caller`) enqueues with the claim that its own task holds.
+ * This must happen now, because after the commit the handler can no longer be told.
+ */
 async function checkCaller(reader: TransactionReader, call: Call): Promise<void> {
   const { caller } = call.request;
   if (caller === undefined || call.signal) return;
@@ -99,7 +119,9 @@ async function checkCaller(reader: TransactionReader, call: Call): Promise<void>
   checkOwnKey(call.spec, caller, state && readOr(state, decodeState));
 }
 
-/** Requests a signal or a cancel. Returns the task's state as the transaction sees it. */
+/**
+ * Stores a request for a signal or a cancel. Returns the task's state as the transaction sees it.
+ */
 export async function requestChange(
   inbox: StoreInbox,
   tx: unknown,
@@ -108,11 +130,14 @@ export async function requestChange(
   const { id, value } = record;
   const found = await inbox.read(tx, [taskKey(id, "spec"), taskKey(id, "state")]);
   const task = joinTask(found.map(unwritten), 0);
+  // Throws if the task is encoded and this process lacks the codec's key for it.
   if (task && value !== undefined) requireKey(task.spec, "send it a value");
-  // Another tenant's open transaction may have requested the same id.
+  // The request needs the task's name and tags, by which a codec chooses its key. If the task is
+  // only requested so far, they come from that request. The one in this transaction is preferred,
+  // because another tenant's open transaction may have requested the same id.
   const requested = inbox.pending(REQUEST_PREFIX + id, tx) ?? inbox.pending(REQUEST_PREFIX + id);
   const { name, tags } = task?.spec ?? fieldsIn(requested?.value);
-  // Only PostgreSQL has an inbox.
+  // Only PostgreSQL has an inbox, so its size limits apply.
   const deposit = requestDeposit({ ...record, name, tags }, LARGE_LIMITS);
   const revision = await inbox.put(tx, [deposit]);
   return { revision, state: task ? currentState(task.spec, task.state).state : "pending" };

@@ -1,8 +1,12 @@
 /**
- * Before a bulk operation, carries out the committed requests for tasks that its filter may select.
+ * Lets a bulk operation, such as cancelling all tasks with a tag, see the tasks that are still only
+ * requested. A *request* is an enqueue, signal or cancel that a user made inside a database
+ * transaction, and that is carried out some time after the commit. So the bulk operation first
+ * calls {@link carryOutMatching} with its filter.
  *
- * No index leads from a filter to requests, so all that wait are read. Only those that match are
- * carried out: the backlog or the lost key of another tenant does not hold up the caller.
+ * No index leads from a filter to requests, so all waiting requests are read. Only those that match
+ * are carried out, so that the backlog or the lost codec key of another tenant does not hold up the
+ * caller.
  */
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -22,9 +26,9 @@ import { type Subjects, subjectsOfRequest } from "./subjects.ts";
 const PAGE = 500;
 const NO_VALUE = new Uint8Array();
 /** The conditions that can be tested before a task exists. */
-const TESTED = ["prefix", "name", "queue", "tag", "roots"] as const;
+const TESTABLE_CONDITIONS = ["prefix", "name", "queue", "tag", "roots"] as const;
 
-type RequestConditions = Pick<TaskFilter, (typeof TESTED)[number]>;
+type RequestConditions = Pick<TaskFilter, (typeof TESTABLE_CONDITIONS)[number]>;
 
 /** A matching request that would create a task, but could not be carried out. */
 export interface StuckRequest {
@@ -34,23 +38,25 @@ export interface StuckRequest {
 }
 
 interface Match extends StuckRequest {
+  /** It is an enqueue or a `signalOrStart`, rather than a signal or a cancel. */
   readonly creates: boolean;
+  /** The task id and the keys, as for `unique`, that the request concerns. */
   readonly subjects: Subjects;
 }
 
 /** Whether a request alone shows that its task would meet all conditions of the filter. */
 export function isDecidedByRequest(filter: TaskFilter): boolean {
-  return Object.keys(filter).every((name) => TESTED.some((tested) => tested === name));
+  return Object.keys(filter).every((name) => TESTABLE_CONDITIONS.some((tested) => tested === name));
 }
 
-/** Carries out the requests that match a valid filter. Returns those that made no progress. */
+/** Carries out the requests that match a valid filter. Returns the stuck ones that create tasks. */
 export async function carryOutMatching(
   { store, order }: { readonly store: Store; readonly order: RequestOrder },
   filter: RequestConditions,
   signal?: AbortSignal,
 ): Promise<StuckRequest[]> {
   const stuck: StuckRequest[] = [];
-  /** After a whole page has stayed, the others are not tried: each would take 5 s. */
+  /** After a whole page is stuck, the others are not tried: each would take 5 s to give up. */
   let hasGivenUp = false;
   for await (const page of matchingPages(store, filter, signal)) {
     const left: readonly Match[] = hasGivenUp ? page : await carryOut(store, order, page, signal);
@@ -60,7 +66,7 @@ export async function carryOutMatching(
   return stuck;
 }
 
-/** Returns the requests that are left. */
+/** Carries out a page of requests, and returns those that are still stored afterwards. */
 async function carryOut(
   store: Store,
   order: RequestOrder,
@@ -77,6 +83,8 @@ async function carryOut(
   const beforeGoingAhead = () => {
     hasStalled = true;
   };
+  // `order.run` carries out the requests for these subjects before an action, which is empty here.
+  // If they make no progress, it calls `beforeGoingAhead` instead of throwing.
   await order.run(store, { subjects, beforeGoingAhead, signal }, async () => {});
   signal?.throwIfAborted();
   if (!hasStalled) return [];
@@ -93,6 +101,7 @@ async function* matchingPages(
 ): AsyncGenerator<Match[], void> {
   const requests = store.inbox?.requests;
   if (!requests || !(await requests.isWaiting())) return;
+  // Moves the committed rows from the inbox table into the store, where they can be listed.
   await requests.takeIn();
   const begin = await currentRevision(store);
   const found: Match[] = [];
@@ -107,7 +116,10 @@ async function* matchingPages(
   if (found.length > 0) yield found;
 }
 
-/** A signal or a cancel matches if its task does. Until that exists, it follows the enqueue. */
+/**
+ * Tests one request against the filter. A signal or a cancel matches if its task does. If that task
+ * does not exist yet, the request is skipped here, and follows the task's enqueue.
+ */
 async function matchOf(
   store: Store,
   entry: Entry,
@@ -122,7 +134,7 @@ async function matchOf(
   return { id, entry: { ...entry, value: NO_VALUE }, creates, subjects: subjectsOfRequest(entry) };
 }
 
-/** What the conditions test. The fields of a request from SQL are not checked yet. */
+/** The fields of a task that a filter tests. In a request from SQL they are not validated yet. */
 interface TestedTask {
   readonly id: string;
   readonly name: unknown;

@@ -1,6 +1,10 @@
 /**
- * Lets diagnosis distinguish a stuck request from one in a backlog that advances. While the leader
- * carries out old requests, it stores its position every few seconds.
+ * Lets diagnosis distinguish a stuck request from one that waits in a backlog which advances.
+ *
+ * A *request* is a call that a user made inside a database transaction. After the commit, one
+ * elected process carries out the requests in the order of their keys. While it works on old ones,
+ * it stores its position every few seconds ({@link progressNotes}), and diagnosis reads that
+ * position ({@link movingFrom}).
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { fieldsIn } from "../../base/values/json.ts";
@@ -13,27 +17,31 @@ import { encodeRecord } from "../../task/records/records.ts";
 export const STUCK_MS = 60_000;
 const NOTE_EVERY_MS = 10_000;
 
-/** Is told the key of each request that has been carried out, and the time of its call. */
+/**
+ * To be called for each request that has been carried out, with its key and the time of its call.
+ */
 export type NoteProgress = (key: string, calledAt: number) => Promise<void>;
 
 /** Returns the callback that stores the position: the lowest key done since the last write. */
 export function progressNotes(store: Store, clock: Clock): NoteProgress {
   let notedAt = Number.NEGATIVE_INFINITY;
-  let first: string | undefined;
+  let lowestKey: string | undefined;
   return async (key, calledAt) => {
     const at = clock.now();
+    // Nothing is written while the requests are recent, which is the normal case.
     if (at - calledAt < STUCK_MS / 2) return;
     const sinceMs = Math.abs(at - notedAt);
-    if (first === undefined || key < first || sinceMs >= STUCK_MS) first = key;
+    // After a long pause, the remembered key is outdated, and is replaced in any case.
+    if (lowestKey === undefined || key < lowestKey || sinceMs >= STUCK_MS) lowestKey = key;
     if (sinceMs < NOTE_EVERY_MS) return;
-    const writes = [put(REQUEST_PROGRESS_KEY, encodeRecord({ at, from: first }))];
-    [notedAt, first] = [at, undefined];
-    // The next note repairs a lost one.
+    const writes = [put(REQUEST_PROGRESS_KEY, encodeRecord({ at, from: lowestKey }))];
+    [notedAt, lowestKey] = [at, undefined];
+    // A failure is ignored, because the next write makes up for it.
     await store.commit([{ guards: [], writes }]).catch(() => {});
   };
 }
 
-/** The key from which the backlog has moved in the last minute, if it has. */
+/** The stored position if it is less than a minute old; otherwise the backlog is not moving. */
 export async function movingFrom(store: Store, now: number): Promise<string | undefined> {
   const { at, from } = fieldsIn((await store.get(REQUEST_PROGRESS_KEY))?.value);
   return Math.abs(now - Number(at)) < STUCK_MS ? String(from) : undefined;

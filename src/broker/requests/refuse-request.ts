@@ -1,3 +1,13 @@
+/**
+ * Handles a request that can never be carried out, for example because its options are invalid.
+ *
+ * A *request* is an enqueue, signal or cancel that a user made inside a database transaction, from
+ * JavaScript or from SQL. That transaction has committed, so nobody is left to throw the error to.
+ * Instead the request becomes a failed task, which shows the error and as much of the call as can
+ * be stored. A refused enqueue keeps its task's name and input. Any other call becomes a task named
+ * `REFUSED_CALL`, whose input describes the call.
+ */
+
 import { commitWith } from "../../store/extras.ts";
 import type { Entry } from "../../store/store.ts";
 import type { PlainStore } from "../../store/views.ts";
@@ -18,14 +28,15 @@ import { Consumption } from "./consumption.ts";
 import { requestIn, tagsOfRequest } from "./request-record.ts";
 
 /** A larger input is dropped, because the record might not fit once it is encoded. */
-const KEPT_BYTES_MAX = 786_432;
+const INPUT_BYTES_MAX = 786_432;
 
 /** The options that decide whether and when a task is created. A failed task cannot hold them. */
-const UNKEPT = ["in", "at", "expiresIn", "expiresAt", "limit", ...CLAIM_KINDS];
+const DROPPED_OPTIONS = ["in", "at", "expiresIn", "expiresAt", "limit", ...CLAIM_KINDS];
 
 /**
- * Turns a request into a failed task. It gets the id that an enqueue has returned, if that is free.
- * It has no claim, which may belong to another task. `dropped` says what it lacks of the call.
+ * Replaces the request in `entry` with a task that has failed for `reason`. The task gets no key
+ * for `unique`, `throttle` or `debounce`, which may belong to another task. Its field `dropped`
+ * lists what was left out of the call. `hasHook` tells whether a task type has `onFailed`.
  */
 export async function refuseRequest(
   store: PlainStore,
@@ -36,30 +47,40 @@ export async function refuseRequest(
 ): Promise<void> {
   const record = requestIn(entry.value);
   const { op, id, name, signal, sql, task, hadProto } = record;
-  const isTask = op === "enqueue" && isTaskName(name);
+  const isEnqueue = op === "enqueue" && isTaskName(name);
   const { input } = sql ?? task ?? {};
-  const given = isTask ? input : { id, name, input, signal, value: (sql ?? record).value };
-  const kept = ifValid(() => inputOf(given, KEPT_BYTES_MAX));
-  // A call from SQL has no tags, so it gets those of its target, unless it clashed with that task.
-  const isForTarget = !isTask && !["TAG_MISMATCH", "ID_TAKEN"].includes(Object(reason).code);
+  const fullInput = isEnqueue ? input : { id, name, input, signal, value: (sql ?? record).value };
+  const storedInput = ifValid(() => inputOf(fullInput, INPUT_BYTES_MAX));
+  // A signal or cancel from SQL has no tags, so it gets those of the task that it addresses, unless
+  // it was refused for clashing with that task.
+  const usesTargetTags = !isEnqueue && !["TAG_MISMATCH", "ID_TAKEN"].includes(Object(reason).code);
   const target =
-    isForTarget && isId(id) ? await readTask(store, await joinedId(store, id)) : undefined;
+    usesTargetTags && isId(id) ? await readTask(store, await joinedId(store, id)) : undefined;
   const { settings, dropped } = task?.options
-    ? checkedSettings(task)
-    : validSettings(record.options, tagsOfRequest(record) ?? target?.spec.tags);
+    ? settingsOfCheckedCall(task)
+    : settingsOfUncheckedCall(record.options, tagsOfRequest(record) ?? target?.spec.tags);
   if (hadProto) dropped.push("the field __proto__");
-  if (kept === undefined && given !== undefined) dropped.push("the input");
+  if (storedInput === undefined && fullInput !== undefined) dropped.push("the input");
   const spec = {
-    name: isTask ? name : REFUSED_CALL,
+    name: isEnqueue ? name : REFUSED_CALL,
     ...settings,
-    input: kept,
+    input: storedInput,
     ...(task?.byUndo && { byUndo: 1 }),
-    ...(isTask && hasHook?.(name) && { onFailed: 1 }),
+    ...(isEnqueue && hasHook?.(name) && { onFailed: 1 }),
     ...facts,
   };
+  // Adds the deletion of the request to the commit that creates the failed task.
   const consumption = new Consumption(entry);
-  for (const free of [...(isTask && isId(id) ? [id] : []), refusedDepositKey(facts.sequence)]) {
-    const failed = { ...spec, id: free, ...(isTask && dropped[0] && { dropped }) } as SpecRecord;
+  // Tries the id that the enqueue has returned to its caller, and a new id if that one is taken.
+  for (const candidateId of [
+    ...(isEnqueue && isId(id) ? [id] : []),
+    refusedDepositKey(facts.sequence),
+  ]) {
+    const failed = {
+      ...spec,
+      id: candidateId,
+      ...(isEnqueue && dropped[0] && { dropped }),
+    } as SpecRecord;
     const part = await failedAtOncePart(store, failed, reason, facts.createdAt);
     await commitWith(store, [part], consumption.extras()).catch((error: unknown) => {
       if (!consumption.isDone) throw error;
@@ -68,20 +89,27 @@ export async function refuseRequest(
   }
 }
 
-function checkedSettings({ options, claim }: EnqueueRequest) {
+/** The settings of an enqueue that was validated at the call, and the options that are dropped. */
+function settingsOfCheckedCall({ options, claim }: EnqueueRequest) {
   const { settings, delayMs, at, expiresInMs, expiresAt } = options;
   const times = Object.entries({ in: delayMs, at, expiresIn: expiresInMs, expiresAt });
   const dropped = times.filter(([, time]) => time !== undefined).map(([option]) => option);
   return { settings, dropped: claim ? [...dropped, claim.kind] : dropped };
 }
 
-/** Keeps the valid options. The tags matter most: they choose a tenant's key, and allow erasure. */
-function validSettings(options: object | undefined, tags: readonly unknown[] | undefined) {
+/**
+ * Keeps each unvalidated option that turns out to be valid, and lists the others as dropped. The
+ * tags matter most: they choose a tenant's codec key, and allow the task to be erased.
+ */
+function settingsOfUncheckedCall(
+  options: object | undefined,
+  tags: readonly unknown[] | undefined,
+) {
   const resolve = (given: object) => ifValid(() => resolveDelayOptions(undefined, given).settings);
   let valid = { tags: tags?.filter((tag) => ifValid(() => requireTag(tag))) };
   const dropped: string[] = [];
   for (const [option, value] of Object.entries({ ...options })) {
-    if (!UNKEPT.includes(option) && resolve({ ...valid, [option]: value })) {
+    if (!DROPPED_OPTIONS.includes(option) && resolve({ ...valid, [option]: value })) {
       valid = { ...valid, [option]: value };
     } else dropped.push(option);
   }

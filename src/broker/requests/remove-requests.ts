@@ -1,4 +1,11 @@
-/** Deletes waiting requests without carrying them out. That needs no codec. */
+/**
+ * Deletes waiting requests without carrying them out, when a user removes or erases their tasks. No
+ * payload is read, so this works without the codec.
+ *
+ * A *request* is a call that a user made inside a database transaction. After the commit it is
+ * *taken in*: moved from the inbox table to the key `request/{position}#{id}`. A request that would
+ * create a task also gets the index key `requested/{id}#{position}`, its *marker*.
+ */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { REQUEST_PREFIX } from "../../store/inbox.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
@@ -6,7 +13,10 @@ import { prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { parseRequestKey, requestedRange } from "../../task/keys/request-keys.ts";
 
-/** Deletes a request or a refused deposit. Returns false if it was carried out first. */
+/**
+ * Deletes a request with its marker, or the record of an enqueue that was refused because its id
+ * was taken. Returns false if another process has dealt with the entry first.
+ */
 export async function deleteRequest(store: Store, { key, modRevision }: Entry): Promise<boolean> {
   const keys = key.startsWith(REQUEST_PREFIX) ? [key, parseRequestKey(key).marker] : [key];
   const writes = keys.map((each) => del(each));
@@ -15,13 +25,16 @@ export async function deleteRequest(store: Store, { key, modRevision }: Entry): 
 }
 
 /**
- * Deletes the requests that would create the task `id`, or the one that `request/{position}` names.
- * Returns whether there was any.
+ * Deletes the requests that would create the task `id`. If `id` has the form `request/{position}`,
+ * also deletes the request at that position. Returns whether any was deleted.
  */
 export async function removeRequests(store: Store, id: string): Promise<boolean> {
   const requests = store.inbox?.requests;
+  // `isUsed` is false if the store has never had a request.
   if (!requests?.isUsed) return false;
   if (!id.startsWith(REQUEST_PREFIX)) {
+    // Only stored requests can be deleted. So take them in if one for this id is still a row, or if
+    // the search was cut short and may have missed one.
     const found = await requests.search({ ids: [id], names: [], texts: [] });
     if (found.isCut || found.some(({ stored }) => !stored)) await requests.takeIn();
   }

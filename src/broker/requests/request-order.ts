@@ -1,10 +1,15 @@
 /**
- * A call in a user's transaction may leave a request, which is carried out after the commit. A
- * later call for the same id or key must not overtake it, so the caller carries it out first.
+ * Keeps a direct call, such as a cancel, from overtaking an earlier request for the same task.
  *
- * Until the store has had a request, a call does not look for any. Its commit has a guard instead,
- * which fails once there has been one. Then the requests are carried out, and the commit is sent
- * again.
+ * A *request* is a call that a user made inside a database transaction, and that is carried out
+ * some time after the commit. If the user commits an enqueue and then cancels the task, the cancel
+ * must find it. So a call first *catches up*: it carries out the waiting requests for its
+ * *subjects*, which are its task ids and its *claims* (the keys of `unique`, `throttle` or
+ * `debounce`).
+ *
+ * Most stores never have a request, and should not pay for that lookup. So until the store has had
+ * one (`requests.isUsed`), a call runs at once, and its commits get a guard that fails once there
+ * has been a request. If that guard fails, the call catches up, and the commit is sent again.
  */
 import { messageOf } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -27,10 +32,12 @@ import type { RequestDeps } from "./carry-out.ts";
 import { CatchUp, NO_PROGRESS_MS } from "./catch-up.ts";
 import { type Subjects, subjectsOfChange } from "./subjects.ts";
 
-/** A call that has to follow requests. */
+/** A call that must come after the requests for its subjects. */
 export interface OrderedCall {
   readonly subjects: Subjects;
-  /** If the requests make no progress, this is awaited and the call goes ahead. */
+  /**
+   * If the requests make no progress, this is awaited and the call goes ahead instead of failing.
+   */
   readonly beforeGoingAhead?: (() => unknown) | undefined;
   /** Aborts when the caller gives up. */
   readonly signal?: AbortSignal | undefined;
@@ -39,7 +46,7 @@ export interface OrderedCall {
 /** Puts the calls of one app after the committed requests. */
 export class RequestOrder {
   readonly #deps: (() => RequestDeps) | undefined;
-  /** For each id and claim, the end of the last wait that a call has begun for it. */
+  /** For each id and claim, a promise that settles when the latest call's wait for it has ended. */
   readonly #lastWaits = new Map<string, Promise<unknown>>();
   /** Calls with the same subjects share their work. */
   readonly #catchUps = new Map<string, CatchUp>();
@@ -54,7 +61,10 @@ export class RequestOrder {
     return this.#deps !== undefined && store.inbox?.requests !== undefined;
   }
 
-  /** Like {@link run}, for a change of the task that has this id, or that the id has joined. */
+  /**
+   * Like {@link run}, for a change of one task. If the enqueue that returned `id` has joined an
+   * existing task, as with `unique`, `act` gets the id of that task.
+   */
   async change<T>(
     store: Store,
     id: string,
@@ -72,7 +82,8 @@ export class RequestOrder {
   }
 
   /**
-   * Calls `act` with the store that it has to use.
+   * Calls `act` so that it takes effect after the committed requests for the call's subjects. `act`
+   * must use the store that it is given. It is called twice if its first result may be outdated.
    *
    * @throws StoreBusyError (`STORE_BUSY`) after 5 s without progress. Nothing was written then.
    */
@@ -83,16 +94,19 @@ export class RequestOrder {
     let caughtUp: Promise<void> | undefined;
     const wait = () => this.#inCallOrder(call.subjects, this.#catchUp(requests, call));
     const catchUp = () => {
+      // Catches up at most once, and stops waiting when the caller gives up.
       caughtUp ??= new BoundedStore(store, call.signal).until(wait);
       return caughtUp;
     };
     if (!requests.isUsed) {
-      const guarded = new UntilRequested(store, requests, catchUp);
+      const guarded = new RequestGuardedStore(store, requests, catchUp);
       const [outcome] = await Promise.allSettled([act(guarded)]);
-      const isFailure = outcome.status === "rejected" && outcome.reason instanceof StoreError;
-      // An outcome that rests on reads alone, such as "not found", has met no guard.
-      if (!guarded.hasCommitted && !isFailure) await requests.isWaiting();
-      if (guarded.hasCommitted || isFailure || !requests.isUsed) {
+      const isStoreFailure = outcome.status === "rejected" && outcome.reason instanceof StoreError;
+      // An outcome that rests on reads alone, such as "not found", was checked by no guard.
+      // `isWaiting` updates `isUsed`. If there has been a request after all, `act` runs again
+      // below.
+      if (!guarded.hasCommitted && !isStoreFailure) await requests.isWaiting();
+      if (guarded.hasCommitted || isStoreFailure || !requests.isUsed) {
         if (outcome.status === "rejected") throw outcome.reason;
         return outcome.value;
       }
@@ -101,7 +115,10 @@ export class RequestOrder {
     return act(store);
   }
 
-  /** Settles like `wait`, but after the earlier waits for the same tasks, so no call overtakes. */
+  /**
+   * Settles like `wait`, but only after the waits of earlier calls for the same subjects. So the
+   * calls of this app also keep their order among themselves.
+   */
   #inCallOrder<T>({ ids, claims }: Subjects, wait: Promise<T>): Promise<T> {
     const names = [...ids, ...claims];
     const earlier = new Set(names.map((name) => this.#lastWaits.get(name)));
@@ -136,7 +153,8 @@ export class RequestOrder {
 }
 
 /**
- * A caller without the codec of the workers would store a payload from SQL in plain text.
+ * Checks that a process without a codec may carry out requests. If the workers use a codec, this
+ * process would store a payload from SQL in plain text.
  *
  * @throws DecodeFailedError (`DECODE_FAILED`) unless the store is known to have no codec.
  */
@@ -145,6 +163,7 @@ export async function requireNoCodec(store: Store): Promise<void> {
     store.get(META_KEY),
     readNamed(store, DEFINITIONS_RANGE, decodePublished),
   ]);
+  // `unused` is set until an app with a codec or a budget opens the store.
   const { schema = 1, unused } = meta ? readMeta(meta) : {};
   const allowsCodec = schema >= CODEC_LAYOUT.layout;
   const isPlain = definitions.size > 0 && ![...definitions.values()].some(({ codec }) => codec);
@@ -152,8 +171,12 @@ export async function requireNoCodec(store: Store): Promise<void> {
   throw new DecodeFailedError("This process has no codec, so a worker has to carry it out.");
 }
 
-/** Guards each commit by the absence of all requests, until the store has had one. */
-class UntilRequested extends PassingStore {
+/**
+ * The view of the store for a call that has not caught up. It adds a guard to each part (each
+ * conditional transaction) of a commit, which fails if the store has ever had a request. In that
+ * case it catches up, and sends the refused parts again without the guard.
+ */
+class RequestGuardedStore extends PassingStore {
   hasCommitted = false;
   readonly #requests: StoreRequests;
   readonly #catchUp: () => Promise<void>;
@@ -167,6 +190,7 @@ class UntilRequested extends PassingStore {
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     this.hasCommitted = true;
     const results = this.#requests.isUsed ? undefined : await this.#guarded(parts);
+    // While there has been no request, a refusal is due to the part's own guards, and is final.
     if (results && (!this.#requests.isUsed || results.every(({ applied }) => applied))) {
       return results;
     }
@@ -178,7 +202,7 @@ class UntilRequested extends PassingStore {
     });
   }
 
-  /** `undefined` if the guard does not fit into the parts. */
+  /** Commits the parts with the guard; `undefined` if the guard does not fit into them. */
   #guarded(parts: readonly Part[]): Promise<PartResult[] | undefined> {
     const guard = keyAbsent(REQUEST_PREFIX);
     const guarded = parts.map((part) => ({ ...part, guards: [...part.guards, guard] }));

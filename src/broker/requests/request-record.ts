@@ -1,4 +1,11 @@
-/** A call that a transaction leaves, to be carried out after its commit. */
+/**
+ * Encodes and decodes *requests*: the enqueues, signals and cancels that users make inside their
+ * own database transactions, and that a process carries out after the commit.
+ *
+ * A request is JSON, and has one of two origins. One from JavaScript was validated at the call, and
+ * an enqueue has its ready-made `task`. One from etask's SQL functions has raw `options` and
+ * payloads (`sql`), which {@link readRequest} validates and converts to the same shape.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { decodeAnswer, encodeJson, fieldsIn } from "../../base/values/json.ts";
@@ -13,7 +20,10 @@ import { parseRequestKey } from "../../task/keys/request-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 
 const OPERATIONS = ["enqueue", "signalOrStart", "signal", "cancel"] as const;
-/** No stored record may have a field of this name. It is matched as PostgreSQL prints it. */
+/**
+ * Matches the field name `__proto__` in JSON as PostgreSQL prints it. No stored record may have
+ * such a field, so it is renamed.
+ */
 const PROTO = /(?<=[{,] ?)"__proto__"(?=:)/g;
 const PROTO_KEPT_AS = '"[__proto__]"';
 
@@ -29,6 +39,7 @@ export interface RequestRecord {
   readonly tags?: unknown;
   /** The task to enqueue. */
   readonly task?: EnqueueRequest;
+  /** The name of the signal to send, and its value. */
   readonly signal?: string | undefined;
   readonly value?: unknown;
   /** The options of a signal or cancel; from SQL, also those of the task. */
@@ -43,7 +54,11 @@ export interface RequestRecord {
   readonly sql?: { readonly input?: unknown; readonly value?: unknown };
 }
 
-/** @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) if the store could not hold the request. */
+/**
+ * Encodes a request as a *deposit*, a row for the store's inbox table.
+ *
+ * @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) if the store could not hold the request.
+ */
 export function requestDeposit(record: RequestRecord, { valueBytesMax }: AllLimits): Deposit {
   const value = encodeJson(record);
   if (value.length > valueBytesMax) {
@@ -52,13 +67,16 @@ export function requestDeposit(record: RequestRecord, { valueBytesMax }: AllLimi
         `${valueBytesMax}. Pass a reference to large data instead.`,
     );
   }
+  // Only a request that creates a task is indexed by its id. The other fields of a deposit are for
+  // plain enqueues, and stay empty.
   const key = REQUEST_PREFIX + (record.task ? record.id : "");
   return { key, value, others: [], refusedKey: "" };
 }
 
 /**
- * The unchecked fields of a request; none if it is damaged. In one from SQL, numbers that
- * JavaScript cannot hold become strings, and a field `__proto__` becomes `[__proto__]`.
+ * The unvalidated fields of a request; none if it is damaged. In a request from SQL, numbers that
+ * JavaScript cannot hold become strings, and a field `__proto__` becomes `[__proto__]`, which
+ * `hadProto` reports.
  */
 export function requestIn(value: Uint8Array): Partial<RequestRecord> & { hadProto?: boolean } {
   const record: Partial<RequestRecord> = fieldsIn(value);
@@ -78,7 +96,7 @@ export function tagsOfRequest({ tags, options }: Partial<RequestRecord>): unknow
   return Array.isArray(given) ? given : undefined;
 }
 
-/** Reads a request. One from SQL is checked like a call by name, and throws the same errors. */
+/** Decodes a request. One from SQL is validated like an enqueue by name, with the same errors. */
 export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord {
   const { hadProto, ...fields } = requestIn(entry.value);
   const record = fields as RequestRecord;
@@ -91,6 +109,7 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   if (!sql) return record;
   const value = inputOf(sql.value, bytesMax, `signal ${signal}`);
   if (op === "signal" || op === "cancel") return { ...record, value };
+  // A `signalOrStart` without a signal id uses the request's position, which is unique.
   const { signalId = parseRequestKey(entry.key).position, ...options } = record.options as {
     signalId?: string;
     unique?: UniqueOptions & { readonly key: string };
@@ -100,6 +119,8 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   }
   const name = requireTaskName(record.name);
   const task = requestOf(name, inputOf(sql.input, bytesMax, name), bytesMax, options);
+  // An enqueue that replaces the holder of its `unique` key cancels that task, so it needs the
+  // permission to cancel.
   if (cancelsHolder((task as EnqueueRequest).claim) && !record.mayCancel) {
     throw new InvalidOptionsError(
       "This unique.replace needs newer SQL functions than the schema had at the call. Repeat " +
@@ -116,7 +137,10 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   };
 }
 
-/** Throws the error of an ordinary call, which says where the field is. */
+/**
+ * Throws for a request with a field `__proto__`. It validates the original payloads, so that the
+ * error is that of an ordinary call, which says where the field is.
+ */
 function refuseProto({ value }: NewValue, bytesMax: BytesMax): never {
   const { name, signal, sql } = JSON.parse(new TextDecoder().decode(value));
   inputOf(sql?.input, bytesMax, name);

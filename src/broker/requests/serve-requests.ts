@@ -1,12 +1,16 @@
 /**
- * The background loop that carries out the requests of users' transactions. At the first request,
- * the apps that run it elect a leader. The Beat cannot do this job, because it may know neither
- * requests nor the codec. Two leaders do no harm.
+ * The background loop that carries out *requests*: the enqueues, signals and cancels that users
+ * have made inside their own database transactions.
  *
- * A transaction notifies nobody, because that would make the application's commits wait for each
- * other. So the leader polls: often after a request, and less often when none has come for a while.
+ * The loop is idle until the store has its first request. Then the apps that run it elect a leader.
+ * The Beat cannot do this job, because it may know neither requests nor the codec. Two leaders do
+ * no harm. The leader runs three loops side by side:
  *
- * While it works through a backlog, it also looks for transactions that wait behind a large one.
+ * - `poll` *takes in* committed requests: it moves them from the inbox table into the store. It has
+ *   to poll, because notifications would make the application's commits wait for each other. It
+ *   polls often after a request, and less often when none has come for a while.
+ * - `carryOut` carries out the stored requests in order, and then waits for new ones.
+ * - `pass` lets transactions that wait behind a large one go ahead, while there is a backlog.
  */
 
 import { pause, runLoop } from "../../base/async/loop.ts";
@@ -21,13 +25,14 @@ import { progressNotes } from "./progress.ts";
 
 const LEASE_MS = 10_000;
 const POLL_MS = { busy: 10, quiet: 250 };
+/** For this long after a request, the leader polls at the `busy` rate. */
 const BUSY_MS = 60_000;
-/** Requests are read again after this long: some may be left. */
+/** The stored requests are read again after this long without a new one, in case some are left. */
 const REREAD_MS = 60_000;
-/** Each look for such transactions scans all waiting requests. */
+/** The pause of the loop `pass`, each iteration of which scans all waiting requests. */
 const PASS_MS = 300;
 
-/** Works until `signal` aborts. */
+/** Runs the loop until `signal` aborts. `runLoop` restarts it after an error. */
 export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const { stored } = deps;
   const value = () => encodeRecord({ id: deps.random.hex(8) });
@@ -38,17 +43,19 @@ export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<v
       const wait = { after: revision, signal };
       if (entries.length > 0 || (await untilRequest(deps, wait))) break;
     }
-    await standForElection(stored, deps, election, signal, (_, ends) => lead(deps, ends));
+    await standForElection(stored, deps, election, signal, (_, leadership) =>
+      lead(deps, leadership),
+    );
   });
 }
 
 async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const { stored } = deps;
-  const noting = { ...deps, noteProgress: progressNotes(stored, deps.clock) };
+  const depsWithProgress = { ...deps, noteProgress: progressNotes(stored, deps.clock) };
   let busyUntil = deps.clock.monotonic() + BUSY_MS;
   /** How many loops are carrying out requests, or taking them in. */
   let working = 0;
-  const work = async <T>(act: () => Promise<T> | undefined) => {
+  const whileWorking = async <T>(act: () => Promise<T> | undefined) => {
     working += 1;
     try {
       return await act();
@@ -58,7 +65,7 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   };
   const carryOut = async () => {
     while (!signal.aborted) {
-      const revision = await work(() => carryOutRequests(noting, signal));
+      const revision = await whileWorking(() => carryOutRequests(depsWithProgress, signal));
       const limit = { clock: deps.clock, ms: REREAD_MS };
       if (await untilRequest(deps, { after: revision as Revision, signal, limit })) {
         busyUntil = deps.clock.monotonic() + BUSY_MS;
@@ -66,6 +73,7 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
     }
   };
   const pass = async () => {
+    // The transactions that could not go ahead. They are not tried again until the backlog is gone.
     const skipped = new Set<string>();
     while (!signal.aborted) {
       await pause(deps, PASS_MS, signal);
@@ -75,14 +83,14 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   };
   const poll = async () => {
     while (!signal.aborted) {
-      await work(() => stored.inbox?.requests?.takeIn());
+      await whileWorking(() => stored.inbox?.requests?.takeIn());
       await pause(deps, deps.clock.monotonic() < busyUntil ? POLL_MS.busy : POLL_MS.quiet, signal);
     }
   };
   await Promise.all([carryOut, poll, pass].map((loop) => runLoop("requests", deps, signal, loop)));
 }
 
-/** Returns `undefined` if the wait ends without a request. */
+/** Waits until a request is stored. Returns `undefined` if the wait ends without one. */
 function untilRequest({ stored }: RequestDeps, wait: KeyWait) {
   return untilKeys(stored, [REQUESTS_RANGE], wait, ({ events }) =>
     events.find(({ type }) => type === "put"),

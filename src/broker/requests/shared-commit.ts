@@ -1,19 +1,26 @@
 /**
- * Lets enqueues of one id or key share a commit. Each depends on the one before, so they run in
- * order on a draft (`draft-store.ts`). This only saves commits: a request that fails here, or whose
- * draft is not applied, is left to be carried out by itself.
+ * Carries out many enqueue requests for the same id or key with one commit.
+ *
+ * A *request* is a call that a user made inside a database transaction, and that is carried out
+ * after the commit. Its *subjects* are its task id and its *claim*, the key of `unique`, `throttle`
+ * or `debounce`. Requests with a common subject depend on each other, so each would need a commit
+ * of its own. Here they run in order on a *draft*: a view of the store that keeps their writes in
+ * memory, and sends them together at the end (`draft-store.ts`).
+ *
+ * The requests are split into *waves*, runs of requests without a common subject. For example, the
+ * keys a, b, a, c give the waves [a, b] and [a, c]. A wave runs concurrently.
+ *
+ * This only saves commits. A request that fails here, or whose draft is not applied, is left to be
+ * carried out by itself.
  */
 import type { Entry, Store } from "../../store/store.ts";
 import { taskRange } from "../../task/keys/keyspace.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { DraftStore } from "./draft-store.ts";
 
-/**
- * A wave is a run of independent requests. With fewer, the reads of a draft cost more round trips
- * than it saves.
- */
+/** With fewer waves, the reads of a draft cost more round trips than the draft saves. */
 const WAVES_MIN = 3;
-/** Another process may be carrying out the same requests. */
+/** Most drafts that are tried. One is refused if, say, another process has the same requests. */
 const REFUSALS_MAX = 3;
 
 /** The request of an enqueue. */
@@ -21,7 +28,7 @@ export interface DraftableRequest {
   readonly entry: Entry;
   /** Its id, and then its claim if it has one. */
   readonly subjects: readonly string[];
-  /** Carries it out on a draft. Rejects unless the request is gone there. */
+  /** Carries out the request on a draft. Rejects unless the draft has deleted the request. */
   runOn(draft: DraftStore): Promise<unknown>;
 }
 
@@ -31,8 +38,8 @@ export function gainsBySharing(requests: readonly DraftableRequest[]): boolean {
 }
 
 /**
- * Carries out the first of consecutive requests with one commit, and returns those that are gone.
- * No request goes before an earlier one with its id or key. Throws what the store does.
+ * Carries out as many of the leading requests as one commit can, and returns those. No request goes
+ * before an earlier one with its id or key. Throws what the store throws.
  */
 export async function carryOutTogether<Request extends DraftableRequest>(
   store: Store,
@@ -41,6 +48,7 @@ export async function carryOutTogether<Request extends DraftableRequest>(
   const waves = wavesOf(requests);
   for (let refusals = 0; refusals < REFUSALS_MAX; refusals += 1) {
     const draft = new DraftStore(store);
+    // The first try trusts the caller's copies of the requests. After a refusal they are reread.
     if (refusals === 0) for (const { entry } of requests) draft.assume(entry);
     await readAhead(draft, requests);
     const done = await runWaves(draft, waves);
@@ -64,17 +72,19 @@ function wavesOf<Request extends DraftableRequest>(requests: readonly Request[])
   return waves;
 }
 
-/** Reads at once what the enqueues would read one after another. */
+/** Fills the draft's cache with concurrent reads of what the enqueues would read one by one. */
 async function readAhead(draft: DraftStore, requests: readonly DraftableRequest[]): Promise<void> {
   const ids = [...new Set(requests.flatMap(({ subjects }) => subjects.slice(0, 1)))];
   const keys = new Set(
     requests.flatMap(({ entry, subjects }) => [entry.key, ...subjects.slice(1)]),
   );
   await Promise.all([...keys, ...ids.map(removingKey)].map((key) => draft.get(key)));
-  // After the claims, because an older read might miss the task that one of them names.
+  // Tasks are read after the claims, because an earlier read might miss the task that a claim
+  // names.
   await Promise.all(ids.map((id) => draft.range(taskRange(id))));
 }
 
+/** Runs waves until a request fails or the draft is full. Returns the requests that succeeded. */
 async function runWaves<Request extends DraftableRequest>(
   draft: DraftStore,
   waves: readonly Request[][],

@@ -1,6 +1,13 @@
 /**
- * The subjects of a call are the task id and the claim (as for `unique`) that it uses. Calls for
- * the same task must keep their order, although one may name it by its id and another by its key.
+ * Works out which tasks a call concerns, so that calls for the same task keep their order.
+ *
+ * A call that a user makes inside a database transaction is stored as a *request*, and is carried
+ * out after the commit. A later call must wait for it if they have a common *subject*: a task id,
+ * or a *claim*, which is the key of `unique`, `throttle` or `debounce`.
+ *
+ * One task may go by several subjects: its id, the claim that it holds, and the ids of enqueues
+ * that have *joined* it because they found the claim taken. {@link SubjectSet.addAliases} finds
+ * these.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { fieldsIn } from "../../base/values/json.ts";
@@ -20,11 +27,11 @@ import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { type RequestRecord, readRequest, requestIn } from "./request-record.ts";
 
-/** The ids and the keys of claims that something concerns. */
+/** The task ids and claims that a call concerns. */
 export interface Subjects {
   readonly ids: readonly string[];
   readonly claims: readonly string[];
-  /** Those of `ids` whose tasks it may change. An enqueue changes none by its id. */
+  /** Those of `ids` whose existing tasks the call may change, as a signal or a cancel does. */
   readonly changed: readonly string[];
 }
 
@@ -33,7 +40,10 @@ export function subjectsOfChange(id: string): Subjects {
   return { ids: [id], claims: [], changed: [id] };
 }
 
-/** The subjects of enqueues. No request can know an id that was just generated. */
+/**
+ * The subjects of enqueues. A generated id is left out, because no request can know it yet. A spec
+ * has a `sequence` only if its caller chose the id.
+ */
 export function subjectsOfSpecs(specs: readonly SpecRecord[]): Subjects {
   const ids = specs.flatMap(({ id, sequence }) => (sequence === undefined ? [] : id));
   return { ids, claims: specs.flatMap((spec) => claimOf(spec) ?? []), changed: [] };
@@ -45,7 +55,7 @@ export function subjectsOfValid({ op, id, task }: RequestRecord): Subjects {
   return { ids: [id], claims, changed: op === "enqueue" ? [] : [id] };
 }
 
-/** The subjects of a request; only its id if it will be refused. */
+/** The subjects of a stored request; only its id if the request is invalid. */
 export function subjectsOfRequest(entry: NewValue): Subjects {
   try {
     return subjectsOfValid(readRequest(entry, PAYLOAD_BYTES_MAX));
@@ -76,13 +86,17 @@ export class SubjectSet {
     return ids.some((id) => this.#ids.has(id)) || claims.some((key) => this.#claims.has(key));
   }
 
-  /** Adds the other names of these tasks: holders of claims, their claims, and joined ids. */
+  /**
+   * Adds the other subjects of the same tasks. First come the tasks that hold the claims, and those
+   * that the changed ids have joined. Then, for each changed task, its claim and the ids that have
+   * joined it.
+   */
   async addAliases(store: Store): Promise<void> {
-    const addNamed = async (key: string) => {
+    const addTaskNamedAt = async (key: string) => {
       const { id } = fieldsIn((await store.get(key))?.value);
       if (isId(id)) this.add(subjectsOfChange(id));
     };
-    await mapConcurrent([...this.#claims, ...[...this.#changed].map(joinedKey)], addNamed);
+    await mapConcurrent([...this.#claims, ...[...this.#changed].map(joinedKey)], addTaskNamedAt);
     await mapConcurrent([...this.#changed], async (id) => {
       const [entry, joined] = await Promise.all([
         store.get(taskKey(id, "spec")),
@@ -94,17 +108,21 @@ export class SubjectSet {
     });
   }
 
-  /** Matches the requests with the subjects of these sets, and perhaps others. */
+  /** A filter for the inbox that finds all requests with these subjects, and perhaps others. */
   static filterOf(sets: readonly SubjectSet[]): RequestFilter {
     const ids = sets.flatMap((set) => [...set.#ids]);
     const claims = sets.flatMap((set) => [...set.#claims].flatMap((it) => parseClaimKey(it) ?? []));
-    // A request from SQL has its key as it was given, of which a long one is stored shortened.
+    // A claim has its key in the stored form, which may be escaped or shortened, while a request
+    // from SQL has the original text. So all forms are searched.
     const texts = claims.flatMap(({ key }) => [key, keyText(key), keyDigest(key) ?? key]);
     return { ids, names: [...new Set(claims.map(({ name }) => name))], texts: [...new Set(texts)] };
   }
 }
 
-/** The ids of the requests that have joined a task. */
+/**
+ * The ids of the enqueues that have joined a task. Each has a key `joined/{id}`, which is listed in
+ * the task's cleanup entries so that it is deleted with the task.
+ */
 async function joinedIds(store: Store, id: string): Promise<string[]> {
   const prefix = joinedKey("");
   const ids: string[] = [];

@@ -1,8 +1,15 @@
 /**
- * `retry({ acceptCode: true })` resumes a workflow that was paused because its code no longer
- * matches its history. The worker has stored that divergence. This turns it into markers on the
- * skipped steps, which later replays read (`worker/steps/engine/divergence-accepted.ts`). The
- * record changes only with the task's state, so the guards of the retry cover it.
+ * Implements `retry({ acceptCode: true })`, which resumes a workflow that was paused because its
+ * code no longer matches its history.
+ *
+ * Such a mismatch is a *divergence*: in a replay, the handler `requested` a new step, or returned,
+ * where the history has a `recorded` step that the code now skips. The worker pauses the workflow,
+ * and describes the divergence in a special step record (`PASSED_STEPS`).
+ *
+ * This file checks that the divergence can be accepted, and builds the write that marks the skipped
+ * steps in that record. Later replays read the marks and go on
+ * (`worker/steps/engine/divergence-accepted.ts`). The record changes only together with the task's
+ * state, so the retry's guard on the state covers it too.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -33,7 +40,7 @@ import { quotedNames } from "./warnings.ts";
 /** The options of a retry that accepts code. */
 export type AcceptOptions = Pick<ManualRetryOptions, "acceptCode" | "ifDivergence">;
 
-/** What a retry accepts, and the write that does so. */
+/** What a retry accepts, the texts for its plan, and the write that stores the acceptance. */
 export interface CodeAcceptance {
   readonly divergence: RetryDivergence;
   readonly warnings: string[];
@@ -41,7 +48,11 @@ export interface CodeAcceptance {
   readonly write: Write;
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+/**
+ * Validates the options. `ifDivergence` is the divergence that the caller saw in a dry run.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+ */
 export function resolveAccept({ acceptCode = false, ifDivergence }: AcceptOptions): AcceptOptions {
   requireBoolean("acceptCode", acceptCode);
   if (ifDivergence === undefined) return acceptCode ? { acceptCode } : {};
@@ -55,14 +66,14 @@ export function resolveAccept({ acceptCode = false, ifDivergence }: AcceptOption
   );
 }
 
-/** Whether a divergence has paused a task, which may be in its next replay. */
+/** Whether a task is paused by a divergence, or is being replayed after a pause. */
 export function hasDiverged({ state }: StoredTask): boolean {
   const isReplayed = state?.state === "running" && state.pausedAt !== undefined;
   return isReplayed || (isPaused(state) && state?.error?.code === "REPLAY_DIVERGED");
 }
 
 /**
- * Reads the divergence that has paused a workflow.
+ * Reads the divergence that has paused a workflow, and plans its acceptance. Writes nothing.
  *
  * @throws InvalidOptionsError, TaskRunningError or ChangedSinceError if it cannot be accepted.
  */
@@ -78,7 +89,9 @@ export async function planAcceptance(
   const record = entry && readOr(entry, decodeStep);
   const { diverged, ...passed } = passedIn(record);
   if (entry && entry.modRevision > stateRevision) throw beingReplayed(id);
+  // The stored divergence counts only if the last attempt wrote it, which `takenAt` shows.
   const facts = diverged?.takenAt === state?.takenAt ? diverged : undefined;
+  // Only a different path through the steps can be accepted, not a changed type or `ctx.since`.
   if (facts?.is !== "path") throw new InvalidOptionsError(refusalOf(id, facts));
   const divergence = divergenceIn(facts);
   if (ifDivergence && !isDeepStrictEqual(ifDivergence, divergence)) {
@@ -95,6 +108,7 @@ export async function planAcceptance(
   return { divergence, warnings, ...(cautions.length > 0 && { cautions }), write };
 }
 
+/** Copies the public fields of a divergence. `undosAtRisk` are steps whose undos may never run. */
 function divergenceIn({ requested, recorded, undosAtRisk }: RetryDivergence): RetryDivergence {
   return { ...(requested !== undefined && { requested }), recorded, undosAtRisk };
 }
@@ -116,6 +130,7 @@ function beingReplayed(id: string): TaskRunningError {
   );
 }
 
+/** The message for a divergence that is missing, or of a kind that cannot be accepted. */
 function refusalOf(id: string, facts: Exclude<DivergenceFacts, PathDivergence> | undefined) {
   if (!facts) {
     return (
@@ -130,6 +145,10 @@ function refusalOf(id: string, facts: Exclude<DivergenceFacts, PathDivergence> |
         "Give the new step another name, and accept that code; nothing was changed.";
 }
 
+/**
+ * Marks every step that the code has left out as `skipped`. The first of them also lists the new
+ * step (`key`) as `accepted` in its place.
+ */
 function withAccepted(
   steps: PassedSteps["steps"],
   { key, skipped }: PathDivergence,
@@ -138,6 +157,8 @@ function withAccepted(
   for (const [index, step] of skipped.entries()) {
     const before = marked.get(step);
     const replaced = index === 0 && { accepted: [...(before?.accepted ?? []), key] };
+    // A step is `resumed` if the code has requested it after an earlier acceptance. `added` then
+    // counts the steps accepted so far, which turned out to be additions rather than replacements.
     const added = before?.left === "resumed" &&
       before.accepted && { added: before.accepted.length };
     marked.set(step, { ...before, left: "skipped", ...replaced, ...added });
@@ -145,7 +166,10 @@ function withAccepted(
   return Object.fromEntries(marked);
 }
 
-/** A replay cannot tell a renamed step from a new one, so only a person knows which this is. */
+/**
+ * Cautions that the new step may be the recorded one under another name. A replay cannot tell a
+ * renamed step from a new one, so only a person knows.
+ */
 async function cautionsOf(
   store: Store,
   task: StoredTask,
@@ -154,7 +178,7 @@ async function cautionsOf(
   const { requested, recorded } = facts;
   if (requested === undefined || !(await leavesOutWork(store, task.id, facts))) return [];
   const [is, was] = [shown(requested), shown(recorded)];
-  // No step starts in the replay for the undos.
+  // The replay of a workflow that is being undone starts no step, so it repeats no work.
   const harm = isUndoing(task.state) ? "is not undone" : "would be done again";
   return [
     `If ${is} is the step ${was} under a new name, its work ${harm}. Deploy it with ` +

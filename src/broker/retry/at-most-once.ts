@@ -1,9 +1,13 @@
 /**
- * Warns of a manual retry that may do work twice.
+ * Writes the warnings for a manual retry that may do work twice.
  *
- * etask never repeats a task with `atMostOnce` by itself, but a person may. The plan of such a
- * retry names each task whose work is done or may be, and says what to check first. This file only
- * describes the retry; `decision.ts` decides what runs again.
+ * etask never repeats a task with `atMostOnce` by itself, but a person may retry it. The *plan* of
+ * such a retry, which a dry run shows, names each task whose work is done or may be, and says what
+ * to check first. This file only describes the retry; `decision.ts` decides what runs again.
+ *
+ * An `EndedRun` is the history of the retried task, with its steps by their keys. To *forget* a
+ * step is to discard its record, so that it runs again. To *resolve* a task or step is to give it a
+ * result by hand. A *late result* is one that arrived after its task had ended.
  */
 
 import { firstFew } from "../../base/text/first-few.ts";
@@ -31,6 +35,7 @@ export async function forgottenAtMostOnce(
   keys: Iterable<string>,
 ): Promise<TaskAtEnd[]> {
   const { id } = run.task;
+  // A step of the kind `task` has one child task, and one of the kind `tasks` is a map.
   const hasTasks = (key: string) => run.records.get(key)?.record.kind.startsWith("task");
   const steps = new Set([...keys].filter(hasTasks));
   if (steps.size === 0) return [];
@@ -52,7 +57,8 @@ export async function forgottenAtMostOnce(
 }
 
 /**
- * The warnings about those of the `retried` tasks whose work is done, or may be.
+ * The warnings about those of the `retried` tasks whose work is done, or may be. `path` has the
+ * names of the steps above `run`, if that is a child workflow.
  *
  * `prospects` lists the tasks whose earlier call to an agent has outlasted them (`late-calls.ts`).
  * With `"result"`, the retry takes that call's result and repeats nothing. With `"runs"`, the call
@@ -82,7 +88,7 @@ export function atMostOnceWarnings(
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
   const resolveStep = `resolve the step if it was: etask tasks resolve ${run.task.id} --step STEP --result JSON`;
   // A result can be given to the retried task if that is no step, or to a step of a failed task.
-  const remedy = (tasks: readonly TaskAtEnd[]) => {
+  const adviceFor = (tasks: readonly TaskAtEnd[]) => {
     if (tasks.includes(run.task) && !run.task.spec.parent) {
       return `resolve the task if it was: etask tasks resolve ${run.task.id} --result JSON`;
     }
@@ -95,23 +101,23 @@ export function atMostOnceWarnings(
       "may rerun",
       "which has atMostOnce and was interrupted, but still runs at its node. It runs again unless " +
         "it returns a result, which a stopped program does only with zeroMeansDone. Wait for its " +
-        `end, check whether the work was done, and ${remedy(stillRunning)}`,
+        `end, check whether the work was done, and ${adviceFor(stillRunning)}`,
     ),
     ...warn(
       interrupted.map(({ id }) => id),
       "reruns",
       "which has atMostOnce and was interrupted, so its outcome is unknown. Check whether the " +
-        `work was done, and ${remedy(interrupted)}`,
+        `work was done, and ${adviceFor(interrupted)}`,
     ),
     ...warn(
       unknown.map(nameOf),
       "reruns",
-      `whose outcome is unknown. Check whether the work was done, and ${remedy(unknown)}`,
+      `whose outcome is unknown. Check whether the work was done, and ${adviceFor(unknown)}`,
     ),
     ...warn(
       withLateResult.map(({ id }) => id),
       "reruns",
-      `which has a late result. Check whether the work was done, and ${remedy(withLateResult)}`,
+      `which has a late result. Check whether the work was done, and ${adviceFor(withLateResult)}`,
     ),
     ...warn(
       succeeded.map(nameOf),
@@ -131,8 +137,8 @@ function hasSucceededOnce(task: TaskAtEnd): boolean {
 }
 
 /**
- * Whether the task's handler or program returned a result after the task had ended. A retry takes
- * the late result of an agent, but never this one, so it would do the work again.
+ * Whether the task's handler or program returned a result after the task had ended. A retry would
+ * do that work again. An agent's late result does not count, because a retry takes it over.
  */
 export function hasLateResult({ state, progress }: TaskAtEnd): boolean {
   const late = state.state === "succeeded" ? undefined : progress?.late;
@@ -156,7 +162,8 @@ export function wasInterrupted(task: TaskAtEnd): boolean {
   if (wasKilled) return true;
   const isTimeout = state.reason?.endsWith("timeout") || state.error?.code === "ATTEMPT_TIMEOUT";
   if (state.state !== "cancelled" && !isTimeout) return false;
-  // A task for an agent has done nothing unless an agent may have accepted its call.
+  // `open` is the present state of a task that has yet to end. A task for an agent has done nothing
+  // unless an agent may have accepted its call.
   const wasCalled = spec.agent === undefined || open?.state === "running" || mayHaveCalls(state);
   return hasBegunThisRun(state) && wasCalled;
 }

@@ -1,9 +1,14 @@
 /**
- * The retry of a workflow that has not ended: its steps that wait in a backoff are tried now.
+ * Handles a manual retry of a workflow that has not ended. Steps of it that have failed and are
+ * waiting in a backoff for their next try are tried now, at any depth.
  *
- * A function or an undo has the time of its next try in its record, and a child task in its state.
- * Only that time changes, so there is no new generation, and the try counts as usual. Each task has
- * its own commit. If the caller dies between two, the remaining backoffs run out by themselves.
+ * For a `ctx.step` or an undo, the time of the next try is `until` in the step's record. For a
+ * child task, it is `dueAt` in the task's state. Only these times change, so the workflow starts no
+ * new run (no new *generation*), and the try counts as usual.
+ *
+ * Each task is changed by its own `Part`, a conditional transaction. {@link retryBackoffs} returns
+ * the part for the first task, and the caller passes the others to {@link endBackoffs}. If the
+ * caller dies in between, the remaining backoffs simply run out.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -28,7 +33,7 @@ import { type NamedStep, readNamedSteps } from "./open-steps.ts";
 import { recordWrite } from "./resolution.ts";
 import { namesInPlan, quotedNames } from "./warnings.ts";
 
-/** Most records in one part, which also has the writes of an edit. */
+/** Most step records in one part, which also has to hold the writes that reschedule the task. */
 const RECORDS_MAX = 8;
 /** Most tasks whose backoffs one retry ends. */
 const TASKS_MAX = 10_000;
@@ -40,7 +45,8 @@ export interface BackoffPlan extends RetryPlan {
 }
 
 /**
- * Plans the next tries in a workflow and below it; `undefined` if no step is in a backoff.
+ * Plans the retry: returns its plan (`answer`), and unless `edit` is a dry run, the part for the
+ * first task. Returns `undefined` if no step is in a backoff.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the retry would change anything else.
  * @throws TaskNotEndedError (`TASK_NOT_ENDED`) if all such steps belong to running handlers.
@@ -61,6 +67,7 @@ export async function retryBackoffs(
         `takes no changes; got ${changes}. Run: etask tasks retry ${workflow.id}`,
     );
   }
+  // The plan lists the steps that have ended already as kept.
   const run = await readEndedRun(store, workflow);
   const ended = stepsOfRun(run).filter((key) => endOfStep(run, key) && !run.tasks.get(key)?.open);
   const answer = { reruns, keeps: namesInPlan(run, ended, []), warnings, others };
@@ -91,8 +98,9 @@ export async function endBackoffs(
 }
 
 /**
- * Adds to a part that wakes a workflow that its functions and undos are tried now. Records that do
- * not fit are committed here. If the task has changed, both commits are refused.
+ * Extends `part`, which wakes a workflow, so that the workflow's steps and undos in a backoff are
+ * due now. Records that do not fit into the part are committed here. All of these commits are
+ * refused if the task has changed.
  */
 export async function withStepsDue(
   store: Store,
@@ -101,8 +109,9 @@ export async function withStepsDue(
   now: number,
 ): Promise<Part> {
   const steps = await stepsInBackoff(store, task, now);
-  // The backoffs of a chunk's inputs are in its record's result, which may be encrypted. Its worker
-  // ends them when it finds `until` beside that.
+  // A chunk is a task that handles several inputs of a map. Their backoffs are inside the result of
+  // its progress record, which may be encrypted. So only `until` is set on that record, and the
+  // worker ends the backoffs when it finds that.
   if (task.spec.chunk && isInBackoff(task, now)) {
     const all = await readNamedSteps(store, task);
     steps.push(...all.filter(({ key }) => key === chunkKey(task.spec)));
@@ -114,25 +123,31 @@ export async function withStepsDue(
   return { ...part, writes: [...part.writes, ...due] };
 }
 
+/** The part that makes a waiting task, and its steps in a backoff, due now. */
 async function dueNowPart(store: Store, task: StoredTask, now: number): Promise<Part> {
   const part = await holdingPermits(store, task, editPart(task, { dueAt: now }, now));
   return withStepsDue(store, task, part, now);
 }
 
+/**
+ * Finds the backoffs in a workflow and below it. Returns the `first` task that has any, the ids of
+ * the `others`, and the names of the steps (`reruns`), such as `child/step`.
+ */
 async function findBackoffs(store: Store, workflow: StoredTask, now: number) {
   let first: StoredTask | undefined;
   const others: string[] = [];
   const reruns: string[] = [];
-  const held: string[] = [];
+  const inRunningHandlers: string[] = [];
   const warnings: string[] = [];
   for await (const task of activeTasks(store, workflow)) {
+    // A child's id is `{parent}/{step key}`, so this gives the names of the steps that lead to it.
     const path = task.id.slice(workflow.id.length).split("/").slice(1).map(ownKey);
     const steps = await stepsInBackoff(store, task, now);
     const names = steps.map(({ name }) => [...path, name].join("/"));
     if (task !== workflow && isInBackoff(task, now)) names.push(path.join("/"));
     if (names.length === 0) continue;
     if (task.state?.state === "running") {
-      held.push(...names);
+      inRunningHandlers.push(...names);
       continue;
     }
     if (others.length + 1 === TASKS_MAX) {
@@ -143,32 +158,37 @@ async function findBackoffs(store: Store, workflow: StoredTask, now: number) {
     if (first) others.push(task.id);
     first ??= task;
   }
-  if (held.length > 0) {
+  if (inRunningHandlers.length > 0) {
     warnings.push(
-      `The backoff of ${quotedNames(held)} cannot be ended while its workflow's handler is ` +
+      `The backoff of ${quotedNames(inRunningHandlers)} cannot be ended while its workflow's handler is ` +
         `running. Once that sleeps, run etask tasks retry ${workflow.id} again.`,
     );
   }
   return { first, others, reruns, warnings };
 }
 
-/** A workflow and the open tasks below it, without those that are about to be cancelled. */
+/**
+ * A workflow and the unfinished tasks below it, without those that are about to be cancelled
+ * because a task above them has stopped. One that is undoing its steps is included all the same.
+ */
 async function* activeTasks(store: Store, workflow: StoredTask): AsyncGenerator<StoredTask, void> {
   yield workflow;
-  const closed = new Set<string | undefined>();
-  if (cancelsSteps(currentState(workflow.spec, workflow.state))) closed.add(workflow.id);
+  const stoppedParents = new Set<string | undefined>();
+  if (cancelsSteps(currentState(workflow.spec, workflow.state))) stoppedParents.add(workflow.id);
   for await (const { task } of tasksBelow(store, workflow.id)) {
     const state = currentState(task.spec, task.state);
-    const isOrphan = closed.has(task.spec.parent?.id);
-    if (isOrphan || cancelsSteps(state)) closed.add(task.id);
+    const isOrphan = stoppedParents.has(task.spec.parent?.id);
+    if (isOrphan || cancelsSteps(state)) stoppedParents.add(task.id);
     if (!isFinal(state.state) && (!isOrphan || isUndoing(state))) yield task;
   }
 }
 
+/** Whether the task itself has failed an attempt, and waits for a time in the future. */
 function isInBackoff({ state }: StoredTask, now: number): boolean {
   return state?.error !== undefined && waitOf(state) === "time" && (state.dueAt ?? 0) > now;
 }
 
+/** The task's unfinished steps and undos that failed in this run, and wait for their next try. */
 async function stepsInBackoff(store: Store, task: StoredTask, now: number): Promise<NamedStep[]> {
   const steps = await readNamedSteps(store, task);
   return steps.filter(({ isOpen, record }) => {

@@ -1,8 +1,15 @@
 /**
- * Begins a new run of a task that has ended: reads what `next-run.ts` needs, and builds one part.
+ * Builds the transaction that begins a new run of an ended task. The `Way` says why: a manual
+ * `retry`, or a `restart` for a signal from `signalOrStart`.
  *
- * The part is guarded by the spec and the state as they were read. So if several callers try, one
- * succeeds, and the others find that the task has not ended. A refused part has changed nothing.
+ * `next-run.ts` computes the new spec and state. This file does the reads around that. Each of its
+ * checks returns a `Part` (guards, and writes that apply only if the guards hold), and all of them
+ * are merged into one. It is guarded by the spec and the state as they were read. So if several
+ * callers try, one succeeds, and the others find that the task is no longer ended. A refused part
+ * has changed nothing.
+ *
+ * A *hook* is a task that runs `onFailed` for a failure. A *permit* is one unit of a limit; it is
+ * *held* if it stays taken after its attempt, because a call at a node still needs it.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -43,13 +50,13 @@ import { stillFailed, stopHooks } from "./stop-hooks.ts";
 /** What the caller supplies for a new run. */
 export interface BeginFacts {
   readonly clock: Clock;
-  /** A fresh ULID: its position in the queue. */
+  /** A fresh ULID, which gives the run its position in the queue. */
   readonly sequence: string;
   /** The part will not be committed. */
   readonly dryRun?: boolean | undefined;
   /** The hooks of resolved steps, which the same commit asks to stop. */
   readonly stopping?: readonly string[];
-  /** The hook that makes the call; see `stop-hooks.ts`. */
+  /** The id of the hook that asks for the new run, if one does; see `stop-hooks.ts`. */
   readonly byHook?: string | undefined;
 }
 
@@ -69,18 +76,21 @@ export async function beginRun(
   const { id, stateRevision: since } = task;
   const last = { ...task, state: currentState(task.spec, task.state) };
   const isWorkflow = hasSteps(last.state);
-  const isOther = way.is === "retry" && isOtherInput(task.spec, way.edit.input);
-  const isAnew = isOther && isWorkflow;
-  const kept = isWorkflow ? await notRemoved(store, task, isAnew) : NOTHING;
+  const hasNewInput = way.is === "retry" && isOtherInput(task.spec, way.edit.input);
+  const discardsAllSteps = hasNewInput && isWorkflow;
+  const removalCheck = isWorkflow ? await notRemoved(store, task, discardsAllSteps) : EMPTY_PART;
+  // The task's `unique` key must be free, because the new run takes it again.
   const claimant = (way.is === "restart" && way.call) || task.spec;
-  const free = await requireFree(store, claimant, clock.now());
-  const discards = isOther && (await discardedSignals(store, id, since)).length > 0;
-  const { hasOpenSteps, ...unmarked } =
+  const keyGuards = await requireFree(store, claimant, clock.now());
+  // A new input discards the signals that are still unread.
+  const discardsSignals = hasNewInput && (await discardedSignals(store, id, since)).length > 0;
+  const { hasOpenSteps, ...noUndoCheck } =
     isWorkflow && !dryRun
       ? await checkTasksBelow(store, clock, task)
-      : { ...NOTHING, hasOpenSteps: false };
+      : { ...EMPTY_PART, hasOpenSteps: false };
+  // If this task is itself a hook, it may run again only while its task is still failed.
   const { hookOf } = task.spec;
-  const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
+  const hookCheck = hookOf ? await stillFailed(store, task, hookOf.id) : EMPTY_PART;
   const stopped = await stopHooks(store, task, clock.now(), byHook);
   const hooks = [...stopping, ...stopped.open];
   const facts = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook };
@@ -88,20 +98,28 @@ export async function beginRun(
     isWorkflow && !dryRun
       ? await nextRunAfterHooks(store, last, way, facts)
       : nextRun(last, way, facts);
-  const own = discards ? { ...run.spec, signalsAfter: since } : run.spec;
+  const runSpec = discardsSignals ? { ...run.spec, signalsAfter: since } : run.spec;
   const { spec, ...atNodes } =
     way.is === "retry"
-      ? await inheritance(store, task, { ...run, spec: own }, way.edit, !isOther)
-      : { spec: own, ...NOTHING };
-  const parts = [kept, unmarked, atNodes, current, stopped, await runAgain(store, spec)];
+      ? await inheritance(store, task, { ...run, spec: runSpec }, way.edit, !hasNewInput)
+      : { spec: runSpec, ...EMPTY_PART };
+  // `runAgain` updates the record of the schedule that created the task, if any.
+  const parts = [
+    removalCheck,
+    noUndoCheck,
+    atNodes,
+    hookCheck,
+    stopped,
+    await runAgain(store, spec),
+  ];
   return move(task, run.state, {
     spec,
-    guards: [...taskAsRead(task), ...free, ...parts.flatMap(({ guards }) => guards)],
+    guards: [...taskAsRead(task), ...keyGuards, ...parts.flatMap(({ guards }) => guards)],
     also: [
       ...deadlineWrites(spec, formatOf(spec, run.state)),
       ...nextRunWrites(last, way, run),
       ...lastAttempt(task, last.state),
-      // A person has decided, so the new entry lists no earlier holders.
+      // A person has decided, so the new `unique` entry lists no earlier holders to wait for.
       ...(spec.replace ? claimAddition(spec, 0).writes : []),
       ...parts.flatMap(({ writes }) => writes),
     ],
@@ -109,8 +127,11 @@ export async function beginRun(
 }
 
 /**
- * Whether tasks below a workflow are open. If none is, the new run lifts the marker of a cancel
- * without undos at once, so the hooks below such a marker are ended first.
+ * Finds out whether a workflow has unfinished tasks below it, for which the new run must wait.
+ *
+ * A cancel without undos leaves a marker key, which says that all tasks and hooks below are still
+ * to be ended. If no task is unfinished, the new run invalidates that marker at once. So the hooks
+ * are ended here first, and the returned guard requires the marker to be gone.
  */
 async function checkTasksBelow(
   store: Store,
@@ -119,10 +140,10 @@ async function checkTasksBelow(
 ): Promise<Part & { readonly hasOpenSteps: boolean }> {
   let hasHooks = false;
   for await (const below of tasksBelow(store, id)) {
-    if (!stepEnded(below)) return { ...NOTHING, hasOpenSteps: true };
+    if (!stepEnded(below)) return { ...EMPTY_PART, hasOpenSteps: true };
     hasHooks ||= below.task.state?.hooks !== undefined;
   }
-  if (!hasHooks) return { ...NOTHING, hasOpenSteps: false };
+  if (!hasHooks) return { ...EMPTY_PART, hasOpenSteps: false };
   await terminateBelow(store, clock, id);
   return { guards: [keyAbsent(noUndoKey(id))], writes: [], hasOpenSteps: false };
 }
@@ -133,24 +154,34 @@ function keepingTime(task: StoredTask, way: Way, now: number): Way {
   return { ...way, edit: { ...way.edit, dueAt: task.spec.dueAt as number } };
 }
 
-const NOTHING: Part = { guards: [], writes: [] };
+const EMPTY_PART: Part = { guards: [], writes: [] };
 
 /**
- * Holds while no step of the task was removed. compat(data): before 0.5.0, a retry with another
- * input removed them first. If that was interrupted, such a retry still needs none of them.
+ * Returns a guard that the removal of the workflow has not begun, and throws if it has, because
+ * some of its steps are gone then.
+ *
+ * compat(data): before 0.5.0, a retry with another input removed the steps first, under the same
+ * `removing/` key. If that was interrupted, such a retry may be repeated, because it needs no step.
  */
-async function notRemoved(store: Store, task: StoredTask, isAnew: boolean): Promise<Part> {
+async function notRemoved(
+  store: Store,
+  task: StoredTask,
+  discardsAllSteps: boolean,
+): Promise<Part> {
   // A child whose undo has failed can be retried by itself, and is removed with its workflow.
   const [root = task.id] = isUndoing(task.state) ? tasksAbove(task.spec) : [];
   const key = removingKey(root);
   const begun = await store.get(key);
   if (!begun) return { guards: [keyAbsent(key)], writes: [] };
-  if (!isAnew || isBeingRemoved(task)) throw new TaskNotFoundError(task.id);
-  const flag = keyUnchanged(taskKey(task.id, "progress"), task.progressRevision);
-  return { guards: [flag], writes: [del(key)] };
+  if (!discardsAllSteps || isBeingRemoved(task)) throw new TaskNotFoundError(task.id);
+  const progressUnchanged = keyUnchanged(taskKey(task.id, "progress"), task.progressRevision);
+  return { guards: [progressUnchanged], writes: [del(key)] };
 }
 
-/** The permits and calls that the last run has left at nodes, and the spec that uses them. */
+/**
+ * What a retry takes over from the last run's calls at nodes: the permits that are still held, and
+ * late results. It takes a late result only if it has the same input and no `from`.
+ */
 async function inheritance(
   store: Store,
   task: StoredTask,
@@ -159,13 +190,14 @@ async function inheritance(
   isSameInput: boolean,
 ) {
   const { spec, guards, writes } = await inheritPermits(store, task, next.spec, isSameInput);
+  // The *edition* identifies the new run, so that the call's record can name it.
   const retriedAs =
     isSameInput && edit.from === undefined ? editionOf(spec, next.state) : undefined;
   const calls = await lateCallsPart(store, task, retriedAs);
   return { spec, guards: [...guards, ...calls.guards], writes: [...writes, ...calls.writes] };
 }
 
-/** Records the last attempt, which until now only the state described. */
+/** The write that adds the last attempt to the history; so far only the end state described it. */
 export function lastAttempt({ spec, attempts, progress }: StoredTask, ended: StateRecord): Write[] {
   const { attempt, worker, takenAt, error } = ended;
   if (attempt === 0 || worker === undefined || takenAt === undefined) return [];
@@ -180,8 +212,12 @@ function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {
 }
 
 /**
- * The spec of the next run, and what its commit needs. It inherits no permit that was taken for
- * another input, or by an earlier task of this id, because it may take down another node.
+ * Lets the next run use the permits that are still held for this task, so that it does not wait for
+ * itself. Returns its spec, whose `limits` lack the covered ones while `inherited` lists all, and
+ * the writes that mark those permits.
+ *
+ * The run inherits no permit that was taken for another input, or by an earlier task of this id,
+ * because it might use that permit to take down another node.
  */
 async function inheritPermits(
   store: Store,
@@ -197,11 +233,15 @@ async function inheritPermits(
     (record.since || revision) >= inputSince &&
     parsePermitKey(record.permit)?.semaphore === semaphoreOf(limit);
   const isUsed = (hold: PermitHold) => limits.some((limit) => covers(hold, limit));
-  const open = limits.filter((limit) => !holds.some((hold) => covers(hold, limit)));
+  const uncovered = limits.filter((limit) => !holds.some((hold) => covers(hold, limit)));
   const changed = holds.filter((hold) => isUsed(hold) || hold.record.inherited);
-  const heir = { ...unlimited, ...(open.length > 0 && { limits: open }), inherited: limits };
+  const inheritingSpec = {
+    ...unlimited,
+    ...(uncovered.length > 0 && { limits: uncovered }),
+    inherited: limits,
+  };
   return {
-    spec: open.length < limits.length ? heir : next,
+    spec: uncovered.length < limits.length ? inheritingSpec : next,
     guards: changed.map(({ record, revision }) => keyUnchanged(heldKey(record), revision)),
     writes: changed.map((hold) => {
       const record = { ...hold.record, inherited: isUsed(hold) ? 1 : undefined };

@@ -1,8 +1,14 @@
 /**
- * The cautions of a retry's plan: what runs again although it may have done its work.
+ * Writes the *cautions* in the plan of a manual retry: sentences that name what will run again
+ * although it may have done its work. That is the case if a task has `atMostOnce` and had begun, or
+ * if a task or step ran to its end but its result was refused, for example as too large.
  *
- * They are separate from warnings, because scripts rely on what `skipWarnings` skips. A task that
- * `at-most-once.ts` warns of gets no caution.
+ * `plan.ts` collects such `Repeat`s with the `repeated…` functions, and {@link cautionsOf} turns
+ * them into text. Cautions are separate from the plan's warnings, because scripts rely on what
+ * `skipWarnings` skips. A task that `at-most-once.ts` warns of gets no caution.
+ *
+ * `prospects` has the tasks whose earlier call at an agent has a result or is still running. A
+ * retry takes over that call, so they get no caution either.
  */
 
 import { firstFew } from "../../base/text/first-few.ts";
@@ -27,13 +33,13 @@ export interface Repeat {
   readonly why: "atMostOnce" | "result";
 }
 
-/** The retried task itself. */
+/** The retried task itself as a repeat, if it needs a caution. */
 export function repeatedTask(task: TaskAtEnd, prospects: LateCalls["prospects"]): Repeat[] {
-  // Only a step gets a warning after its success.
+  // Only a step gets a warning after its success, so a succeeded task needs the caution instead.
   return task.state.state === "succeeded" ? repeatOf(task) : repeatedTasks([task], prospects);
 }
 
-/** Those of the `retried` tasks that have no warning, and take no late result. */
+/** The repeats among the `retried` tasks, except those that get a warning or are in `prospects`. */
 export function repeatedTasks(
   retried: readonly TaskAtEnd[],
   prospects: LateCalls["prospects"] = new Map(),
@@ -46,7 +52,10 @@ function repeatOf(task: TaskAtEnd): Repeat[] {
   return why ? [{ name: task.id, why }] : [];
 }
 
-/** The functions that run again after their results were refused, and that were not undone. */
+/**
+ * The `ctx.step` functions that run again after their results were refused, and that were not
+ * undone. `path` has the names of the steps above their workflow.
+ */
 export function repeatedFunctions(
   { run, reruns, undone }: Pick<StepsDecision, "run" | "reruns" | "undone">,
   path: readonly string[],
@@ -59,10 +68,11 @@ export function repeatedFunctions(
   return namesInPlan(run, refused, path).map((name) => ({ name: shown(name), why: "result" }));
 }
 
-/** A chunk, if the result of one of its inputs was refused. */
+/** A chunk (a task that handles several inputs of a map), if the result of an input was refused. */
 export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
   const progress = task.spec.chunk ? records.get(chunkKey(task.spec))?.record : undefined;
-  // A chunk without failures does not update its record at the end.
+  // A chunk without failures does not update its progress record at the end, so that record may
+  // still show the failures of an earlier run.
   const isOutdated =
     task.state.state === "succeeded" && generationOf(progress) !== generationOf(task.state);
   const { items = [] } = (progress?.result ?? {}) as { items?: readonly unknown[] };
@@ -70,7 +80,7 @@ export function repeatedChunk({ task, records }: EndedRun): Repeat[] {
   return hasRefused ? [{ name: task.id, why: "result" }] : [];
 }
 
-/** The cautions for a retry of `task`: one about itself, and one for each kind of its steps. */
+/** The cautions for a retry of `task`: one about itself, and one for its steps per reason. */
 export function cautionsOf(task: TaskAtEnd, repeats: readonly Repeat[]): string[] {
   const own = repeats.find(({ name }) => name === task.id);
   const cautions = own ? [aboutTask(task, own)] : [];

@@ -1,9 +1,25 @@
 /**
- * Decides what a manual retry does with each step (rules 10 and 12 of the workflow engine), without
- * any I/O. A step is kept, rerun, or forgotten: its record is discarded, so it runs as a new step.
+ * Decides what a manual retry of a workflow does with each recorded step, without any I/O. The
+ * entry point is {@link decideRetry}. It follows rules 10 and 12 of
+ * `worker/steps/engine/README.md`:
  *
- * A plan shows the decision, and the retry stores it in the task's spec, where the engine reads it.
- * It is not made again in a replay, because the steps that run again change the history.
+ * - A step that has succeeded is normally *kept*: the replay gets its recorded result.
+ * - A step that has failed or is unfinished normally *reruns*. But a failure is kept if it was
+ *   *built upon*: the handler caught it, and then requested a step that succeeded.
+ * - A step is *forgotten* if it was undone, or if the options `from` or `rerun` (the `RetryChoice`)
+ *   select it. Its record is discarded, so it runs as a new step with a new key.
+ *
+ * For example, `card` fails and is caught, `wallet` succeeds, and `ship` fails and ends the
+ * workflow. The retry keeps `card` and `wallet`, and reruns `ship`.
+ *
+ * A task's *generation* is 1 plus its manual retries. A failure is *fatal* if it ended the
+ * workflow. A *wait* is a step that waits for a signal or a callback. A *chunk* is a task that
+ * handles several inputs of a map, each with its own history. A *position* orders the events of a
+ * history.
+ *
+ * A dry run shows the decision as a plan, and the retry stores it in the task's spec, where the
+ * engine reads it. It is not made again in a replay, because the steps that rerun change the
+ * history.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -37,20 +53,20 @@ export interface StepsDecision {
   readonly run: EndedRun;
   readonly reruns: readonly string[];
   readonly keeps: readonly string[];
-  /** The steps and races that get new keys. */
+  /** The steps and races whose records are discarded. */
   readonly forgets: ReadonlySet<string>;
   /** The failures that stay because later steps were built on them. */
   readonly keptFailures: readonly string[];
   /**
-   * The failures that run again although they were built upon, because the handler would end in the
-   * same way otherwise. `undefined` if the retry has something else to run.
+   * The failures that rerun although they were built upon, because the handler would otherwise end
+   * in the same way again. `undefined` if the retry has something else to run.
    */
   readonly fallback: readonly string[] | undefined;
   /** The steps that were undone and run again, in the order of their ends. */
   readonly undone: readonly string[];
-  /** The steps that stay although they ran after one of those. */
+  /** The *stale* steps: they are kept, although they ran after an undone step that runs again. */
   readonly stale: readonly string[];
-  /** Set if steps may have been reversed, and `rerun` names none of them. */
+  /** Set if a `catch` may have reversed kept steps, and `rerun` names none of these. */
   readonly responded?: FailureResponses | undefined;
   /** The steps that `rerun` may name. */
   readonly choices: readonly string[];
@@ -67,26 +83,36 @@ export interface RetryDecision {
 /** A step that has failed, or a map that has collected failures. */
 interface Failure {
   readonly key: string;
+  /** The generation in which it failed. */
   readonly generation: number;
+  /** It is a map that has returned its failures as results, rather than throwing. */
   readonly isCollected: boolean;
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `from` or `rerun` names no suitable step. */
+/**
+ * Decides the retry of `run`. In the resulting spec fields, `forgot` maps each forgotten key to the
+ * generation that forgot it, and `retried` has the rest of the decision.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if `from` or `rerun` names no suitable step.
+ */
 export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
   const { spec, state } = run.task;
   const generation = generationOf(state) + 1;
   const runs = spec.chunk ? inputsOfChunk(run) : [run];
   const histories = runs.map((each) => decideSteps(each, choice, generation));
   const below = histories.flatMap((decision) => rerunBelow(decision, choice));
-  // The tasks of a map get the same names, and each takes those that it has.
+  // Only a top-level task validates `rerun`. All tasks of a map get the same names, and each uses
+  // those that it has.
   if (!spec.parent) for (const decision of histories) requireRerun(decision, choice);
   if (run.records.size === 0) return { histories, spec: {} };
   const forgot = { ...spec.forgot };
   const failedUndos: string[] = [];
   for (const { forgets, keeps, reruns } of histories) {
     for (const key of forgets) forgot[ownKey(key)] = generation;
+    // A step that runs again can be undone again.
     for (const key of reruns) delete forgot[attachedKey(key, "undo")];
-    // A success is final: the steps that stay lose their undos, and failed undos stay failed.
+    // If the workflow had succeeded, that is final: the kept steps lose their pending undos, and
+    // failed undos stay failed.
     for (const key of state.state === "succeeded" ? keeps : []) {
       const undo = run.records.get(attachedKey(key, "undo"));
       if (undo && !undo.record.done) forgot[attachedKey(key, "undo")] = generation;
@@ -105,28 +131,35 @@ export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
   return { histories, spec: { retried, ...(forgets && { round: roundOf(spec), forgot }) } };
 }
 
-/** The keys of all steps. A function that was cut off has only the record of its undo. */
+/**
+ * The keys of all steps, without races. A `ctx.step` that was interrupted has only the record of
+ * its undo, so undo records count for their steps.
+ */
 export function stepsOfRun({ records }: EndedRun): string[] {
   const keys = [...records.keys()].filter((key) => !isRaceKey(key) || isUndoKey(key));
   return [...new Set(keys.map(stepOfRecord))];
 }
 
-/** The part of a workflow's `rerun` that concerns the tasks of its step `key`. */
+/**
+ * The `rerun` option for the child tasks of step `key`, from the stored decision of their parent.
+ */
 export function choiceBelow(retried: SpecRecord["retried"], key: string): RetryChoice {
   const rerun = (retried?.below ?? []).filter(([own]) => own === key).map(([, name]) => name);
   return rerun.length > 0 ? { rerun } : {};
 }
 
-/** The name of a step in a plan. All inputs of a chunk share the names of their steps. */
+/** The name of a step in a plan. In a chunk, the input's index is dropped: `3.fetch` is `fetch`. */
 export function nameInPlan(run: EndedRun, key: string): string {
   const name = nameOfStep(run, key);
   return run.task.spec.chunk ? name.replace(/^\d+\./, "") : name;
 }
 
+/** The kept steps that may have sent out the old token of a callback which runs again. */
 function oldSenders(decision: StepsDecision): string[] {
   return decision.reruns.flatMap((key) => sendersOfOldToken(decision, key));
 }
 
+/** The names in `rerun` of the form `step/name`, as pairs of the step's key and the inner name. */
 function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice) {
   return reruns.flatMap((key) => {
     const prefix = `${nameInPlan(run, key)}/`;
@@ -136,9 +169,13 @@ function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice)
 }
 
 /**
- * Adds the kept steps that `rerun` names to those that are forgotten. It may name a stale step, a
- * wait, the work around that wait, or a step that was reversed, as a charge by a refund. The refund
- * is then forgotten too, so that another failure refunds the new charge.
+ * Decides one history in two passes. The first pass, `plain`, shows which steps would be kept. If
+ * `rerun` names some of these, a second pass forgets them too. `rerun` may name:
+ *
+ * - a stale step;
+ * - a wait, and the steps `around` it that asked for its answer or followed it;
+ * - a step that a `catch` may have reversed, as a refund reverses a charge. The refund (one of the
+ *   `responses`) is then forgotten too, so that another failure refunds the new charge.
  */
 function decideSteps(run: EndedRun, choice: RetryChoice, generation: number): StepsDecision {
   const isNamed = (key: string) => choice.rerun?.includes(nameInPlan(run, key));
@@ -154,40 +191,47 @@ function decideSteps(run: EndedRun, choice: RetryChoice, generation: number): St
   const reversed = reversible.filter(isNamed);
   const named = [...plain.stale, ...around, ...reversed].filter(isNamed);
   if (reversed.length > 0) named.push(...responses);
-  const kept = named.filter((key) => plain.keeps.includes(key));
+  const namedButKept = named.filter((key) => plain.keeps.includes(key));
   return {
-    ...(kept.length > 0 ? decide(kept) : plain),
+    ...(namedButKept.length > 0 ? decide(namedButKept) : plain),
     responded: reversed.length > 0 ? undefined : responded,
     choices: [...new Set([...plain.choices, ...reversible, ...around, ...waits])],
   };
 }
 
-/** A choice with the keys of the waits that its `rerun` names. */
-interface OwnChoice extends RetryChoice {
+/** The retry's options, with the keys of the waits that its `rerun` names (`asked`). */
+interface ChoiceWithWaits extends RetryChoice {
   readonly asked: readonly string[];
 }
 
+/** One pass of the decision. `named` are further steps to forget. */
 function decideForgetting(
   run: EndedRun,
-  choice: OwnChoice,
+  choice: ChoiceWithWaits,
   generation: number,
   named: readonly string[],
 ): StepsDecision {
   const allUndone = undoneSteps(run);
-  const later = choice.from === undefined ? [] : stepsFrom(run, choice.from);
-  const chosenSteps = [...later, ...named, ...choice.asked.flatMap((key) => stepsOfWait(run, key))];
+  const fromSteps = choice.from === undefined ? [] : stepsFrom(run, choice.from);
+  const chosenSteps = [
+    ...fromSteps,
+    ...named,
+    ...choice.asked.flatMap((key) => stepsOfWait(run, key)),
+  ];
   const failures = failuresOf(run);
   const failed = new Set(failures.map(({ key }) => key));
-  // A failure that was undone may stay like any other, so it is forgotten only if it runs again.
+  // A failed step that was undone may be kept like any failure, so it is only forgotten further
+  // down, if it runs again.
   const forgets = new Set([...allUndone.filter((key) => !failed.has(key)), ...chosenSteps]);
   const records = new Map([...run.records].filter(([key]) => !forgets.has(stepOfRecord(key))));
   const chosen = chooseFailures({ ...run, records }, failures, choice, generation);
   const kept = chosen.keptFailures;
   const isForgotten = (key: string) => forgets.has(key);
   const retry = new ManualRetry(generation, records, run.tasks, run.fatal, kept, isForgotten);
+  // With generation 0, `redoes` is true unless the step is a kept failure or has lost a race.
   const runsAgain = (key: string) =>
     retry.redoes(key, 0) && (forgets.has(key) || failed.has(key) || !endOfStep(run, key));
-  const open = [...failed].filter((key) => runsAgain(key) || kept.includes(key));
+  const nameableFailures = [...failed].filter((key) => runsAgain(key) || kept.includes(key));
   const steps = stepsOfRun(run);
   const keeps = steps.filter((key) => !runsAgain(key) && !forgets.has(key));
   const positionOf = (key: string) => endOfStep(run, key)?.position ?? END;
@@ -196,7 +240,7 @@ function decideForgetting(
   const reruns = steps.filter(runsAgain);
   const remaining = steps.filter((key) => !forgets.has(key));
   const stale = staleSteps(run, remaining, undone[0]);
-  const choices = [...new Set([...open, ...stale])];
+  const choices = [...new Set([...nameableFailures, ...stale])];
   return { run, reruns, keeps, forgets, ...chosen, undone, stale, choices };
 }
 
@@ -210,6 +254,9 @@ function failuresOf({ records, tasks }: EndedRun): Failure[] {
   });
 }
 
+/**
+ * Whether `retry` runs this failure again. `ManualRetry` has one method for each kind of failure.
+ */
 function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure): boolean {
   return isCollected ? retry.redoes(key, generation) : retry.forgets(key, generation);
 }
@@ -225,21 +272,28 @@ function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure
 function chooseFailures(
   run: EndedRun,
   failures: readonly Failure[],
-  { from, rerun, asked }: OwnChoice,
+  { from, rerun, asked }: ChoiceWithWaits,
   generation: number,
 ): Pick<StepsDecision, "keptFailures" | "fallback"> {
   const { records, tasks, fatal, task } = run;
-  const ended = task.spec.ending?.generation ?? generation - 1;
-  const last = new ManualRetry(ended, records, tasks, fatal, keptIn(task.spec, ended));
+  // While a workflow is undone or its undos are retried, `ending` has the generation that failed.
+  const endedGeneration = task.spec.ending?.generation ?? generation - 1;
+  const previousRetry = new ManualRetry(
+    endedGeneration,
+    records,
+    tasks,
+    fatal,
+    keptIn(task.spec, endedGeneration),
+  );
   // Omits failures that the previous retry chose to run again, but whose steps were not reached.
-  const current = failures.filter((failure) => !isRerunBy(last, failure));
+  const current = failures.filter((failure) => !isRerunBy(previousRetry, failure));
   const isFatal = (failure: Failure) => wasFatal(run, failure.key, failure.generation);
   const built = builtUpon(run);
   const isNamed = ({ key }: Failure) => rerun?.includes(nameInPlan(run, key));
   const kept = current.filter((each) => built.has(each.key) && !isFatal(each) && !isNamed(each));
   const keptFailures = kept.map(({ key }) => key);
-  const continues = run.wasStopped || current.some(isFatal) || hasNewResult(run, ended);
-  if (continues || from !== undefined || asked.length > 0 || failures.some(isNamed))
+  const getsFurther = run.wasStopped || current.some(isFatal) || hasNewResult(run, endedGeneration);
+  if (getsFurther || from !== undefined || asked.length > 0 || failures.some(isNamed))
     return { keptFailures, fallback: undefined };
   const next = new ManualRetry(generation, records, tasks, fatal, keptFailures);
   // The failures that run again anyway. A child that the workflow's end cancelled did not cause it.
@@ -258,7 +312,9 @@ function chooseFailures(
   return { keptFailures: keptFailures.filter((key) => !fallback.includes(key)), fallback };
 }
 
-/** Whether a step has got a result since the workflow ended, as it does when it is resolved. */
+/**
+ * Whether a step has got a result since the workflow ended, as it does when a person resolves it.
+ */
 function hasNewResult(run: EndedRun, ended: number): boolean {
   return stepsOfRun(run).some((key) => {
     const end = endOfStep(run, key);
@@ -274,16 +330,18 @@ function builtUpon(run: EndedRun, ignored: readonly string[] = []): Set<string> 
   const succeeded = steps.filter(
     (key) => endOfStep(run, key)?.hasSucceeded && !ignored.includes(key),
   );
+  // The last event that the handler had received when it requested any successful step.
   const reached = succeeded.map((key) => requestedAfter(run, key)).reduce(latest, START);
   const positionOf = (key: string) => endOfStep(run, key)?.position ?? END;
   const built = new Set(steps.filter((key) => compare(positionOf(key), reached) <= 0));
   for (const [raceKey, stored] of run.records) {
-    // The end of a loser is not delivered once its race is decided.
+    // A loser that ended after its race was decided was never delivered to the handler.
     for (const key of (isRaceKey(raceKey) && raceIn(stored)?.lost) || []) {
       if (compare(positionOf(key), eventPosition(raceKey, stored)) > 0) built.delete(key);
     }
   }
-  // A failure that ran again and failed again has a later position than the response to it.
+  // A failure that ran again and failed again has a later position than the step that handled it,
+  // so it is found through that step's `handles`.
   for (const key of succeeded.flatMap((each) => run.records.get(each)?.record.handles ?? [])) {
     if (run.records.has(key)) built.add(key);
   }
@@ -300,7 +358,10 @@ function staleSteps(run: EndedRun, steps: readonly string[], undone: string | un
   });
 }
 
-/** The names within children are checked by the plan, which reads them. */
+/**
+ * Throws if `rerun` names a step that is not among the decision's `choices`. Names within child
+ * workflows are checked by the plan, which reads those children.
+ */
 function requireRerun(decision: StepsDecision, { rerun = [] }: RetryChoice): void {
   const { run } = decision;
   const names = decision.choices.map((key) => nameOfStep(run, key));

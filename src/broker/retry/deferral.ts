@@ -1,23 +1,25 @@
 /**
- * A deferred run stays scheduled until other tasks end (rule 12 of the workflow engine). It waits
- * for:
+ * Starts *deferred* runs. A new run of a task, as after a manual retry, must not overlap with what
+ * is left of the old one (rule 12 in `worker/steps/engine/README.md`). So it stays scheduled,
+ * without a slot or new permits, until these have ended:
  *
  * - the tasks of its earlier runs, at any depth;
- * - the hooks of its own earlier failures (`stop-hooks.ts`), and those of its forgotten steps
+ * - the *hooks* (tasks that run `onFailed`) of its own earlier failures (`stop-hooks.ts`), and
+ *   those of its *forgotten* steps, whose records were discarded to run them anew
  *   (`forgotten-hooks.ts`);
- * - the tasks that it replaces, and their running handlers (`moves/wait-for-replaced.ts`).
+ * - with `unique.replace`, the tasks that it replaces, and their handlers if these still run as
+ *   *zombies* (`moves/wait-for-replaced.ts`).
  *
- * The commit that begins the run makes it `deferred` and writes `over/{id}`. Together they are a
- * recorded intent, like the end of a workflow: no task below can be taken, and whoever follows the
- * key cancels those that are left. Workflows among them undo their steps. Meanwhile the run is
- * scheduled, so it has no slot and takes no permit. When all these tasks have ended, one commit
- * deletes the key and lets the run start. Its worker checks hooks and replaced tasks once more, and
- * defers it again if it was started early (`moves/defer.ts`).
+ * The commit that begins the run marks it `deferred` and writes the key `over/{id}`. While that key
+ * exists, no task below can start, and the remaining ones are cancelled; workflows among them undo
+ * their steps. The leading Beat, or workers if there is none (`deferred-runs.ts`), call
+ * {@link startDeferred} until nothing is left. Then one commit deletes the key and lets the run
+ * start. Its worker checks hooks and replaced tasks once more, and defers it again if it was
+ * started too early (`moves/defer.ts`).
  *
- * No task below can be created or retried by a parent that does not run, so a tree that was read
- * as ended stays so, except for a failed undo that a person retries, which counts as ended. Every
- * write is guarded by the deferred state, so any number of processes may do this at once: the
- * leading Beat does, and workers do if there is none (`deferred-runs.ts`).
+ * Every write is guarded by the deferred state, so any number of processes may do this at once. A
+ * tree that was read as ended stays so, because a parent that does not run creates and retries no
+ * task. A person may retry a failed undo, but that counts as ended.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -54,20 +56,20 @@ export type Awaited =
   | { readonly is: "steps"; readonly steps: readonly StoredTask[] }
   | {
       readonly is: "hooks";
-      /** Those of its own failures, which the commit that began the run has told to stop. */
+      /** The hooks of its own failures, which the commit that began the run has told to stop. */
       readonly own: readonly StoredTask[];
       readonly forgotten: readonly ForgottenFailure[];
     }
   | OldWork
   | { readonly is: "nothing" };
 
-/** Reads what a deferred run waits for first. */
+/** Reads the first thing that a deferred run still waits for, in the order of the list above. */
 export async function readAwaited(store: Store, task: StoredTask): Promise<Awaited> {
   const { spec } = task;
   const steps = await stoppingSteps(store, task, OPEN_MAX);
   if (steps.length > 0) return { is: "steps", steps };
   const own = await awaitedHooks(store, task, undefined);
-  // An undo starts no step that could take the place of a forgotten one.
+  // A run that only undoes steps starts no step that could take the place of a forgotten one.
   const { failures: forgotten, open }: ForgottenWork = isUndoing(task.state)
     ? { failures: [] }
     : await forgottenWork(store, spec, OPEN_MAX);
@@ -81,15 +83,16 @@ export async function readAwaited(store: Store, task: StoredTask): Promise<Await
 export interface StillDeferred {
   /** Some of the tasks below it that have not ended. */
   readonly steps: readonly string[];
-  /** Nothing happens until one of these changes (`AwaitedKeys`). Absent: check again soon. */
+  /** The keys to watch: nothing happens until one of them changes. If absent, check again soon. */
   readonly keys?: readonly string[] | undefined;
   /** It waits for hooks, so it also matters which workers are alive. */
   readonly needsWorkers?: true;
 }
 
 /**
- * Lets a deferred run start if it waits for nothing. Otherwise cancels the hooks of retried
- * failures, and stops waiting for those that no worker has. Pass the same `missingSince` each time.
+ * Starts a deferred run if it waits for nothing, and otherwise says what to watch. While it waits
+ * for hooks, this also cancels those whose failures are being retried, and gives up on those that
+ * no worker can run. `missingSince` remembers since when that is so; pass the same map each time.
  */
 export async function startDeferred(
   store: Store,
@@ -124,6 +127,7 @@ export async function startDeferred(
   }
 }
 
+/** Cancels the hooks of the failures that a retry has taken back. */
 async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[], at: number) {
   const takenBack = failures.filter(({ isTakenBack }) => isTakenBack);
   const parts = await readBounded(store, takenBack, ({ task }, store) =>
@@ -133,7 +137,9 @@ async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[]
   if (changes.length > 0) await commitEach(store, changes);
 }
 
-/** The keys by which to await a task and all tasks below it; `undefined` if they have ended. */
+/**
+ * The keys to watch for the end of a task and all tasks below it; `undefined` if they have ended.
+ */
 export async function keysOfOpenTree(
   store: Store,
   id: string | undefined,
@@ -149,12 +155,16 @@ export async function keysOfOpenTree(
 /** Most tasks that one check of a deferred run lists. */
 export const OPEN_MAX = 100;
 
+/**
+ * The transaction that ends the deferral. The task becomes pending, or scheduled if it has a start
+ * time of its own. Its total timeout begins now, except in a `loop`, as after `again()`.
+ */
 function startPart(task: StoredTask, at: number): Part {
-  const waits = task.state as StateRecord;
-  const { deferred = {} } = waits;
-  const wanted = ownDueAt(waits) ?? at;
+  const deferredState = task.state as StateRecord;
+  const { deferred = {} } = deferredState;
+  const wanted = ownDueAt(deferredState) ?? at;
   const dueAt = wanted > at ? wanted : undefined;
-  const ready = toPending(waits, at, { waitsFor: undefined });
+  const ready = toPending(deferredState, at, { waitsFor: undefined });
   const state = waitingState(ready, at, { dueAt, dated: true });
   const restartsTimeout = !deferred.loop && task.spec.deadlineAt !== undefined;
   const spec = restartsTimeout ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
@@ -163,8 +173,9 @@ function startPart(task: StoredTask, at: number): Part {
 }
 
 /**
- * The part for a deferred run whose `dueAt` has come: the next check is put off. compat(data): an
- * older release may have deleted `over/{id}`, and then it is written again.
+ * The `dueAt` of a deferred run is only the time of the Beat's next check. When it has come, this
+ * transaction puts the check off again. compat(data): an older release may have deleted
+ * `over/{id}`, and then it is written again.
  */
 export async function stayDeferredPart(store: Store, task: StoredTask, now: number): Promise<Part> {
   const state = task.state as StateRecord;

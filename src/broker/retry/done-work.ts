@@ -1,4 +1,10 @@
-/** Whether an ended task may have done its work, so that a retry could do it twice. */
+/**
+ * Tells whether an ended task may have done its work, so that a manual retry could do it twice. The
+ * plan of a retry and `etask tasks why` use this to caution the user. There are two cases:
+ *
+ * - The handler ran to its end, but its result was *refused*, for example as too large.
+ * - The task has `atMostOnce`, and its handler may have begun.
+ */
 
 import type { TaskFailure } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -13,10 +19,13 @@ import {
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isEnded, type StateRecord } from "../../task/records/state-record.ts";
 
-/** These codes also refuse other values. Only the message says that it was the result. */
+/**
+ * The error codes of a refused result. Inputs and other values are refused with the same codes, so
+ * the message must also match `ABOUT_RESULT`.
+ */
 const REFUSED_VALUE: readonly unknown[] = ["NOT_JSON", "PAYLOAD_TOO_LARGE", "INVALID_INPUT"];
 const ABOUT_RESULT = /^(The )?result\b|^This change needs .* the (outcome of task|result of step) /;
-/** A program or a server has answered, with an output that cannot be read. */
+/** The error codes for a program or a server that has answered, but with unreadable output. */
 const REFUSED_OUTPUT: readonly unknown[] = [
   "COMMAND_BAD_OUTPUT",
   "HTTP_BAD_RESPONSE",
@@ -24,8 +33,8 @@ const REFUSED_OUTPUT: readonly unknown[] = [
 ];
 
 /**
- * Why an ended task may have done its work: its `result` was refused, or it has `atMostOnce` and
- * has begun, whatever its end. Does not look at its steps; the plan of its retry does.
+ * Returns which of the two cases applies to an ended task, or `undefined`. Does not look at the
+ * task's steps; the plan of its retry does.
  */
 export function mayHaveDoneWork({
   spec,
@@ -41,17 +50,24 @@ export function mayHaveDoneWork({
 export function isRefusedResult(error: TaskFailure | undefined): boolean {
   if (!error) return false;
   if (REFUSED_OUTPUT.includes(error.code)) return true;
-  // Without the codec's key the message is unknown. An input is mostly refused by its schema.
+  // The error is still encoded, so its message is unknown. `INVALID_INPUT` is mostly about the
+  // input then, and the other codes are taken to be about the result.
   if (error.encoded) return error.code !== "INVALID_INPUT" && REFUSED_VALUE.includes(error.code);
   return REFUSED_VALUE.includes(error.code) && ABOUT_RESULT.test(error.message);
 }
 
-/** A task loses `began` when it waits again, so its absence alone proves nothing. */
+/**
+ * Whether the handler of an `atMostOnce` task may have been called. The state's `began` says so,
+ * but is dropped when the task waits again. So without it, this errs towards yes.
+ */
 function mayHaveBegun(spec: SpecRecord, end: StateRecord): boolean {
   if (end.began || end.state === "succeeded" || hasSteps(end)) return true;
+  // No worker has ever worked on the task.
   if (!hasBegun(end)) return false;
+  // It was retried manually, so an earlier run may have begun; or an agent has accepted its call.
   if (generationOf(end) > 1 || end.accepted) return true;
   // The input is checked before the handler is called.
   if (end.error?.code === "INVALID_INPUT" && end.attempt === 1) return false;
+  // A task for an agent has done nothing unless an agent may have accepted its call.
   return spec.agent === undefined || mayHaveCalls(end);
 }

@@ -1,4 +1,16 @@
-/** The history of a task that has ended, as a manual retry reads it. */
+/**
+ * Reads the history of an ended task into memory as an {@link EndedRun}, and answers questions
+ * about its steps. The decision and the plan of a manual retry are computed from it.
+ *
+ * Each step has a record under a *key*, which is derived from its name. The record's `kind` is
+ * `function` (`ctx.step`), `task` (`ctx.run`), `tasks` (`ctx.map`), `time` or `signal`. Races and
+ * undos have records too. A step of the kind `task` normally has its outcome in its child task.
+ *
+ * A *position* orders the events of a history. A task's *generation* is 1 plus its manual retries.
+ * A step is *forgotten* if a retry has discarded it. A *chunk* is a task that handles several
+ * inputs of a map. A child that is still *open* (unfinished) will be cancelled, and is shown as it
+ * will end.
+ */
 
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -30,14 +42,16 @@ export interface EndedRun {
   readonly records: ReadonlyMap<string, StoredStep>;
   /** The tasks that are its steps, without those of maps. Open ones are shown as they will end. */
   readonly tasks: ReadonlyMap<string, TaskAtEnd & StepTask>;
-  /** As in `PassedSteps`. */
+  /**
+   * The keys of the steps whose failures ended the workflow, each with the generation of that end.
+   */
   readonly fatal: Readonly<Record<string, number>>;
   readonly error: TaskFailure | undefined;
   /** The handler was stopped before it returned or threw, so a retry continues it. */
   readonly wasStopped: boolean;
   /**
-   * A resolve's changes. They are applied to `records` and `tasks`, and hold for all tasks below
-   * them.
+   * The uncommitted writes of a resolve, which gives a failed step a result. They are applied to
+   * `records` and `tasks`, and must also be applied to any task that is read below these.
    */
   readonly amendment?: Amendment | undefined;
 }
@@ -64,6 +78,7 @@ export async function readEndedRun(
   if (!hasSteps(state)) return { ...run, records: new Map(), fatal: {} };
   const { records, passed } = await readAllSteps(store, id);
   if (amendment) amendSteps(id, records, amendment);
+  // Removes the records of forgotten steps from the map.
   takeForgotten(spec, records);
   const sorted = [...records].sort(([, one], [, other]) => one.created - other.created);
   await readBounded(store, sorted, async ([key, { record }], store) => {
@@ -73,17 +88,20 @@ export async function readEndedRun(
     const failed = child?.state.state === "succeeded" ? undefined : child;
     if (child) tasks.set(key, { ...child, failed });
   });
-  const whole = { ...run, records: new Map(sorted), fatal: passed.fatal ?? {} };
-  return task.open ? afterUndos(whole) : whole;
+  const withRecords = { ...run, records: new Map(sorted), fatal: passed.fatal ?? {} };
+  return task.open ? afterUndos(withRecords) : withRecords;
 }
 
-/** The history of an open child workflow, once it has undone its steps. */
+/**
+ * Predicts the history of an open child workflow after it has undone its steps: its pending undos
+ * count as done. If an undo has failed in this generation, the workflow ends as failed.
+ */
 function afterUndos(run: EndedRun): EndedRun {
   const records = new Map(run.records);
   let { task } = run;
   for (const [key, stored] of undosIn(run.records)) {
     const { error, ...undo } = stored.record;
-    // A failed undo of an earlier generation is being retried.
+    // An undo that failed in an earlier generation is being retried, so it counts as pending.
     if (error && undo.generation === task.state.generation) {
       task = { ...task, state: amendedEnd(task.state, { undo: UNDO.running }, "failed") };
     } else if (error || !undo.done) {
@@ -100,7 +118,10 @@ export function undoneSteps({ records }: Pick<EndedRun, "records">): string[] {
   return undos.filter(([, { record }]) => record.result === "undone").map(([key]) => key);
 }
 
-/** Each input of a chunk has its own history. Returns those of the inputs that run again. */
+/**
+ * Splits the history of a chunk into one for each input, and returns those of the inputs that run
+ * again. The key of a step begins with its input's index, and `items` has each input's outcome.
+ */
 export function inputsOfChunk(run: EndedRun): EndedRun[] {
   const { state } = run.task.state;
   const generation = generationOf(run.task.state);
@@ -114,7 +135,8 @@ export function inputsOfChunk(run: EndedRun): EndedRun[] {
   return [...inputs].flatMap(([index, records]) => {
     const item = items[index];
     if (isSuccessItem(item)) return [];
-    // A chunk without failures does not update its record at the end.
+    // A chunk without failures does not update its progress record at the end. So if it succeeded,
+    // a missing item or an item from an earlier generation is no failure.
     if (state === "succeeded" && (!item || progress?.generation !== generation)) return [];
     return [{ ...run, records, error: Object(item).error, wasStopped: !item }];
   });
@@ -125,7 +147,7 @@ export function nameOfStep({ records }: Pick<EndedRun, "records">, key: string):
   return (records.get(key) ?? records.get(attachedKey(key, "undo")))?.record.name ?? key;
 }
 
-/** `undefined` if the step has not ended. */
+/** When and how a step has ended; `undefined` if it has not. */
 export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | undefined {
   const stored = records.get(key);
   if (stored?.record.done) {
@@ -133,6 +155,7 @@ export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | 
     return { position, revision: stored.revision, hasSucceeded: !stored.record.error };
   }
   const task = tasks.get(key);
+  // If a child's undos were retried later, its first end is the one that the parent saw.
   const { state, stateRevision: revision = 0 } = (task && atFirstEnd(task)) ?? task ?? {};
   if (!state) return undefined;
   return { position: [revision, key, 0], revision, hasSucceeded: state.state === "succeeded" };
@@ -144,34 +167,41 @@ export function hasDoneWork(run: EndedRun, key: string): boolean {
   if (kind === undefined || kind === "time" || kind === "signal") return false;
   if (isCallbackSeed(run.records.get(key)?.record)) return false;
   if (kind !== "tasks") return endOfStep(run, key)?.hasSucceeded === true;
-  // A map keeps the results of its inputs, even those within a chunk that counts as failed.
+  // A map has done work if any input succeeded. A chunk that counts as failed may still contain
+  // successes, so with chunks any input counts.
   return inputs > (chunk ? 0 : failed);
 }
 
 /** The position of the last event that the handler had received when it requested a step. */
 export function requestedAfter({ records, tasks }: EndedRun, key: string): Position {
   const { record, created } = records.get(key) as StoredStep;
+  // Without a stored position, the request counts as made just before its record was created.
   return tasks.get(key)?.spec.askedAfter ?? record.askedAfter ?? endOf(created - 1);
 }
 
 /** Whether a recorded step started after the end of another one. */
 export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean {
   const { record, created } = run.records.get(key) as StoredStep;
-  // A task whose input is another step is requested early, and created later.
+  // A task whose input is another step is requested early but created later, so its creation
+  // counts.
   if (record.kind === "task" && !record.direct && created >= end.revision) return true;
   return compare(requestedAfter(run, key), end.position) >= 0;
 }
 
-/** Whether a step's failure has ended the workflow, directly or as a cause. */
+/**
+ * Whether a step's failure in the generation `failedIn` has ended the workflow, even as a cause.
+ */
 export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {
   if (Object.hasOwn(run.fatal, key) && (run.fatal[key] ?? 0) >= failedIn) return true;
   // compat(data): releases before 0.4.0 have recorded that in the task's error alone.
   return isFailureOf(nameOfStep(run, key), run.error);
 }
 
+/** Whether `error` or one of its causes is the failure of the step with this name. */
 function isFailureOf(step: string, error: TaskFailure | undefined): boolean {
   if (!error) return false;
-  // Its causes are those of the step, which may have steps of the same name.
+  // The search stops here: deeper causes are from within that step, which may have steps of the
+  // same name.
   if (error.code === "STEP_FAILED") return error.message.startsWith(`The step ${step} failed: `);
   return [error.cause, ...(error.errors ?? [])].some((cause) => isFailureOf(step, cause));
 }

@@ -1,4 +1,11 @@
-/** Finds the step whose failure ended a workflow. Only that step can be resolved. */
+/**
+ * Finds the step whose failure ended a workflow. Only that step can be *resolved*, which means that
+ * a person gives it a result by hand, and the workflow continues. `etask tasks why` names it too.
+ *
+ * The cause is normally a step whose error the handler did not catch (`wasFatal`). There are two
+ * other cases. If undos have failed, they are the causes. If the handler threw an error of its own
+ * directly after a wait for a signal timed out, that wait is the cause.
+ */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
@@ -16,10 +23,11 @@ import { readEndedRun, wasFatal } from "./ended-run.ts";
 
 /** A step or an undo that has failed. */
 export interface FailedStep {
+  /** The key of its record in the workflow's history. */
   readonly key: string;
   readonly name: string;
   readonly stored: StoredStep;
-  /** Its tasks that have ended without success, the earliest first. */
+  /** Its child tasks that have ended without success, the earliest first. */
   readonly tasks: readonly StoredTask[];
 }
 
@@ -43,15 +51,21 @@ export async function readFailedWorkflow(store: Store, task: StoredTask): Promis
     .map(([key, stored]) => {
       return { key, stored, name: stored.record.name ?? key, tasks: children.get(key) ?? [] };
     });
+  // The generation (1 + manual retries) in which the workflow failed.
   const generation = spec.ending?.generation ?? generationOf(state);
   const causes = steps
     .filter(({ stored: { record }, tasks }) => record.error || (record.kind === "task" && tasks[0]))
     .filter(({ key }) => wasFatal(run, key, generation));
+  // `wasStopped`: the handler was stopped from outside, so it did not throw after a timeout.
   if (causes.length > 0 || run.wasStopped) return { task, records, causes };
   return { task, records, causes: steps.filter((step) => isLastTimeout(step, records)) };
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless that step has ended the workflow. */
+/**
+ * Returns the cause with this name.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless that step has ended the workflow.
+ */
 export function requireCause(workflow: FailedWorkflow, name: string): FailedStep {
   const { task, records, causes } = workflow;
   if (wasUndone(workflow, name)) throw undoneError(task.id, name);
@@ -84,6 +98,7 @@ function isLastTimeout({ key, stored }: FailedStep, records: FailedWorkflow["rec
   if (kind !== "signal" || !done || result !== undefined) return false;
   const end = eventPosition(key, stored);
   return [...records].every(([otherKey, other]) => {
+    // `askedAfter` is the position of the last event before the handler requested that step.
     const { askedAfter, done: hasEnded } = other.record;
     if (askedAfter && compare(askedAfter, end) >= 0) return false;
     return isRaceKey(otherKey) || !hasEnded || compare(eventPosition(otherKey, other), end) <= 0;
@@ -99,7 +114,10 @@ function failedUndos(records: FailedWorkflow["records"]): FailedStep[] {
     });
 }
 
-/** By the keys of their steps. Those of the latest generation come first, and then the earliest. */
+/**
+ * The workflow's direct children that have ended without success, by the keys of their steps. In
+ * each list, those of the latest generation come first, sorted by when they ended.
+ */
 async function failedChildren(
   store: Store,
   { id }: StoredTask,
@@ -115,9 +133,11 @@ async function failedChildren(
     tasks.push({ ...task, spec: { ...task.spec, input: undefined } });
     children.set(key, tasks);
   }
-  const askedIn = ({ spec }: StoredTask) => spec.parent?.generation ?? 0;
+  const parentGeneration = ({ spec }: StoredTask) => spec.parent?.generation ?? 0;
   for (const tasks of children.values()) {
-    tasks.sort((a, b) => askedIn(b) - askedIn(a) || a.stateRevision - b.stateRevision);
+    tasks.sort(
+      (a, b) => parentGeneration(b) - parentGeneration(a) || a.stateRevision - b.stateRevision,
+    );
   }
   return children;
 }

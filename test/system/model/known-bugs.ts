@@ -168,7 +168,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     edits: [
       edit(
         "src/broker/moves/signal.ts",
-        "before && before.modRevision >= task.createRevision",
+        "earlier && earlier.modRevision >= task.createRevision",
         "0",
       ),
     ],
