@@ -1,3 +1,13 @@
+/**
+ * Moves the virtual clock of `testApp`, so that a test gets through days of retries and sleeps in a
+ * moment. A *move* is one call of `skip`, `until` or `stopWorkers`. It repeats these steps:
+ *
+ * - While a handler runs, virtual time stands still, because the handler may wait for real I/O.
+ * - While the app is busy, time advances from one timer to the next, and every timer fires.
+ * - Once the app is quiet, time *leaps* to the next thing that is due, such as a retry. Periodic
+ *   timers fire only once for a whole leap, so its length costs nothing.
+ */
+
 import type { App } from "../app/app.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { listQueues } from "../broker/queues/queue-view.ts";
@@ -11,10 +21,10 @@ import type { VirtualClock } from "./virtual-clock.ts";
  * follow soon. After that it leaps to the next thing that is due.
  */
 const QUIET_MS = 1_500;
-/** The same while tasks are ready that do not start, which may have many reasons. */
+/** Replaces {@link QUIET_MS} while tasks wait in a queue without starting, for whatever reason. */
 const LONG_QUIET_MS = 30_000;
-/** The first leap where nothing is due; each further one is twice as long. */
-const BLIND_MS = 60_000;
+/** How far `until` leaps if nothing is due. Each further leap in a row is twice as long. */
+const FIRST_LEAP_MS = 60_000;
 /** How long a handler may continue when its worker stops, in real time. */
 const CLOSING_MS = 1_000;
 /** How long the clock waits for a codec that gives no answer, in real time. */
@@ -24,14 +34,17 @@ const CODEC_MS = 3_000;
 export class TimeSkipper {
   /** The app whose worker runs; another one after a restart. */
   app: App;
-  /** The clock stops at the first failure. */
+  /** The errors with which replays have failed the test. The clock stops at the first one. */
   readonly failures: ReplayFailures = new ReplayFailures();
   readonly #clock: VirtualClock;
+  /** When a task last changed, by the monotonic virtual time. */
   #changedAt = 0;
-  #last: Promise<unknown> = Promise.resolve();
-  #moves = 0;
+  /** Settles when all moves that were requested so far have ended. */
+  #lastMove: Promise<unknown> = Promise.resolve();
+  #openMoves = 0;
   #closing = false;
-  #codec = { answered: -1, until: 0 };
+  /** The codec's number of answers at the last check, and the real time until which to wait. */
+  #codecWait = { answered: -1, until: 0 };
 
   constructor(app: App, clock: VirtualClock) {
     this.app = app;
@@ -40,7 +53,7 @@ export class TimeSkipper {
 
   /** Whether the clock is being advanced. */
   get moving(): boolean {
-    return this.#moves > 0;
+    return this.#openMoves > 0;
   }
 
   /** Number of handlers for which time stands still. */
@@ -48,10 +61,12 @@ export class TimeSkipper {
     return this.app.ownWorkers.reduce((sum, { active }) => sum + active, 0);
   }
 
+  /** Called when a task has changed in the store. Restarts the quiet period. */
   changed(): void {
     this.#changedAt = this.#clock.monotonic();
   }
 
+  /** Moves time forward by `ms`, and lets everything happen that is due on the way. */
   async skip(ms: number): Promise<void> {
     await this.#exclusively(async () => {
       const end = this.#clock.now() + ms;
@@ -71,14 +86,14 @@ export class TimeSkipper {
     promise.then(settle, settle);
     return this.#exclusively(async () => {
       const end = this.#clock.now() + ms;
-      for (let blindMs = BLIND_MS; (await this.#settleBefore(end)) && !settled; ) {
+      for (let leapMs = FIRST_LEAP_MS; (await this.#settleBefore(end)) && !settled; ) {
         if (await this.#isBusy()) {
           await this.#advanceToNextTimer(end);
           continue;
         }
         const due = await this.#nextDue(end);
-        await this.#leap(due, Math.min(end, this.#clock.now() + blindMs));
-        blindMs = due === undefined ? 2 * blindMs : BLIND_MS;
+        await this.#leap(due, Math.min(end, this.#clock.now() + leapMs));
+        leapMs = due === undefined ? 2 * leapMs : FIRST_LEAP_MS;
       }
       return settled;
     });
@@ -87,18 +102,20 @@ export class TimeSkipper {
   /** Stops the app's workers, between two moves. */
   stopWorkers(): Promise<void> {
     const stop = () => Promise.all(this.app.ownWorkers.map((worker) => worker.stop()));
-    return this.#exclusively(() => this.#drive(stop()));
+    return this.#exclusively(() => this.#advanceUntilShutDown(stop()));
   }
 
   /** Ends all moves, and closes these apps. */
   async close(apps: readonly App[]): Promise<void> {
     this.#closing = true;
-    await this.#last;
-    await this.#drive(Promise.all(apps.map((app) => app.close())));
+    await this.#lastMove;
+    await this.#advanceUntilShutDown(Promise.all(apps.map((app) => app.close())));
   }
 
-  /** Lets time pass until something has shut down. */
-  async #drive(shutdown: Promise<unknown>): Promise<void> {
+  /**
+   * Fires timers until `shutdown` settles. Running handlers first get {@link CLOSING_MS} to end.
+   */
+  async #advanceUntilShutDown(shutdown: Promise<unknown>): Promise<void> {
     let closed = false;
     const closing = shutdown.finally(() => {
       closed = true;
@@ -114,15 +131,15 @@ export class TimeSkipper {
     await closing;
   }
 
-  /** Moves do not overlap: the next one begins where the last has ended. */
+  /** Runs `move` after all earlier moves have ended, so that two never overlap. */
   async #exclusively<T>(move: () => Promise<T>): Promise<T> {
     requireRealTimers();
     if (this.#closing) throw new StoreClosedError();
-    this.#moves += 1;
-    const moved = this.#last.then(move).finally(() => {
-      this.#moves -= 1;
+    this.#openMoves += 1;
+    const moved = this.#lastMove.then(move).finally(() => {
+      this.#openMoves -= 1;
     });
-    this.#last = moved.catch(() => {});
+    this.#lastMove = moved.catch(() => {});
     return moved;
   }
 
@@ -139,15 +156,17 @@ export class TimeSkipper {
     return this.#clock.now() < end && !this.#closing && !this.failures.isPending;
   }
 
-  /** Whether a handler or the codec may be waiting for something real. */
+  /** Whether time must stand still, because a handler or the codec may be waiting for real I/O. */
   #standsStill(): boolean {
     const { open, answered } = this.app.services.parts.coder.calls;
     if (open === 0) return this.active > 0;
     const now = systemClock.monotonic();
-    if (answered !== this.#codec.answered) this.#codec = { answered, until: now + CODEC_MS };
-    return this.active > 0 || now < this.#codec.until;
+    if (answered !== this.#codecWait.answered)
+      this.#codecWait = { answered, until: now + CODEC_MS };
+    return this.active > 0 || now < this.#codecWait.until;
   }
 
+  /** Whether more may happen soon, so that time must go from timer to timer instead of leaping. */
   async #isBusy(): Promise<boolean> {
     if (this.app.ownWorkers.some(({ running }) => running > 0)) return true;
     const quietMs = this.#clock.monotonic() - this.#changedAt;
@@ -165,13 +184,17 @@ export class TimeSkipper {
     return this.#clock.advance(Math.min(this.#clock.untilNextTimer() ?? leftMs, leftMs));
   }
 
-  async #leap(due: number | undefined, otherwise: number): Promise<void> {
-    await this.#clock.leap((due ?? otherwise) - this.#clock.now());
+  /** Leaps to `due`, or to `fallbackTime` if nothing is due. */
+  async #leap(due: number | undefined, fallbackTime: number): Promise<void> {
+    await this.#clock.leap((due ?? fallbackTime) - this.#clock.now());
     if (due !== undefined) this.changed();
   }
 }
 
-/** The errors with which replays fail a test: a pause, or a handler that is not deterministic. */
+/**
+ * Holds the error with which a replay of a workflow fails a test, until the test is told. The
+ * workflow was paused, or its handler is not deterministic.
+ */
 class ReplayFailures {
   #pending: { readonly error: unknown } | undefined;
   #hasThrown = false;

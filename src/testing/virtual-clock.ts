@@ -3,12 +3,13 @@ import { WaitTimeoutError } from "../base/errors.ts";
 import { type CancelTimer, type Clock, nextTurn, systemClock } from "../base/time/clock.ts";
 import { type Duration, durationMs } from "../base/time/duration.ts";
 
-/** More turns of the event loop than this without a timer mean an endless loop. */
+/** If the event loop turns this often in `settle` without becoming idle, the program is looping. */
 const TURNS_MAX = 100_000;
 /** The most time that may pass at once: a hundred years. */
 export const PASSING_MS_MAX = 3_155_760_000_000;
 
 interface Timer {
+  /** When the timer fires, on the scale of `monotonic()`. */
   at: number;
   readonly action: () => void;
 }
@@ -16,34 +17,39 @@ interface Timer {
 /**
  * A clock that stands still until a test moves it.
  *
- * Timers fire only within {@link VirtualClock.advance}. `nextTurn` is the real next turn of the
- * event loop: turns are an order and not a time, and a store on a virtual clock must work without
- * help.
+ * Timers fire only while a call such as {@link VirtualClock.advance} moves the time. `nextTurn`
+ * does not wait for that: it uses the real event loop, so that a store on this clock answers even
+ * while time stands still.
  */
 export class VirtualClock implements Clock {
   readonly #startedAt: number;
   readonly #timers = new Set<Timer>();
+  /** The time that {@link VirtualClock.advance} has passed. */
   #elapsedMs = 0;
   /** How much of the wall time {@link VirtualClock.leap} has passed over. */
   #leaptMs = 0;
+  /** The number of callbacks of `nextTurn` that have yet to run. */
   #turnsPending = 0;
   #advancing = false;
 
   /** `now`: the initial wall time in milliseconds since the epoch. */
   constructor(now: number = Date.UTC(2030, 0, 1)) {
     this.#startedAt = now;
+    // Virtual time does not wait for a dynamic import, so load those modules now.
     preloadModules();
   }
 
-  /** Whole milliseconds, like real clocks. */
+  /** The wall time since the epoch, in whole milliseconds like that of a real clock. */
   now(): number {
     return Math.floor(this.#startedAt + this.uptime());
   }
 
+  /** Milliseconds since the clock was created, including leaps. */
   uptime(): number {
     return this.#elapsedMs + this.#leaptMs;
   }
 
+  /** Milliseconds since the clock was created, without leaps. Timers count in this time. */
   monotonic(): number {
     return this.#elapsedMs;
   }
@@ -86,8 +92,8 @@ export class VirtualClock implements Clock {
   /**
    * Moves time forward, by milliseconds or by text such as `"5m"`. Fires all timers that become
    * due, including those created on the way, in the order of their times (equal times: in the order
-   * of creation). Before each one, everything that the last timer has started comes to rest. Does
-   * not wait for real I/O. One call at a time.
+   * of creation). After each timer it waits until the program is idle, but not for real I/O. Await
+   * each call before you make the next.
    */
   async advance(time: Duration): Promise<void> {
     const ms = typeof time === "number" ? time : durationMs("time", time, 0, PASSING_MS_MAX);
@@ -95,9 +101,10 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Passes `ms` as a host does that is suspended and wakes up again: the time of day is later, and
-   * every timer that has come due fires once. So it costs the same for a minute and for a year, but
-   * what was to happen in between is late. `testApp` leaps only where nothing was.
+   * Jumps `ms` ahead, like a computer that is suspended and wakes up again: the time of day is
+   * later, and every timer that has come due fires once. A year costs no more than a minute, but
+   * whatever was due in between happens late. `testApp` leaps only over periods in which nothing is
+   * due.
    */
   async leap(ms: number): Promise<void> {
     await this.#exclusively(async () => {
@@ -105,8 +112,9 @@ export class VirtualClock implements Clock {
       this.#leaptMs += ms;
       const due = [...this.#timers].filter(({ at }) => at <= this.#elapsedMs + ms);
       due.sort((a, b) => a.at - b.at);
+      // Monotonic time does not move in a leap, so the timers are moved closer instead.
       for (const timer of this.#timers) timer.at = Math.max(this.#elapsedMs, timer.at - ms);
-      // One that is cancelled by another one does not fire.
+      // A timer that an earlier one has cancelled is no longer in the set, and does not fire.
       for (const timer of due) if (this.#timers.delete(timer)) timer.action();
       await this.settle();
     });
@@ -129,7 +137,7 @@ export class VirtualClock implements Clock {
     await this.settle();
     while (!settled) {
       const timer = this.#nextTimer();
-      if (timer === undefined || timer.at > end) throw this.#tooLate(timer !== undefined);
+      if (timer === undefined || timer.at > end) throw this.#timeoutError(timer !== undefined);
       await this.advance(Math.max(0, timer.at - this.#elapsedMs));
     }
     return promise;
@@ -146,14 +154,15 @@ export class VirtualClock implements Clock {
     }
   }
 
-  #tooLate(goesOn: boolean): WaitTimeoutError {
-    const remedy = goesOn
+  #timeoutError(hasTimersLeft: boolean): WaitTimeoutError {
+    const remedy = hasTimersLeft
       ? 'Allow more time, as in until(promise, "7d"), or use testApp, which skips days at once.'
       : "No timers are left to fire. The virtual clock does not wait for real I/O, except in testApp.";
     const now = new Date(this.now()).toISOString();
     return new WaitTimeoutError(`The wait timed out at ${now}. ${remedy}`);
   }
 
+  /** Runs `move`, and throws if the time is being moved already. */
   async #exclusively(move: () => Promise<void>): Promise<void> {
     if (this.#advancing) throw new Error("The virtual clock is already being advanced.");
     this.#advancing = true;

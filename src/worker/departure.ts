@@ -1,17 +1,20 @@
 /**
  * The last step when a worker stops or has lost its lease: it gives back its permits and closes its
- * session.
+ * session. A *permit* is the right to run one task under a limit. The *session* is the worker's
+ * leased key in the store, whose presence tells other workers that it is alive.
  *
- * Other workers free the permits of a worker whose session is gone. So while a handler with permits
- * is still running, because it outlasts the drain or its timeout, the session stays open. The
- * worker counts as stopped meanwhile, and its record says that it serves no queue and has no slot.
- * The session closes when the last such handler ends. None of this keeps the process alive.
+ * Normally `leave` closes the session at once. But other workers free the permits of a worker whose
+ * session is gone. So if a handler with permits is still running, because it has outlasted the
+ * drain or its timeout, the session stays open until the last such handler ends. Meanwhile the
+ * worker counts as stopped, and its record lists no queue and no slot. This wait does not keep the
+ * process alive.
  *
- * If the process exits at any time before that, its exit hook revokes the lease. To other
- * workers that is a crash like any other. If the process is killed, the lease expires.
+ * If the process exits before the session is closed, an exit hook revokes the lease. Other workers
+ * see a crash, and requeue the tasks at once. If the process is killed, the lease expires instead.
  *
- * The lease also has to expire if the worker holds a task whose previous worker died. Otherwise
- * each restart of a crash loop would take that task again, and use up its losses within seconds.
+ * The exit hook does not revoke the lease while the worker holds a task whose previous worker died.
+ * That task may be causing the crashes. Each restart of a crash loop would take it again, and
+ * within seconds it would have lost as many workers as a task may.
  */
 
 import { within } from "../base/async/within.ts";
@@ -36,14 +39,15 @@ interface DepartureDeps {
   readonly permits: Pick<PermitView, "close">;
 }
 
-/** Ends the session of one life of a worker, but not before the handlers that hold permits. */
+/** Closes one session of a worker, but not before the handlers that hold permits have ended. */
 export class Departure {
   readonly #deps: DepartureDeps;
+  /** One promise for each running handler that holds permits. */
   readonly #permitHolders = new Set<Promise<void>>();
-  /** The number of its tasks that have lost a worker before. */
-  #lostBefore = 0;
+  /** How many of this worker's tasks have lost a worker before. */
+  #previouslyLostTasks = 0;
   #pending: Promise<void> | undefined;
-  #forgetExit: (() => void) | undefined;
+  #removeExitHook: (() => void) | undefined;
 
   constructor(deps: DepartureDeps) {
     this.#deps = deps;
@@ -54,26 +58,35 @@ export class Departure {
     return this.#pending;
   }
 
-  /** From now on, the end of the process also ends the session; see {@link Session.endNow}. */
+  /**
+   * Installs the exit hook, which ends the session when the process exits. While the lease has to
+   * expire instead, the hook only records the exit. A worker on a test's clock gets no hook.
+   */
   leaveAtExit(): void {
     const { session, clock, worker } = this.#deps;
     if (!isSystemClock(clock)) return;
-    this.#forgetExit = beforeProcessEnds(() =>
-      this.#lostBefore > 0
+    this.#removeExitHook = beforeProcessEnds(() =>
+      this.#previouslyLostTasks > 0
         ? session.writeNow(exitedPart(worker, session.alive()))
         : session.endNow(),
     );
   }
 
-  /** Until the result is called, once, an exit of the process leaves the lease to expire. */
+  /**
+   * Called for a task that has lost a worker before. Until the returned function is called, once,
+   * an exit of the process leaves the lease to expire.
+   */
   keepLeaseAtExit(): () => void {
-    this.#lostBefore += 1;
+    this.#previouslyLostTasks += 1;
     return () => {
-      this.#lostBefore -= 1;
+      this.#previouslyLostTasks -= 1;
     };
   }
 
-  /** Notes an attempt. `run` resolves when its handler has ended. */
+  /**
+   * Tracks an attempt if it holds permits: its own, those that its task `kept` from earlier
+   * attempts, or those that the worker has `lent` it. `run` resolves when its handler has ended.
+   */
   note({ state, lent }: Attempt, run: Promise<void>): void {
     if (!lent?.length && !state.permits && !state.kept) return;
     this.#permitHolders.add(run);
@@ -81,8 +94,11 @@ export class Departure {
   }
 
   /**
-   * Closes the session, or arranges for that without waiting. `wasRefused`: a take was refused in
-   * this life. Never rejects.
+   * Closes the session. If handlers with permits still run, it sets {@link pending} and returns
+   * without waiting for them. Never rejects.
+   *
+   * `wasRefused`: the store has refused a *take*, the commit that starts a task under this worker.
+   * That leaves a key behind, which has to be deleted.
    */
   async leave(wasRefused: boolean): Promise<void> {
     const { session, record } = this.#deps;
@@ -94,14 +110,16 @@ export class Departure {
 
   async #close(wasRefused: boolean): Promise<void> {
     const { store, worker, session, permits } = this.#deps;
-    const hasLeft = await permits.close(session.lost.aborted);
-    this.#forgetExit?.();
+    const hasReturnedPermits = await permits.close(session.lost.aborted);
+    this.#removeExitHook?.();
     await session.close().catch(() => {});
-    // Deleted after the session: before, a refused take still in flight could yet succeed.
-    const done = [
+    // Delete the worker's status keys only after its session. Until then, `refusedKey` keeps a
+    // delayed copy of a refused take from succeeding. `lentKey` tells rescuers to look for the
+    // worker's permits, so it stays unless all were returned.
+    const deletions = [
       ...(wasRefused ? [refusedKey(worker)] : []),
-      ...(hasLeft ? [lentKey(worker)] : []),
+      ...(hasReturnedPermits ? [lentKey(worker)] : []),
     ].map((key) => forgetInFlightPart(key, worker));
-    if (done.length > 0) await store.commit(done).catch(() => {});
+    if (deletions.length > 0) await store.commit(deletions).catch(() => {});
   }
 }

@@ -1,17 +1,22 @@
 /**
- * One life of a worker: from its registration under a fresh random id to the end of its session.
+ * Wires the components of a worker together and runs them, for one *life*: the time from the
+ * worker's registration under a fresh random id to the end of its *session*, the leased key that
+ * shows it to be alive. `worker.ts` creates an {@link Incarnation} for each life, and calls `live`.
  *
- * During it the worker opens a session, follows the other workers and the shards that it owns,
- * takes and runs tasks, and rescues those of dead workers. Its life ends when it is stopped or its
- * session is lost. After a loss its handlers are told to stop, and the worker starts a new life
- * under a new id. Ids are never reused, so records written under the old one cannot be mistaken for
- * new ones. Only handlers with `atMostOnce` go on, under the old id (`reclaim.ts`).
+ * During a life the worker watches its queues and the other workers, *takes* tasks (commits that
+ * they run here), runs them, and requeues the tasks of dead workers. A life ends in one of three
+ * ways:
  *
- * A life also ends if the store has lost writes, which ends an *epoch* (`store/epochs.ts`). Then it
- * writes nothing any more, as if its process had crashed, except for `survivors.ts`.
+ * - The worker is stopped. It takes no more tasks, ends the running ones (`drain.ts`), ends its
+ *   loops, and closes its session (`departure.ts`).
+ * - Its lease is lost. Its handlers are told to stop, and the worker starts a new life under a new
+ *   id, so that old records cannot be mistaken for new ones. Only handlers with `atMostOnce` go on,
+ *   under the old id (`reclaim.ts`).
+ * - The store has lost writes, as in a restore, which ends an *epoch* (`store/epochs.ts`). This
+ *   life then writes nothing more, as if its process had crashed, except for `survivors.ts`.
  *
- * The steps after `stop`: take no more tasks; end the running ones (`drain.ts`); end the loops;
- * close the session (`departure.ts`), which shows other workers that this one is gone.
+ * An *idle task* runs only while its host has spare capacity, called *headroom*. It may be
+ * *preempted*: stopped and requeued when the headroom is gone or another task needs its slot.
  */
 
 import { setMaxListeners } from "node:events";
@@ -80,6 +85,7 @@ import { Taker, type TakerDeps } from "./take/taker.ts";
 import { wakePaused } from "./wake-paused.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
+/** The most unknown task types that one life reports. */
 const KINDS_REPORTED_MAX = 1_000;
 
 // Exported here, so that `worker.ts` loads them on demand together with this module.
@@ -89,9 +95,11 @@ export { Isolation };
 /** Dependencies that all lives of a worker share. */
 export interface WorkerDeps {
   readonly store: Store;
+  /** Applies the app's codec, such as encryption, to the data of tasks. */
   readonly coder: Coder;
   readonly runtime: Runtime;
   readonly registry: RunnableTasks;
+  /** The app, as handlers see it. */
   readonly host: Host;
   readonly middleware: readonly Middleware[];
   readonly replay?: ReplayMode | undefined;
@@ -106,17 +114,21 @@ export interface WorkerDeps {
   readonly enqueuedAt?: (() => Revision) | undefined;
   /** Called with a task that this worker does not take, to check whether another one does. */
   readonly neglected?: ((id: string) => void) | undefined;
+  /** Called with a task whose producer enqueued it by name, without its definition. */
   readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
   /** Aborts when the worker has stopped for good and outcomes need no more retries. */
   readonly giveUp: AbortSignal;
   /** The previous life ended in an outage of the store. */
   readonly followsOutage?: boolean;
+  /** Handlers that still run from before the store lost writes. Their tasks are not taken again. */
   readonly oldHandlers: OldHandlers;
+  /** Tells whether a signal such as SIGTERM may have caused a handler's error. */
   readonly interruption: Interruption;
 }
 
 /** Dependencies of one life. */
 export interface LifeDeps extends WorkerDeps {
+  /** A view of the store that stops working when the current epoch ends. */
   readonly store: EpochStore;
   /** The worker's store, which outlasts the epoch. */
   readonly lastingStore: Store;
@@ -124,39 +136,58 @@ export interface LifeDeps extends WorkerDeps {
 
 /** One life of a worker. */
 export class Incarnation {
+  /** The worker's id in this life. */
   readonly worker: string;
   readonly departure: Departure;
-  /** Set if attempts outlive the lease. Resolves when they have ended, or were drained. */
+  /**
+   * Set if `atMostOnce` attempts outlive the lease. Resolves when they have ended or are drained.
+   */
   reclaiming: Promise<void> | undefined;
-  /** It lost its lease because the store could not be reached. */
+  /** Whether the lease was lost because the store could not be reached. */
   endedInOutage = false;
   readonly #deps: LifeDeps;
   readonly #session: Session;
+  /** Writes the worker's own record in the store. */
   readonly #presence: Presence;
   readonly #status: StatusReporter;
+  /** The loop that takes tasks. */
   readonly #taker: Taker;
+  /** Runs the taken tasks, and records their outcomes. */
   readonly #executor: Executor;
   readonly #settings: QueueSettings;
   readonly #inbox: CancelInbox;
+  /** The live workers. */
   readonly #roster: Roster;
+  /** Decides which worker may take a task first. */
   readonly #arbiter: Arbiter;
+  /** Tells the other workers when this one has no free slot. */
   readonly #busyFlag: OwnBusyFlag;
+  /** Leaves the retry of a task that has failed here to other workers. */
   readonly #retries: RetryHandoff;
+  /** Requeues the tasks of dead workers. */
   readonly #rescuer: Rescuer;
+  /** Picks up running tasks that no handler attends to. */
   readonly #unattended: Unattended;
   readonly #statistics: MinuteStatistics | undefined;
-  readonly #recent: RecentOutcomes | undefined;
+  readonly #recentOutcomes: RecentOutcomes | undefined;
   readonly #tasks: Pick<RunnableTasks, "find">;
+  /** Knows the free permits. A permit is the right to run one task under a limit. */
   readonly #permits: PermitView;
+  /** Watches the waiting tasks of the queues. */
   readonly #following: Followers;
+  /** The workflows that have ended, whose remaining steps the taker skips. */
   readonly #endedTrees: EndedTrees;
+  /** Starts retried tasks that wait for their previous run, if no Beat leads. */
   readonly #deferredRuns: DeferredRuns;
+  /** What decides whether this worker can run a task. */
   readonly #facts: WorkerFacts;
   /** The running idle tasks that can be preempted. */
   readonly #preemptible = new IdleWork();
-  readonly #reported = new Set<string>();
+  readonly #reportedKinds = new Set<string>();
   readonly #stopTaking = new AbortController();
+  /** Aborted after the drain, to end the remaining loops. */
   readonly #ending = new AbortController();
+  /** Aborted when the drain stops waiting for an unreachable store. */
   readonly #giveUp = new AbortController();
   #draining: Promise<number> | undefined;
 
@@ -170,7 +201,7 @@ export class Incarnation {
     this.#tasks = withCanvas(registry);
     const takenBatches = new TakenBatches(worker);
     this.#statistics = options.statistics ? this.#createStatistics() : undefined;
-    this.#recent = options.statistics ? this.#createRecentOutcomes() : undefined;
+    this.#recentOutcomes = options.statistics ? this.#createRecentOutcomes() : undefined;
     const giveUp = AbortSignal.any([deps.giveUp, this.#giveUp.signal]);
     // Each outcome that waits for the store adds a listener; Node warns of a leak after ten.
     setMaxListeners(0, giveUp);
@@ -204,7 +235,7 @@ export class Incarnation {
       streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,
       statistics: this.#statistics,
-      recent: this.#recent,
+      recent: this.#recentOutcomes,
       retries: this.#retries,
       roster: this.#roster,
       notifier: new StepNotifier(store, deps.runtime),
@@ -231,7 +262,7 @@ export class Incarnation {
     store.afterEpoch = passSurvivors(deps.lastingStore, () => this.#executor.survivors);
   }
 
-  /** A worker that has lost its session no longer waits to write a budget. */
+  /** The dependencies for writes to budgets, whose retries also end when the session is lost. */
   #budgetDeps(ends: AbortSignal): BudgetWriterDeps {
     const giveUp = AbortSignal.any([ends, this.#session.lost]);
     setMaxListeners(0, giveUp);
@@ -259,7 +290,7 @@ export class Incarnation {
       vanished: (other, known) => this.#rescuer.vanished(other, known),
       listed: () => this.#rescuer.rosterListed(),
       retryLeft: (other) => this.#arbiter.retryLeftBy(other),
-      outcomesReported: () => this.#recent?.wake(),
+      outcomesReported: () => this.#recentOutcomes?.wake(),
     });
   }
 
@@ -364,7 +395,7 @@ export class Incarnation {
       followers: () => this.#following.followers,
       following: this.#following,
       busyFlag: this.#busyFlag,
-      knows: (entry) => this.#knows(entry),
+      knows: (entry) => this.#canEverRun(entry),
       arbiter: this.#arbiter,
       eventLoopDelayMs: () => headroom.sample?.eventLoopDelayMs ?? 0,
       enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
@@ -392,7 +423,7 @@ export class Incarnation {
       settings: this.#settings,
       permits: this.#permits,
       capacity: windowSize(concurrencyMax(options), registry.tasks),
-      knows: (entry: ReadyEntry) => this.#knows(entry),
+      knows: (entry: ReadyEntry) => this.#canEverRun(entry),
       changed: () => this.#taker.wake(),
     };
     const ends = [this.#stopTaking.signal, this.#ending.signal, this.#session.lost];
@@ -404,12 +435,14 @@ export class Incarnation {
     return this.#executor.running;
   }
 
-  /** Number of those whose handlers do something; see {@link AttemptRun.isActive}. */
+  /** Number of running tasks whose handlers are working, and not waiting for a step or a batch. */
   get active(): number {
     return [...this.#executor.attempts].filter(({ isActive }) => isActive).length;
   }
 
-  /** Offers a new task, see {@link NextTaker.enqueue}. */
+  /**
+   * Commits an enqueue of the app. This worker may take the new task at once ({@link NextTaker}).
+   */
   readonly enqueue: NextTaker["enqueue"] = (part, commit) => this.#taker.next.enqueue(part, commit);
 
   /** The ids of the tasks that {@link running} counts. */
@@ -417,13 +450,16 @@ export class Incarnation {
     return Array.from(this.#executor.attempts, ({ attempt }) => attempt.id);
   }
 
-  /** Call this when a slot may be free, or when the number of hanging slots may have changed. */
+  /**
+   * Call this when a slot may be free, or when a handler has begun or ceased to *hang*: to keep its
+   * slot after its attempt has ended.
+   */
   wake(): void {
     if (this.#status.lacksHanging) this.sampled();
     this.#taker.wake();
   }
 
-  /** Call this when tasks that it has passed over may be taken. */
+  /** Reads the queues afresh. Call this when tasks that the worker has skipped may be taken now. */
   rescan(): void {
     this.#following.rescan("all");
   }
@@ -436,7 +472,8 @@ export class Incarnation {
   /** Call this after each sample of the host and whenever the number of slots may have changed. */
   sampled(): void {
     const { headroom } = this.#deps;
-    // Repeated each time, because a take in flight may start idle tasks after the headroom is gone.
+    // Without headroom, preempt all idle tasks, unless only a slow event loop is the cause. Repeat
+    // that at each sample, because a take in flight may start idle tasks later.
     if (headroom.obstacles.some((obstacle) => obstacle !== "event-loop")) {
       this.#preempt({ count: Number.POSITIVE_INFINITY });
     }
@@ -447,19 +484,23 @@ export class Incarnation {
     preempt(this.#executor.attempts, pressure, this.#deps.runtime);
   }
 
+  /** Runs a taken task, and counts it while it runs if it is an idle task. */
   readonly #run: TakerDeps["run"] = (attempt, slot, reservation) => {
     const run = this.#executor.run(attempt, slot, reservation);
     this.departure.note(attempt, run);
     if (!attempt.position.idle) return run;
-    const ended = this.#deps.idleWork.begin();
-    const gone = isPreemptible(attempt.ready) ? this.#preemptible.begin() : undefined;
+    const endIdleWork = this.#deps.idleWork.begin();
+    const endPreemptible = isPreemptible(attempt.ready) ? this.#preemptible.begin() : undefined;
     return run.finally(() => {
-      ended();
-      gone?.();
+      endIdleWork();
+      endPreemptible?.();
     });
   };
 
-  /** Works until the session is lost or `stop` aborts, then shuts down as described above. */
+  /**
+   * Works until the session is lost or `stop` aborts, and then shuts down. The loop "marks" watches
+   * the busy flags of the workers, and "claims" the keys under `reclaimed/`.
+   */
   async live(stop: AbortSignal): Promise<void> {
     const { runtime, store, options, registry } = this.#deps;
     const { queues } = options;
@@ -483,8 +524,8 @@ export class Incarnation {
       runLoop("ended trees", runtime, takingEnds, (signal) => this.#endedTrees.run(signal)),
       runLoop("deferred runs", runtime, takingEnds, (signal) => this.#deferredRuns.run(signal)),
     ];
-    const forgetStrays = witnessStrays((source) => this.#blame(source));
-    // After `witnessStrays`, whose exit hook needs the session that this one ends.
+    const stopWatchingCrashes = witnessStrays((source) => this.#recordCrashCause(source));
+    // Exit hooks run in order. That of `witnessStrays` needs the session, which this one ends.
     this.departure.leaveAtExit();
     this.wake();
     const following = this.#following.run();
@@ -495,17 +536,19 @@ export class Incarnation {
       kinds: registry.names,
       store: store.url && redactStoreUrl(store.url),
     });
-    const forgetLoss = onAbort(this.#session.lost, () => this.#loseLease(stop));
-    const forgetEpoch = onAbort(store.ended, () => this.#loseEpoch());
+    const stopWatchingLease = onAbort(this.#session.lost, () => this.#loseLease(stop));
+    const stopWatchingEpoch = onAbort(store.ended, () => this.#loseEpoch());
     await aborted(AbortSignal.any([stop, this.#session.lost]));
+    // The shutdown begins here.
     const lost = this.#session.lost.aborted;
     this.#stopTaking.abort();
     this.#busyFlag.set({ queues: [ALL_QUEUES] });
     this.#presence.end();
-    this.#recent?.end();
+    this.#recentOutcomes?.end();
     await Promise.all([taking, following, this.#unattended.settled()]);
     const released = lost ? 0 : await this.#drain();
-    forgetLoss();
+    stopWatchingLease();
+    // Workflows that have just gone to sleep here may still have a branch in memory. Wake them.
     if (!lost) await this.#executor.abandonedHandlers.wakeRecent();
     this.#ending.abort();
     this.#busyFlag.end();
@@ -515,14 +558,15 @@ export class Incarnation {
     if (!lost) await this.#statistics?.close().catch(() => {});
     if (!lost) await this.#permits.refunded();
     await this.departure.leave(this.#taker.wasRefused);
-    forgetStrays();
-    // After a long failover, the lease is lost first, and the epoch when the store is back.
-    void Promise.all(this.#executor.handlers.map((run) => run.handlerDone)).then(forgetEpoch);
+    stopWatchingCrashes();
+    // Watch for the end of the epoch until all handlers have ended. In a long failover the lease is
+    // lost first, and lost writes show only when the store is back.
+    void Promise.all(this.#executor.handlers.map((run) => run.handlerDone)).then(stopWatchingEpoch);
     publish("etask:worker:stopped", { worker: this.worker, released });
   }
 
   /** Records, while the process exits, which task caused the error that ends it. */
-  #blame(source: Attempt): readonly LastWait[] {
+  #recordCrashCause(source: Attempt): readonly LastWait[] {
     return this.#session.writeNow(strayPart(this.worker, source, this.#session.alive()));
   }
 
@@ -534,6 +578,7 @@ export class Incarnation {
     return watchLeftQueues(left, runtime, signal);
   }
 
+  /** Called when the session is lost. Aborts the handlers, except begun ones with `atMostOnce`. */
   #loseLease(stop: AbortSignal): void {
     const { worker, running } = this;
     const hasEpochEnded = this.#deps.store.ended.aborted;
@@ -544,11 +589,15 @@ export class Incarnation {
     this.#executor.loseLease();
     if (hasEpochEnded) this.#executor.loseEpoch();
     if (this.#executor.survivors.length === 0) return;
-    // While the old key lasts, it protects these tasks.
+    // Do not revoke the old lease: while the worker's key exists, no rescuer fails the survivors.
     this.#session.revokesLease = false;
     this.reclaiming = this.#reclaim(stop);
   }
 
+  /**
+   * Called when the store has lost writes. It may now show running tasks as waiting, so the next
+   * life must not take them while their old handlers still run.
+   */
   #loseEpoch(): void {
     this.#executor.loseEpoch();
     for (const { attempt, handlerDone } of this.#executor.handlers) {
@@ -556,6 +605,9 @@ export class Incarnation {
     }
   }
 
+  /**
+   * Keeps rescuers away from the surviving attempts and passes on their cancels, until they end.
+   */
   async #reclaim(stop: AbortSignal): Promise<void> {
     const { lastingStore: store, runtime } = this.#deps;
     const own = { worker: this.worker, lease: this.#session.lease, executor: this.#executor };
@@ -577,16 +629,19 @@ export class Incarnation {
     return this.#draining;
   }
 
-  #knows(task: ReadyEntry): boolean {
+  /**
+   * Whether this worker is able to run a waiting task at all. `foreign` gives the reason if not.
+   */
+  #canEverRun(task: ReadyEntry): boolean {
     const obstacle = foreign(task, this.#facts);
     if (task.position.idle) this.#busyFlag.sawIdleTask(obstacle?.code === "elsewhere");
-    if (obstacle?.code === "kind-unknown") this.#reportKind(task.record);
+    if (obstacle?.code === "kind-unknown") this.#reportUnknownKind(task.record);
     return obstacle === undefined;
   }
 
-  #reportKind({ id, name }: ReadyEntry["record"]): void {
-    if (this.#reported.has(name) || this.#reported.size >= KINDS_REPORTED_MAX) return;
-    this.#reported.add(name);
+  #reportUnknownKind({ id, name }: ReadyEntry["record"]): void {
+    if (this.#reportedKinds.has(name) || this.#reportedKinds.size >= KINDS_REPORTED_MAX) return;
+    this.#reportedKinds.add(name);
     publish("etask:task:kind-unknown", { id, name, worker: this.worker });
     this.#deps.neglected?.(id);
   }

@@ -1,4 +1,7 @@
 import { OnDemand } from "../base/async/on-demand.ts";
 
-/** All that takes and runs tasks. The first worker to start loads it. */
+/**
+ * The module with all the code that takes and runs tasks (`life.ts`). It is loaded when the first
+ * worker starts, so that a program which only enqueues does not pay for it.
+ */
 export const LIFE: OnDemand<typeof import("./life.ts")> = new OnDemand(() => import("./life.ts"));

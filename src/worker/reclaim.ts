@@ -1,13 +1,16 @@
 /**
- * Keeps the tasks with `atMostOnce` that had begun when their worker lost its lease.
+ * Lets handlers with `atMostOnce` finish after their worker has lost its lease.
  *
- * No other worker may run them, so aborting their handlers would only fail them. The handlers go
- * on under their old fences, beside the worker's next life. As soon as the store answers, the key
- * `reclaimed/{worker}` is written on a new lease, and rescuers fail no such task while it exists
+ * Normally a lost lease aborts all handlers, and another process, the *rescuer*, requeues their
+ * tasks. But a task with `atMostOnce` that has begun may not run again, so that would only fail it.
+ * Its handler goes on instead, as a *survivor*, under the worker's old id.
+ *
+ * As soon as the store answers again, this file writes the key `reclaimed/{worker}` on a new lease,
+ * and keeps it until the last survivor has ended. Rescuers fail no such task while the key exists
  * (`broker/moves/rescue-grace.ts`). If the process dies, the key expires like that of a worker.
  *
  * If a rescuer was faster, the store refuses the attempt's writes, and its handler is aborted here.
- * So it is if the store has lost the attempt's start; see `survivors.ts`.
+ * The handler is also aborted if the store has lost the record that it began (`survivors.ts`).
  * `test/system/protocols` checks this protocol state by state.
  */
 
@@ -35,15 +38,16 @@ interface ReclaimDeps {
 }
 
 /** Keeps `reclaimed/{worker}` until no attempt needs it or `signal` aborts. Never rejects. */
-export function reclaimTasks(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
-  return runLoop("reclaim", own.runtime, signal, async () => {
-    while (isNeeded(own, signal)) {
+export function reclaimTasks(deps: ReclaimDeps, signal: AbortSignal): Promise<void> {
+  return runLoop("reclaim", deps.runtime, signal, async () => {
+    while (isNeeded(deps, signal)) {
       try {
-        await holdReclaimed(own, signal);
+        await holdReclaimed(deps, signal);
       } catch (error) {
         if (!isUnavailable(error)) throw error;
-        // The usual backoff could outlast a short lease, for which rescuers wait.
-        await pause(own.runtime, own.lease.ttlMs / 20, signal);
+        // Rescuers wait only for one lease time, which the usual backoff could exceed. Retry
+        // sooner.
+        await pause(deps.runtime, deps.lease.ttlMs / 20, signal);
       }
     }
   });
@@ -54,13 +58,14 @@ function isNeeded({ executor }: ReclaimDeps, signal: AbortSignal): boolean {
 }
 
 /** Writes the key and renews its lease, until that is gone or no longer needed. */
-async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
-  const { store, runtime } = own;
-  const { ttlMs } = own.lease;
-  // A lease thread may be slow to start, so a first lease covers that time.
-  await writeReclaimed(own, await store.grant(ttlMs));
-  // From now on rescuers may return the worker's other tasks. A failure only delays that.
-  store.revoke(own.lease.id, workerKey(own.worker)).catch(() => {});
+async function holdReclaimed(deps: ReclaimDeps, signal: AbortSignal): Promise<void> {
+  const { store, runtime } = deps;
+  const { ttlMs } = deps.lease;
+  // The *keeper* thread that renews leases may be slow to start, so a first lease covers that time.
+  await writeReclaimed(deps, await store.grant(ttlMs));
+  // Revoke the old lease, so that rescuers requeue the worker's other tasks without waiting for it
+  // to expire. A failure only delays that.
+  store.revoke(deps.lease.id, workerKey(deps.worker)).catch(() => {});
   const keeper = await startLeaseKeeper(store, runtime);
   try {
     const askedAt = runtime.clock.monotonic();
@@ -69,16 +74,19 @@ async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<voi
     const gone = new AbortController();
     void keeper.gone.then(() => gone.abort());
     const ends = AbortSignal.any([signal, gone.signal]);
-    let written = await writeReclaimed(own, lease);
-    // A failed read must not end the renewals.
+    let listedPermits = await writeReclaimed(deps, lease);
+    // `runLoop` restarts after an error, so that a failed read does not end the renewals.
     await runLoop("reclaim", runtime, ends, async () => {
-      while (isNeeded(own, ends)) {
-        await mapConcurrent(own.executor.survivors, (run) => abortIfLost(store, run));
-        if (lentPermits(own).length < written.length) written = await writeReclaimed(own, lease);
+      while (isNeeded(deps, ends)) {
+        await mapConcurrent(deps.executor.survivors, (run) => abortIfLost(store, run));
+        // A survivor has ended, so the key must no longer protect its permits.
+        if (lentPermits(deps).length < listedPermits.length)
+          listedPermits = await writeReclaimed(deps, lease);
         await pause(runtime, ttlMs / 5, ends);
       }
     });
-    // A renewal would wait for the revocation, and hold up those of other leases.
+    // Stop renewing first. A renewal would wait for the revocation, and delay those of other
+    // leases.
     await keeper.stop();
     await store.revoke(lease.id).catch(() => {});
   } finally {
@@ -87,31 +95,38 @@ async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<voi
 }
 
 /**
- * Returns the permits that it has listed. The guard keeps a late copy from moving the key back to a
- * lease that nobody renews.
+ * Writes the key on `lease`, with the permits that the survivors use, and returns these. The write
+ * is guarded by the key's revision, so that a delayed duplicate cannot move the key back to a lease
+ * that nobody renews. If the guard fails, `otherwise` reads the revision for the next try.
  */
-async function writeReclaimed(own: ReclaimDeps, lease: Lease): Promise<readonly string[]> {
-  const key = reclaimedKey(own.worker);
-  const permits = lentPermits(own);
+async function writeReclaimed(deps: ReclaimDeps, lease: Lease): Promise<readonly string[]> {
+  const key = reclaimedKey(deps.worker);
+  const permits = lentPermits(deps);
   const writes = [put(key, encodeRecord({ permits }), lease.id)];
-  let seen: Revision = 0;
+  let seenRevision: Revision = 0;
   const write = async () => {
-    const guards = [keyUnchanged(key, seen)];
-    const [result] = await own.store.commit([{ guards, writes, otherwise: [key] }]);
-    seen = result?.reads[0]?.modRevision ?? 0;
+    const guards = [keyUnchanged(key, seenRevision)];
+    const [result] = await deps.store.commit([{ guards, writes, otherwise: [key] }]);
+    seenRevision = result?.reads[0]?.modRevision ?? 0;
     return result?.applied ? permits : AGAIN;
   };
   return untilHeld(write, () => new StoreBusyError(`The key ${key} kept changing.`));
 }
 
+/**
+ * The keys of the permits that the worker holds in its own name and has lent to the survivors. A
+ * permit is the right to run one task under a limit.
+ */
 function lentPermits({ executor }: ReclaimDeps): readonly string[] {
   return executor.survivors.flatMap(({ attempt }) => attempt.lent ?? []).map(({ key }) => key);
 }
 
+/** Aborts a survivor if the store no longer shows its task as running, and begun, in its worker. */
 async function abortIfLost(store: Store, run: AttemptRun): Promise<void> {
   const entry = await store.get(taskKey(run.attempt.id, "state"));
   const state = entry && readOr(entry, decodeState);
   const { worker, began } = run.attempt.state;
-  const holds = state?.state === "running" && state.worker === worker && !(began && !state.began);
-  if (!holds && !run.recorded) run.loseLease();
+  const stillHoldsTask =
+    state?.state === "running" && state.worker === worker && !(began && !state.began);
+  if (!stillHoldsTask && !run.recorded) run.loseLease();
 }

@@ -1,3 +1,8 @@
+/**
+ * A worker's *release* names the version of the user's code that it runs. It comes from the option
+ * `release`, or else from an environment variable such as those that hosting platforms set.
+ */
+
 import { printable } from "../base/text/printable.ts";
 import { requireText } from "../base/values/options.ts";
 
@@ -19,7 +24,10 @@ const VARIABLES = [
   "SOURCE_COMMIT",
 ];
 
-/** A worker's release. A variable is shortened, because it must not keep a worker from starting. */
+/**
+ * Returns the release, or `undefined` if nothing names one. An option that is too long throws. A
+ * variable is shortened instead, because it must not keep a worker from starting.
+ */
 export function resolveRelease(
   given: unknown,
   env: NodeJS.Dict<string> = process.env,
@@ -27,7 +35,8 @@ export function resolveRelease(
   if (given !== undefined) return printable(requireText("release", given, LENGTH_MAX));
   const found = VARIABLES.map((name) => env[name]?.trim()).find(Boolean);
   if (found === undefined) return undefined;
+  // Abbreviate a Git commit hash.
   if (/^[0-9a-f]{40}$/.test(found)) return found.slice(0, 12);
-  // Of an image, only the tag changes.
+  // Of an image reference such as `registry/app:v12`, keep the tag: only that changes in a deploy.
   return printable(found.replace(/^[^:]+\/[^:]+:(?=.)/, "")).slice(-LENGTH_MAX);
 }

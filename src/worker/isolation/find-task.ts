@@ -1,3 +1,12 @@
+/**
+ * Finds the definition of an isolated task inside a *runner*, the thread or process that runs its
+ * handler. A function cannot be sent there, so the worker sends the task's name and the modules
+ * that may export it. The runner imports them in order until it finds the task.
+ *
+ * Such a module often calls `createApp` when it is loaded. The options of that call are overridden
+ * here, so that the app uses the worker's store and declares no schedules.
+ */
+
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -16,7 +25,7 @@ function refuseEnqueue(): never {
   );
 }
 
-/** The options of an app in place of the store of a worker that a runner cannot reach. */
+/** The app's options if the worker's store is in memory, where a runner cannot reach it. */
 const NO_STORE = { store: "memory:", middleware: [{ enqueue: refuseEnqueue }] };
 
 /**
@@ -26,13 +35,14 @@ const NO_STORE = { store: "memory:", middleware: [{ enqueue: refuseEnqueue }] };
  */
 export async function findTask(location: TaskLocation): Promise<RegisteredTask> {
   const { name, store, inTest } = location;
-  // The app that lists the task is the worker's, which flags may have moved to another store.
+  // A command-line flag may have given the worker another store than the module names.
   APP_OVERRIDE.change = (options) => {
+    // Only the app that lists the task is the worker's. In a test, every app is overridden.
     if (!inTest && !options.tasks?.some((task) => task.name === name)) return options;
     if (store === undefined) return { ...options, schedules: [], ...NO_STORE };
-    // The module's own configuration of that store has credentials, which its URL lacks.
-    const isSame = typeof options.store === "object" && options.store.url === store;
-    return { ...options, schedules: [], ...(!isSame && { store }) };
+    // If the module configures the same store, keep that: it has credentials, which the URL lacks.
+    const isSameStore = typeof options.store === "object" && options.store.url === store;
+    return { ...options, schedules: [], ...(!isSameStore && { store }) };
   };
   try {
     return await loadTask(location);

@@ -1,9 +1,12 @@
 /**
- * Two flags that a runner process's main thread and its guard share, so that no attempt needs a
- * message: whether anything runs, and whether the guard sleeps.
+ * A process that runs isolated tasks has a second thread, the *guard*, which polls the memory use
+ * while the main thread is busy with a task. When the main thread has been idle for a while, the
+ * guard stops polling and sleeps until it gets a message.
  *
- * The main thread sets its flag before it checks whether the guard sleeps. The guard sets its flag
- * before it checks whether the main thread is busy. So at least one of the two notices the other.
+ * The two threads share two flags, `BUSY` and `ASLEEP`, so that the main thread need not send a
+ * message for every attempt. The main thread sets `BUSY` before it reads `ASLEEP`, and the guard
+ * sets `ASLEEP` before it reads `BUSY`. So at least one of the two notices the other. The constants
+ * are the indexes of the flags.
  */
 const BUSY = 0;
 const ASLEEP = 1;
@@ -25,17 +28,18 @@ export class GuardBoard {
     return Atomics.load(this.#flags, BUSY) === 1;
   }
 
-  /** Sets whether anything runs. Returns whether the guard must be woken. */
+  /** Called by the main thread. Returns true if it must send a message to wake the guard. */
   setBusy(busy: boolean): boolean {
     Atomics.store(this.#flags, BUSY, busy ? 1 : 0);
     return busy && Atomics.exchange(this.#flags, ASLEEP, 0) === 1;
   }
 
-  /** Marks the guard as asleep. Returns whether it may sleep. */
+  /** Called by the guard. Returns true if it may sleep, and false if it must keep polling. */
   fallAsleep(): boolean {
     Atomics.store(this.#flags, ASLEEP, 1);
     if (!this.busy) return true;
-    // Whoever resets the flag acts: the guard stays awake, or the main thread sends a message.
+    // The main thread has just become busy. If it has already cleared `ASLEEP`, it also sends a
+    // message, so the guard may sleep. Otherwise the guard clears the flag and stays awake.
     return Atomics.exchange(this.#flags, ASLEEP, 0) === 0;
   }
 }

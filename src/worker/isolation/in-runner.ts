@@ -1,3 +1,8 @@
+/**
+ * Tells whether this code runs in a *runner*: a thread or process that a worker has started for the
+ * handlers of isolated tasks.
+ */
+
 import { NotInRunnerError } from "./isolation-errors.ts";
 
 /** Shared by all copies of the package. */

@@ -1,3 +1,5 @@
+/** The errors of isolated tasks, whose handlers run in a *runner*: a separate thread or process. */
+
 import { EtaskError } from "../../base/errors.ts";
 
 /** A runner cannot load an isolated task. The message names the task, the module and the reason. */

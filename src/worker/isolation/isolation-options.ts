@@ -3,7 +3,7 @@ import { type ByteSize, byteSize } from "../../base/values/byte-size.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
 import { RUNNER_BYTES_MAX, RUNNER_BYTES_MIN } from "../../task/define/isolate.ts";
 
-/** Options for the threads and processes that run isolated tasks. */
+/** Options for the *runners*: the threads and processes that run isolated tasks. */
 export interface IsolationOptions {
   /** Memory limit of a runner whose task sets none, 192 MiB to 64 GiB. Default 512 MiB. */
   readonly memory?: ByteSize;

@@ -1,15 +1,15 @@
 /**
- * Runs the handlers of isolated tasks. Each attempt has a runner to itself: a thread or a process
- * that has loaded the task's module.
+ * Runs the handlers of tasks with the option `isolate`. Each attempt has a *runner* to itself: a
+ * thread or a process that has loaded the task's module. Other tasks run *inline*, in the worker's
+ * own thread.
  *
- * An attempt first enters a runner, which may have to start and to load the task. From then on the
- * executor sees an ordinary handler, which gets the attempt's context and returns or throws. The
- * runner gets the attempt's data and its signal, and sends reports and the result back. The attempt
- * also gets a `kill` function, which the executor uses where it would otherwise have a zombie. If
- * the worker has lost its lease, a handler is killed after {@link OBEY_MS}, because another worker
- * may run the task already.
+ * The worker first calls `enter`, which takes a runner from the pool and loads the task in it. It
+ * then calls `run` on the result, which behaves like an ordinary handler: it gets the attempt's
+ * context, and returns or throws. Underneath, the attempt's data and aborts are sent to the runner,
+ * and its progress, log lines, stream chunks and result come back.
  *
- * If the worker dies, its runners die with it.
+ * Unlike an inline handler, an isolated one can be killed if it ignores its abort signal. So
+ * `enter` gives the attempt a `kill` function. If the worker dies, its runners die with it.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -34,15 +34,22 @@ import { RunnerPool } from "./runner-pool.ts";
 import { ChunkRelay } from "./runner-streams.ts";
 import { thrownThere } from "./thrown-elsewhere.ts";
 
-const OBEY_MS = 5_000;
-/** After a failed load, wait a multiple of its duration, or loads would fill all slots. */
+/**
+ * Time for a handler to stop after its worker has lost the lease. Then it is killed, because
+ * another worker may be running the task already.
+ */
+const KILL_AFTER_LEASE_LOST_MS = 5_000;
+/**
+ * After a failed load, the task is not loaded again for `factor` times as long as that load took.
+ * Otherwise failing loads would occupy all slots.
+ */
 const LOAD_PAUSE = { factor: 10, msMax: 30_000 };
 
 /** An attempt whose handler can be killed while it runs isolated. */
 export interface Killable {
   /** Kills the handler, whatever it does. Set while the attempt has a runner. */
   kill: (() => void) | undefined;
-  /** Gives the task back without counting the attempt. */
+  /** Tells the attempt to stop, so that its task is requeued without counting the attempt. */
   abort(reason: "shutdown"): void;
 }
 
@@ -69,12 +76,15 @@ interface IsolationDeps {
   readonly replaced: (error: PackageReplacedError) => void;
 }
 
-interface Isolated {
+/** What the worker knows about one isolated task type. */
+interface IsolatedSetup {
+  /** The kind of runner that the task needs: a thread or a process, and its memory limit. */
   readonly make: RunnerMake;
+  /** The task's name, and the modules in which a runner looks for it. */
   readonly location: TaskLocation;
-  /** A runner has loaded it at the worker's start, so a later failure is not the task's fault. */
+  /** The task was loaded at the worker's start, so a later failure to load it is not its fault. */
   wasLoaded?: true;
-  /** The last such failure, which stands for further loads until a monotonic time. */
+  /** The last failure after `wasLoaded`. `enter` rethrows it until the monotonic time `until`. */
   trouble?: { readonly error: unknown; readonly until: number };
 }
 
@@ -82,7 +92,7 @@ interface Isolated {
 export class Isolation {
   readonly #deps: IsolationDeps;
   readonly #pool: RunnerPool;
-  readonly #known = new WeakMap<RegisteredTask, Isolated | "inline">();
+  readonly #setups = new WeakMap<RegisteredTask, IsolatedSetup | "inline">();
 
   constructor(deps: IsolationDeps) {
     this.#deps = deps;
@@ -91,7 +101,7 @@ export class Isolation {
 
   /** Whether the task runs in a runner. */
   isolates(task: RegisteredTask): boolean {
-    return this.#of(task) !== "inline";
+    return this.#setupOf(task) !== "inline";
   }
 
   /**
@@ -103,9 +113,9 @@ export class Isolation {
   async warmUp(tasks: readonly RegisteredTask[]): Promise<void> {
     const failures: unknown[] = [];
     for (const task of tasks) {
-      const isolated = this.#of(task);
+      const isolated = this.#setupOf(task);
       if (isolated === "inline") continue;
-      const failure = await this.#try(isolated);
+      const failure = await this.#tryLoad(isolated);
       if (failure === undefined) isolated.wasLoaded = true;
       else failures.push(failure);
     }
@@ -124,7 +134,7 @@ export class Isolation {
    * @throws TaskNotLoadableError, RunnerDiedError, MemoryLimitError when no runner can be provided.
    */
   async enter(task: RegisteredTask, attempt: Killable): Promise<ReservedRunner> {
-    const isolated = this.#of(task);
+    const isolated = this.#setupOf(task);
     if (isolated === "inline") throw new Error(`Task ${task.name} runs inline.`);
     const { make, location, trouble } = isolated;
     const { clock } = this.#deps.runtime;
@@ -132,7 +142,7 @@ export class Isolation {
     if (trouble && beganAt < trouble.until) throw trouble.error;
     const runner = this.#take(make, attempt);
     attempt.kill = () => runner.kill("over");
-    const leave = () => {
+    const releaseRunner = () => {
       attempt.kill = undefined;
       this.#pool.giveBack(runner);
     };
@@ -141,16 +151,17 @@ export class Isolation {
     } catch (error) {
       // Node remembers a failed import, so this runner would never load the task.
       runner.kill("stopped");
-      leave();
+      releaseRunner();
       if (!isolated.wasLoaded) throw error;
       const now = clock.monotonic();
       const pauseMs = Math.min(LOAD_PAUSE.msMax, LOAD_PAUSE.factor * (now - beganAt));
+      // The mark on the error pauses the task instead of failing it (`run/own-trouble.ts`).
       isolated.trouble = { error: asWorkerTrouble(error), until: now + pauseMs };
       throw error;
     }
     return {
       run: (spec, context, bytesMax) => this.#run(runner, location, spec, context, bytesMax),
-      [Symbol.dispose]: leave,
+      [Symbol.dispose]: releaseRunner,
     };
   }
 
@@ -159,6 +170,7 @@ export class Isolation {
     return this.#pool.close();
   }
 
+  /** Takes a runner from the pool. If a deploy has removed etask's files, requeues the task. */
   #take(make: RunnerMake, attempt: Killable): Runner {
     try {
       return this.#pool.take(make);
@@ -171,24 +183,25 @@ export class Isolation {
     }
   }
 
-  #of(task: RegisteredTask): Isolated | "inline" {
-    const known = this.#known.get(task);
+  /** The setup of a task type, which is computed at its first use. */
+  #setupOf(task: RegisteredTask): IsolatedSetup | "inline" {
+    const known = this.#setups.get(task);
     if (known) return known;
     const isolate = resolveIsolate(task.isolate);
     const { memoryBytes } = this.#deps.options;
     const worker = { store: this.#deps.store.url, inTest: this.#deps.inTest };
-    const isolated: Isolated | "inline" = isolate
+    const isolated: IsolatedSetup | "inline" = isolate
       ? {
           make: { kind: isolate.kind, memoryBytes: isolate.memoryBytes ?? memoryBytes },
           location: { name: task.name, modules: modulesOf(isolate, task.origin ?? ""), ...worker },
         }
       : "inline";
-    this.#known.set(task, isolated);
+    this.#setups.set(task, isolated);
     return isolated;
   }
 
-  /** Returns the reason if the task cannot be loaded. */
-  async #try({ make, location }: Isolated): Promise<unknown> {
+  /** Loads the task in a runner. Returns the error if that fails, and otherwise `undefined`. */
+  async #tryLoad({ make, location }: IsolatedSetup): Promise<unknown> {
     const runner = this.#pool.take(make);
     try {
       await load(runner, location);
@@ -206,6 +219,7 @@ export class Isolation {
     }
   }
 
+  /** Runs the handler in the runner, which derives `ctx.idempotencyKey` from the spec's fields. */
   async #run(
     runner: Runner,
     location: TaskLocation,
@@ -228,10 +242,11 @@ export class Isolation {
     };
     using _listening = this.#forwardAborts(runner, signal);
     const chunks = new ChunkRelay(context, (receipt) => runner.confirm(receipt));
-    const answer = runner.run(call, (report) => pass(report, context, chunks));
+    const answer = runner.run(call, (report) => forwardReport(report, context, chunks));
     return resultOf(await answer.finally(() => chunks.close()));
   }
 
+  /** Passes an abort of `signal` on to the runner, until the result is disposed of. */
   #forwardAborts(runner: Runner, signal: AbortSignal): Disposable {
     let cancel: CancelTimer = () => {};
     const forward = () => {
@@ -239,7 +254,9 @@ export class Isolation {
       const { reason } = signal.reason;
       runner.abort(reason);
       if (reason === "lease-lost") {
-        cancel = this.#deps.runtime.clock.after(OBEY_MS, () => runner.kill("over"));
+        cancel = this.#deps.runtime.clock.after(KILL_AFTER_LEASE_LOST_MS, () =>
+          runner.kill("over"),
+        );
       }
     };
     if (signal.aborted) forward();
@@ -261,7 +278,8 @@ async function load(runner: Runner, location: TaskLocation): Promise<void> {
   throw new TaskNotLoadableError(message, cause === undefined ? {} : { cause });
 }
 
-function pass(report: Report, context: TaskContext, chunks: ChunkRelay): void {
+/** Repeats a call such as `ctx.log`, which the handler made in the runner, on the real context. */
+function forwardReport(report: Report, context: TaskContext, chunks: ChunkRelay): void {
   if (report.kind === "log") context.log(report.text);
   else if (report.kind === "chunk") void chunks.pass(report);
   else if (report.kind === "cost") {
@@ -270,14 +288,15 @@ function pass(report: Report, context: TaskContext, chunks: ChunkRelay): void {
   } else context.progress(report.percent, report.detail);
 }
 
+/** Returns or throws here what the handler has returned or thrown in the runner. */
 function resultOf(answer: RunnerAnswer): unknown {
-  if (answer.kind === "returned") return returnedOf(answer.result);
+  if (answer.kind === "returned") return decodeReturned(answer.result);
   if (answer.kind === "refused-input") throw asRefusedInput(thrownThere(answer.failure, {}));
   if (answer.kind === "threw") throw thrownThere(answer.failure, answer.hints);
   return undefined;
 }
 
-function returnedOf(value: ReturnedValue): unknown {
+function decodeReturned(value: ReturnedValue): unknown {
   switch (value.kind) {
     case "json":
       return JSON.parse(value.json);

@@ -1,10 +1,19 @@
-/** File descriptor of the lifeline: the pipe that connects a runner process to its worker. */
+/**
+ * The *lifeline* is a pipe between a worker and a runner process, which runs isolated tasks. The
+ * runner notices the worker's death when the pipe closes. In the other direction it reports its
+ * memory use, in lines such as `nearly 420000000`. After a runner has died, the worker reads the
+ * last line to tell whether it ran out of memory.
+ */
+
+/** The file descriptor of the lifeline in the runner process. */
 export const LIFELINE_FD = 4;
 
 /** A runner's memory use relative to its limit. Each message is this word and a byte count. */
 export type LifelineWord = "below" | "nearly" | "over";
 
-/** Fraction of the limit from which V8 may abort a process without a message. */
+/**
+ * From this fraction of the limit on, use is `nearly`: V8 may abort the process without a message.
+ */
 export const NEARLY = 0.75;
 
 /** Part of the limit that is reserved for memory outside the JavaScript heap. */

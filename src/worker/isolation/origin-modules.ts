@@ -1,15 +1,22 @@
+/**
+ * An isolated task runs in another thread or process, which has to import the module that exports
+ * the task. This file guesses that module from the task's *origin*: the stack trace that was
+ * captured when the task was defined.
+ */
+
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { packageFolder } from "../../base/package-folder.ts";
 import type { ResolvedIsolate } from "../../task/define/isolate.ts";
 
 const MODULES_MAX = 4;
 /**
- * A path may contain spaces, and parentheses as in Next's route groups; a URL may have a query. On
- * Windows, a path starts with a drive or a server.
+ * Captures the path or URL of a stack frame, such as `at run (/app/tasks.js:3:7)`. A path may
+ * contain spaces, and parentheses as in Next's route groups; a URL may have a query. On Windows, a
+ * path starts with a drive or a server.
  */
-const FRAME =
+const FRAME_PATH =
   /^at (?:.*? \(|async )?((?:file:\/|\/|[A-Za-z]:[\\/]|\\\\).*?)(?:\?[^/]*)?:\d+:\d+\)?$/;
-/** Evaluated code has no module. */
+/** Matches a frame of evaluated code, which has no module. */
 const EVALUATED = /<anonymous>:\d+:\d+\)?$/;
 
 /**
@@ -22,16 +29,16 @@ export function modulesOf(
   origin: string,
 ): readonly string[] {
   const modules = new Set(module === undefined ? [] : [module]);
-  const own = packageFolder().href;
+  const etaskFolder = packageFolder().href;
   for (const line of origin.split("\n").slice(1)) {
-    const at = line.trim();
-    if (!at.startsWith("at ")) continue;
+    const frame = line.trim();
+    if (!frame.startsWith("at ")) continue;
     // The evaluation of a module starts in Node itself. The frames below belong to its importers.
-    if (at.includes("(node:internal") || at.startsWith("at node:internal")) break;
-    const location = EVALUATED.test(at) ? undefined : FRAME.exec(at)?.[1];
+    if (frame.includes("(node:internal") || frame.startsWith("at node:internal")) break;
+    const location = EVALUATED.test(frame) ? undefined : FRAME_PATH.exec(frame)?.[1];
     if (location === undefined) continue;
     const url = location.startsWith("file:") ? location : pathToFileURL(location).href;
-    if (!url.startsWith(own)) modules.add(url);
+    if (!url.startsWith(etaskFolder)) modules.add(url);
   }
   return [...modules].slice(0, MODULES_MAX);
 }

@@ -1,11 +1,14 @@
 /**
- * The messages between a worker and its runners: plain data, the same over the port of a thread and
- * the pipe of a process. User code has access to neither.
+ * The messages between a worker and its *runners*, the threads and processes that run isolated
+ * tasks. They are plain data, and the same over the port of a thread and the pipe of a process.
+ * User code has access to neither.
  *
  * A runner sends `ready` once. Then the worker sends one request at a time, `load` or `run`, and
- * gets one answer to each. `abort` refers to the current run and is ignored if it comes too late.
- * During a run the runner may send reports. It sends `crashed` when user code throws where nothing
- * can catch it; the worker then ends the runner. A runner that ends sends no answer.
+ * gets one {@link RunnerAnswer} to each. During a run, the runner may send reports such as
+ * progress, and the worker may send `abort`, which is ignored if the run has ended.
+ *
+ * The runner sends `crashed` when user code throws where nothing can catch it, and the worker then
+ * kills it. A runner that dies sends no answer.
  */
 
 import type { MessagePort } from "node:worker_threads";
@@ -27,10 +30,14 @@ export interface TaskLocation {
   readonly modules: readonly string[];
   /** The URL of the worker's store; `undefined` if that is in memory. */
   readonly store?: string | undefined;
+  /** Whether the worker belongs to a test app. */
   readonly inTest?: boolean;
 }
 
-/** The data of one attempt. */
+/**
+ * The data from which a runner builds the handler's input and context. `KeySource` has the input,
+ * and the other fields from which the idempotency key is derived.
+ */
 export interface RunCall extends TaskLocation, KeySource {
   readonly resultBytesMax: BytesMax;
   readonly queue: string;
@@ -38,7 +45,9 @@ export interface RunCall extends TaskLocation, KeySource {
   readonly headers: Readonly<Record<string, string>>;
   readonly tags: readonly string[];
   readonly attempt: number;
+  /** `ctx.fence`: the revision at which the worker took the task. */
   readonly fence: number;
+  /** Whether the task is a workflow's step whose HTTP request sends its idempotency key. */
   readonly isKeyedStep: boolean;
 }
 
@@ -49,7 +58,7 @@ export type ToRunner =
   | { readonly kind: "abort"; readonly reason: AbortReason }
   | ChunkReceipt;
 
-/** A chunk of a stream. With `waits`, the handler waits for a receipt. */
+/** A value that the handler has written to a stream. With `waits`, it waits for a receipt. */
 export interface ChunkReport {
   readonly kind: "chunk";
   readonly name: string;
@@ -57,20 +66,23 @@ export interface ChunkReport {
   readonly waits: boolean;
 }
 
-/** The worker accepts more chunks, or has refused one. */
+/** Tells the handler that it may write more chunks or, with `failure`, that one was refused. */
 export interface ChunkReceipt {
   readonly kind: "receipt";
   readonly failure?: TaskFailure;
 }
 
-/** Reports of a handler while it runs. */
+/** The handler's calls of `ctx.stream`, `ctx.setCost`, `ctx.progress` and `ctx.log`. */
 export type Report =
   | ChunkReport
   | ({ readonly kind: "cost" } & RealCost)
   | { readonly kind: "progress"; readonly percent: number; readonly detail?: unknown }
   | { readonly kind: "log"; readonly text: string };
 
-/** The outcome of a request. */
+/**
+ * How a request has ended. `refused-input`: the task's schema has rejected the input. `hints` tell
+ * the retry policy about the error, such as that it is final.
+ */
 export type RunOutcome =
   | { readonly kind: "loaded" }
   | { readonly kind: "returned"; readonly result: ReturnedValue }
@@ -80,7 +92,7 @@ export type RunOutcome =
 /** An outcome with the memory that the runner uses afterwards. */
 export type RunnerAnswer = RunOutcome & { readonly usedBytes: number };
 
-/** The result of a handler: nothing, a value as JSON, or a directive. */
+/** What a handler has returned: nothing, a value as JSON, `again()`, `snooze()` or `retryAt()`. */
 export type ReturnedValue =
   | { readonly kind: "nothing" }
   | { readonly kind: "json"; readonly json: string }
@@ -92,7 +104,7 @@ export type ReturnedValue =
       readonly reason: string | undefined;
     };
 
-/** Messages from a runner to the worker. */
+/** Messages from a runner to the worker. A runner has no logger, so it sends its warnings, too. */
 export type FromRunner =
   | { readonly kind: "ready" }
   | { readonly kind: "crashed"; readonly failure: TaskFailure }

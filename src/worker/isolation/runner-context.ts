@@ -1,10 +1,11 @@
 /**
- * The context of a handler in a runner: like the worker's, but without store and steps, and its
- * reports are sent to the worker.
+ * Builds the `ctx` that a handler gets in a *runner*, the thread or process of an isolated task. It
+ * is like the context in a worker, except that the store, the app and steps are not available, and
+ * that progress, log lines and costs are sent to the worker as *reports*.
  *
- * A handler may report as often as it likes. Only the latest progress is kept, and only as much of
- * the log as the task keeps anyway. Both are sent at most every {@link PERIOD_MS}, even if the
- * handler never yields, and once more at its end. Later reports are ignored.
+ * A handler may report as often as it likes. Only the latest progress is buffered, and only as much
+ * of the log as the task keeps anyway. The buffer is sent at most every {@link PERIOD_MS}, even if
+ * the handler never yields, and once more when the handler ends. Later reports are ignored.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
@@ -19,11 +20,12 @@ import type { Report, RunCall } from "./protocol.ts";
 import { RunnerStreams } from "./runner-streams.ts";
 
 const PERIOD_MS = 50;
+/** The most characters of log that are buffered. The oldest lines are dropped first. */
 const LOG_LENGTH_MAX = 131_072;
 
 type Progress = Extract<Report, { kind: "progress" }>;
 
-/** Steps put a task to sleep, which is impossible in a runner. */
+/** Step methods that throw. A step may put its task to sleep, which is impossible in a runner. */
 function noSteps(task: string, startedAt: number): TaskSteps {
   const refuse = (method: string) => (): never => {
     throw new NotInRunnerError(
@@ -52,10 +54,12 @@ export class RunnerContext {
   readonly streams: RunnerStreams;
   readonly #send: (report: Report) => void;
   readonly #clock: Clock;
-  #latest: Progress | undefined;
+  #latestProgress: Progress | undefined;
   #progressUnsent = false;
   readonly #lines: string[] = [];
-  /** The latest unsent cost by limit, in the order of the calls. */
+  /**
+   * The latest unsent `ctx.setCost` for each limit (`undefined`: all), in the order of the calls.
+   */
   readonly #costs = new Map<string | undefined, RealCost>();
   #logLength = 0;
   #sentAt = Number.NEGATIVE_INFINITY;
@@ -68,6 +72,7 @@ export class RunnerContext {
     this.#clock = clock;
   }
 
+  /** Creates the context for the attempt that `call` describes. */
   of(call: RunCall, abort: AttemptAbort): TaskContext & MayBeKeyed {
     const { id, name, queue, priority, headers, tags, attempt, fence, isKeyedStep } = call;
     const missing = (member: string, what: string): never => {
@@ -100,15 +105,16 @@ export class RunnerContext {
       },
       ...noSteps(name, this.#clock.now()),
       progress: (first: unknown, second?: unknown) => {
-        const [percent = this.#latest?.percent ?? 0, detail] = reportIn(first, second);
+        // `ctx.progress(detail)` has no percentage, and keeps the previous one.
+        const [percent = this.#latestProgress?.percent ?? 0, detail] = reportIn(first, second);
         this.#progress(percent, detail);
       },
       setCost: (cost, options) => this.#setCost(realCostOf(cost, options)),
       advance: (delta, detail) => {
-        const percent = (this.#latest?.percent ?? 0) + (percentIn(delta) ?? 0);
-        this.#progress(percent, detail ?? this.#latest?.detail);
+        const percent = (this.#latestProgress?.percent ?? 0) + (percentIn(delta) ?? 0);
+        this.#progress(percent, detail ?? this.#latestProgress?.detail);
       },
-      log: (text) => this.#add(text),
+      log: (text) => this.#log(text),
       stream: (stream) => this.streams.writer(stream, abort),
     };
   }
@@ -123,19 +129,20 @@ export class RunnerContext {
   #progress(percent: number, given: unknown): void {
     const detail = detailOf(given);
     const report: Progress = { kind: "progress", percent: clampPercent(percent) };
-    this.#latest = detail === undefined ? report : { ...report, detail };
+    this.#latestProgress = detail === undefined ? report : { ...report, detail };
     this.#progressUnsent = true;
     this.#flushSoon();
   }
 
-  #setCost(real: RealCost | undefined): void {
-    if (!real) return;
-    this.#costs.delete(real.limit);
-    this.#costs.set(real.limit, real);
+  #setCost(realCost: RealCost | undefined): void {
+    if (!realCost) return;
+    // Delete first, so that the entry moves to the end of the map's order.
+    this.#costs.delete(realCost.limit);
+    this.#costs.set(realCost.limit, realCost);
     this.#flushSoon();
   }
 
-  #add(text: string): void {
+  #log(text: string): void {
     requireLogText(text);
     if (this.#closed) return;
     const line = (text.endsWith("\n") ? text : `${text}\n`).slice(-LOG_LENGTH_MAX);
@@ -145,6 +152,7 @@ export class RunnerContext {
     this.#flushSoon();
   }
 
+  /** Sends the buffer now if a period has passed since the last send, and otherwise when it has. */
   #flushSoon(): void {
     if (this.#closed) return;
     const dueMs = this.#sentAt + PERIOD_MS - this.#clock.monotonic();
@@ -156,10 +164,10 @@ export class RunnerContext {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     this.#sentAt = this.#clock.monotonic();
-    if (this.#progressUnsent && this.#latest) this.#send(this.#latest);
+    if (this.#progressUnsent && this.#latestProgress) this.#send(this.#latestProgress);
     const text = this.#lines.splice(0).join("");
     if (text !== "") this.#send({ kind: "log", text });
-    for (const real of this.#costs.values()) this.#send({ kind: "cost", ...real });
+    for (const realCost of this.#costs.values()) this.#send({ kind: "cost", ...realCost });
     this.#costs.clear();
     this.#progressUnsent = false;
     this.#logLength = 0;

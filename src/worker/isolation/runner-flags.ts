@@ -1,14 +1,16 @@
 /**
- * Selects the flags of this Node process that a runner gets: all except those below, as with Node's
- * own `fork` and `Worker`. `NODE_OPTIONS` is inherited with the environment.
- *
- * In a list of flags, an element without a leading `-` is the value of the flag before it.
+ * A worker starts threads and processes, its *runners*, for isolated tasks. This file selects which
+ * of the worker's own Node flags (`process.execArgv`) they get. As with Node's `fork` and `Worker`,
+ * that is normally all of them. `NODE_OPTIONS` is inherited with the environment.
  */
 
 /**
- * Flags that run something else than a module or watch it, that only one process per host can use
- * (an inspector has a port), that were already read into the environment, or that limit the memory,
- * for which a runner has its own limit.
+ * The flags that a runner process does not get:
+ *
+ * - those that run something other than a module, or watch it;
+ * - those of the inspector, whose port only one process can use;
+ * - `--env-file`, which has been read into the environment already;
+ * - memory limits, because a runner has its own.
  */
 const NOT_FOR_PROCESSES = new RegExp(
   `^(${[
@@ -17,6 +19,7 @@ const NOT_FOR_PROCESSES = new RegExp(
     "--env-file(-if-exists)?|--max[-_](old[-_]space|heap)[-_]size(-.*)?",
   ].join("|")})(=|$)`,
 );
+/** The flags that affect how modules are loaded. */
 const FOR_LOADING = /^(--import|--require|-r|--loader|--experimental-loader|--conditions|-C)(=|$)/;
 
 /** The flags for a process that runs isolated tasks. */
@@ -25,20 +28,22 @@ export function flagsForProcess(given: readonly string[]): readonly string[] {
 }
 
 /**
- * The flags for a thread that runs isolated tasks. It inherits them unless the program is given on
- * the command line with `--input-type`: Node then takes the thread's module for that program and
- * refuses it. Node also refuses many flags if they are listed, so in that case only those for
- * loading modules are.
+ * The flags for a thread that runs isolated tasks. Normally the thread inherits them all.
+ *
+ * The exception is a program that was given on the command line with `--input-type`. With that
+ * flag, Node refuses to load the thread's module, so the flags have to be listed without it. Node
+ * rejects many flags in such a list, so it has only those for loading modules.
  */
 export function flagsForThread(given: readonly string[]): readonly string[] | "inherited" {
   if (!given.some((flag) => /^--input-type(=|$)/.test(flag))) return "inherited";
   return flagsWhere(given, (flag) => FOR_LOADING.test(flag));
 }
 
+/** Filters flags. An element without a leading `-` is a value, and goes with the flag before it. */
 function flagsWhere(given: readonly string[], wanted: (flag: string) => boolean): string[] {
-  let taken = false;
+  let isKept = false;
   return given.filter((each) => {
-    if (each.startsWith("-")) taken = wanted(each);
-    return taken;
+    if (each.startsWith("-")) isKept = wanted(each);
+    return isKept;
   });
 }

@@ -1,15 +1,16 @@
 /**
- * Entry point of the guard. It is a separate thread in a runner process, so that it keeps working
- * when the main thread is blocked.
+ * Entry point of the *guard*, a second thread in each process that runs isolated tasks (a
+ * *runner*). It keeps working when a handler blocks the main thread, and has two jobs.
  *
- * The guard holds the lifeline, a pipe to the worker. When the worker's end closes, the worker is
- * dead, for whatever reason, and the guard kills the runner's whole process group, so that no
- * orphans remain.
+ * It holds the *lifeline*, a pipe to the worker. When the pipe closes, the worker is dead, for
+ * whatever reason. The guard then kills the runner's whole process group, so that no orphans
+ * remain.
  *
- * While an attempt runs, the guard checks the memory of the process every {@link PERIOD_MS}; after
- * a second without an attempt, it sleeps until it is woken. Near the limit it sends a warning on
- * the lifeline, because V8 aborts a process with a full heap without a message. Above the limit it
- * reports that and kills the group. The worker reads these messages after the process has ended.
+ * While an attempt runs, it checks the memory of the process every {@link PERIOD_MS}. Near the
+ * limit it writes a warning to the lifeline, because V8 aborts a process with a full heap without a
+ * message. Above the limit it reports that and kills the group. The worker reads these lines after
+ * the process has ended. After a second without an attempt, the guard sleeps until the main thread
+ * wakes it with a message.
  */
 import { Socket } from "node:net";
 import { parentPort, workerData } from "node:worker_threads";
@@ -23,8 +24,9 @@ const IDLE_SAMPLES_MAX = 20;
 
 /** The data that the guard gets at its start. */
 export interface GuardData {
+  /** The memory limit of the process. */
   readonly memoryBytes: number;
-  /** The memory of the {@link GuardBoard}. */
+  /** The memory of the {@link GuardBoard}: the flags "main thread is busy" and "guard sleeps". */
   readonly shared: SharedArrayBuffer;
 }
 
@@ -40,16 +42,20 @@ lifeline.resume();
 
 let hasWarned = false;
 let idleSamples = 0;
-port.on("message", look);
+port.on("message", poll);
 port.postMessage("ready");
-look();
+poll();
 
-function look(): void {
+/**
+ * Checks the memory if an attempt runs, and schedules the next check unless the guard may sleep.
+ */
+function poll(): void {
   idleSamples = board.busy ? 0 : idleSamples + 1;
   if (board.busy) checkMemory();
-  if (idleSamples < IDLE_SAMPLES_MAX || !board.fallAsleep()) systemClock.after(PERIOD_MS, look);
+  if (idleSamples < IDLE_SAMPLES_MAX || !board.fallAsleep()) systemClock.after(PERIOD_MS, poll);
 }
 
+/** Kills the process at its limit. Below it, reports each crossing of the warning threshold. */
 function checkMemory(): void {
   const rss = process.memoryUsage.rss();
   if (rss >= memoryBytes) send("over", rss, killGroup);

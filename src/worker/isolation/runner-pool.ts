@@ -1,14 +1,15 @@
 /**
- * The runners of one worker: started on demand, kept for further attempts, and ended when they are
- * worn out or idle for too long.
+ * A worker's pool of *runners*, the threads and processes that run isolated tasks. A runner is
+ * started on demand and reused for further attempts. It is ended when it has been idle for too
+ * long, has run too many attempts, or uses too much memory.
  *
- * Taking a runner never waits. Each caller has a slot of the worker, so there are never more busy
- * runners than slots. An idle runner of another kind or memory limit is ended if needed, so that
- * there are no more runners than slots in total. (A runner that is being killed may outlive its
- * slot for a moment.) The runner that worked last is taken first, so that surplus ones stay idle
- * and end.
+ * Taking a runner never waits: each caller has a slot of the worker, so there are never more busy
+ * runners than slots. If the pool is full and no idle runner has the wanted *make* (thread or
+ * process, and memory limit), an idle one is ended first. So the total does not exceed the slots
+ * either, except for a moment while a runner is being killed. The runner that worked last is taken
+ * first, so that surplus ones stay idle and end.
  *
- * Runners that have died are forgotten. After `close` there are none, and none is started.
+ * Runners that die are removed from the pool. After `close` it is empty, and starts none.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -27,7 +28,7 @@ export class RunnerPool {
   readonly #sizeMax: number;
   readonly #runtime: Runtime;
   readonly #all = new Set<Runner>();
-  /** Longest idle first. */
+  /** The idle runners, longest idle first, each with the function that cancels its idle timer. */
   readonly #idle = new Map<Runner, CancelTimer>();
   #closed = false;
 
@@ -40,26 +41,28 @@ export class RunnerPool {
   /** An idle runner, or a new one. @throws RunnerDiedError (`RUNNER_DIED`) after `close`. */
   take(make: RunnerMake): Runner {
     if (this.#closed) throw new RunnerDiedError("The worker has stopped.");
-    const idle = [...this.#idle.keys()].findLast((runner) => isOf(runner, make));
+    const idle = [...this.#idle.keys()].findLast((runner) => isUsableAs(runner, make));
     if (idle) {
-      this.#unlist(idle);
+      this.#removeFromIdle(idle);
       return idle;
     }
     if (this.#all.size >= this.#sizeMax) {
-      const [other] = this.#idle.keys();
-      if (other) this.#end(other, "recycled");
+      const [longestIdle] = this.#idle.keys();
+      if (longestIdle) this.#end(longestIdle, "recycled");
     }
     const runner = new Runner(make, this.#runtime.clock);
     this.#all.add(runner);
-    runner.ended.then(() => this.#forget(runner));
+    runner.ended.then(() => this.#remove(runner));
     return runner;
   }
 
-  /** Takes back a runner that has answered. */
+  /**
+   * Takes back a runner that has finished its request, and keeps it for reuse if it is still fit.
+   */
   giveBack(runner: Runner): void {
     if (!runner.alive) return;
     if (this.#closed) this.#end(runner, "stopped");
-    else if (this.#worn(runner)) this.#end(runner, "recycled");
+    else if (this.#needsRecycling(runner)) this.#end(runner, "recycled");
     else {
       const end = () => this.#end(runner, "idle");
       this.#idle.set(runner, this.#runtime.clock.after(this.#options.idleMs, end));
@@ -79,27 +82,28 @@ export class RunnerPool {
     await within(ended, { ms: CLOSE_MS_MAX, clock: this.#runtime.clock });
   }
 
-  #worn({ runs, usedBytes, make }: Runner): boolean {
+  #needsRecycling({ runs, usedBytes, make }: Runner): boolean {
+    // By default, a runner is replaced once it uses three quarters (`NEARLY`) of its memory limit.
     const { attemptsMax, recycleBytes = make.memoryBytes * NEARLY } = this.#options;
     return runs >= attemptsMax || usedBytes > recycleBytes;
   }
 
   #end(runner: Runner, reason: KillReason): void {
-    this.#unlist(runner);
+    this.#removeFromIdle(runner);
     runner.kill(reason);
   }
 
-  #unlist(runner: Runner): void {
+  #removeFromIdle(runner: Runner): void {
     this.#idle.get(runner)?.();
     this.#idle.delete(runner);
   }
 
-  #forget(runner: Runner): void {
-    this.#unlist(runner);
+  #remove(runner: Runner): void {
+    this.#removeFromIdle(runner);
     this.#all.delete(runner);
   }
 }
 
-function isOf({ make, alive }: Runner, { kind, memoryBytes }: RunnerMake): boolean {
+function isUsableAs({ make, alive }: Runner, { kind, memoryBytes }: RunnerMake): boolean {
   return alive && make.kind === kind && make.memoryBytes === memoryBytes;
 }

@@ -1,13 +1,15 @@
 /**
- * Entry of a process that runs isolated tasks. `process-runner.ts` starts it as leader of its own
- * process group.
+ * Entry point of a *runner* process, which runs isolated tasks for a worker. `process-runner.ts`
+ * starts it as the leader of its own process group. It starts its guard, and then serves the
+ * worker's requests from a pipe.
  *
- * A handler may block the main thread at any time. So a second thread, the guard, watches the
- * memory of the process and whether the worker is alive; see `runner-guard.ts`. The runner is not
- * ready before its guard is, so that no user code runs unwatched.
+ * The *guard* is a second thread (`runner-guard.ts`). It kills the process if that uses too much
+ * memory or the worker dies, even while a handler blocks the main thread. The runner is not ready
+ * before its guard is, so that no user code runs unwatched.
  *
- * Signals that people and service managers send to a whole group of processes are ignored here. The
- * worker obeys them: it lets its tasks end first, and then ends its runners.
+ * People and service managers often send signals such as SIGTERM to all processes of a service. The
+ * runner ignores them. The worker obeys them: it lets its tasks end first, and then ends its
+ * runners.
  */
 import { once } from "node:events";
 import { Socket } from "node:net";
@@ -18,17 +20,19 @@ import type { GuardData } from "./runner-guard.ts";
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR2"]) process.on(signal, () => {});
 const messages = new Socket({ fd: MESSAGES_FD, readable: true, writable: true });
-// The worker is gone, so the guard ends this process.
+// An error on the pipe means that the worker is gone. The guard then ends this process.
 messages.on("error", () => {});
 
 // User modules may read the arguments, and ours are not meant for them.
 const [memoryBytes] = process.argv.splice(2);
+// Shared flags: whether this thread is busy, and whether the guard has stopped polling.
 const board = new GuardBoard();
 const guard = startThread("worker/isolation/runner-guard", {
   memoryBytes: Number(memoryBytes),
   shared: board.shared,
 } satisfies GuardData);
-// Imported here and not at the top, to load while the guard starts: the runner is ready sooner.
+// The module is imported here, so that it loads while the guard starts. The guard's first message
+// says that it is ready.
 const [{ serveRunner }] = await Promise.all([import("./serve-runner.ts"), once(guard, "message")]);
 guard.unref();
 serveRunner({

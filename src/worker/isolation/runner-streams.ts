@@ -1,6 +1,11 @@
 /**
- * Passes the chunks of an isolated handler to its worker. After every {@link WINDOW_BYTES}, the
- * handler waits until the worker accepts more. A chunk that the worker refuses fails the attempt.
+ * Carries what an isolated handler writes to `ctx.stream` from its *runner* (its thread or process)
+ * to the worker, which stores it. Each written value is a *chunk*.
+ *
+ * {@link RunnerStreams} sends the chunks, and {@link ChunkRelay} writes them to the real stream.
+ * For backpressure, the handler waits after every {@link WINDOW_BYTES} until the worker sends a
+ * *receipt*. If the worker refuses a chunk, it sends a receipt with the error, and the attempt
+ * fails.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { nextTurn, systemClock } from "../../base/time/clock.ts";
@@ -19,50 +24,55 @@ const MESSAGE_BYTES = 100;
 /** The runner's side, for one attempt. */
 export class RunnerStreams {
   #isClosed = false;
-  #refusals: Refusals | undefined;
+  /** Tracks rejected writes, to find those whose error the handler has ignored. */
+  #rejectedWrites: Refusals | undefined;
   readonly #send: (report: ChunkReport) => void;
-  #bytes = 0;
+  #bytesSinceReceipt = 0;
+  /** Set while the handler has to wait for a receipt, which resolves it. */
   #writable: Deferred<void> | undefined;
-  #refusal: Error | undefined;
+  /** The error with which the worker has refused a chunk. All later writes throw it. */
+  #workerError: Error | undefined;
 
   constructor(send: (report: ChunkReport) => void) {
     this.#send = send;
   }
 
+  /** Creates the writer that `ctx.stream(stream)` returns. */
   writer<Value>(stream: unknown, abort: AttemptAbort): StreamWriter<Value> {
     const name = requireStreamName(stream);
     const add = (json: string) => {
       if (this.#isClosed) return refuseLateWrite(name);
-      if (this.#refusal) throw this.#refusal;
-      this.#bytes += json.length + MESSAGE_BYTES;
-      const waits = this.#bytes >= WINDOW_BYTES && !this.#writable;
+      if (this.#workerError) throw this.#workerError;
+      this.#bytesSinceReceipt += json.length + MESSAGE_BYTES;
+      const waits = this.#bytesSinceReceipt >= WINDOW_BYTES && !this.#writable;
       if (waits) this.#writable = createDeferred();
       this.#send({ kind: "chunk", name, json, waits });
       return this.#writable?.promise;
     };
     const refusals = () => {
       if (this.#isClosed) return undefined;
-      this.#refusals ??= new Refusals();
-      return this.#refusals;
+      this.#rejectedWrites ??= new Refusals();
+      return this.#rejectedWrites;
     };
     return createStreamWriter(name, { add, refusals, pipes: () => abort.signal });
   }
 
-  /** Rejects if the handler has not handled a refused write. */
+  /** Called when the handler has returned. Rejects if it has ignored the error of a write. */
   async requireHandled(): Promise<void> {
-    await this.#refusals?.requireHandled(systemClock);
+    await this.#rejectedWrites?.requireHandled(systemClock);
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#refusals?.close();
+    this.#rejectedWrites?.close();
   }
 
+  /** Handles a receipt from the worker, and lets a waiting handler continue. */
   receive({ failure }: ChunkReceipt): void {
-    this.#refusal ??= failure && rebuildError(failure);
+    this.#workerError ??= failure && rebuildError(failure);
     this.#writable?.resolve();
     this.#writable = undefined;
-    this.#bytes = 0;
+    this.#bytesSinceReceipt = 0;
   }
 }
 
@@ -70,7 +80,7 @@ export class RunnerStreams {
 export class ChunkRelay {
   readonly #context: TaskContext;
   #send: (receipt: ChunkReceipt) => void;
-  #refusal: unknown;
+  #firstError: unknown;
   #hasPassed = false;
 
   constructor(context: TaskContext, send: (receipt: ChunkReceipt) => void) {
@@ -78,15 +88,18 @@ export class ChunkRelay {
     this.#send = send;
   }
 
+  /** Writes a chunk from the runner to the task's stream. Never rejects. */
   async pass({ name, json, waits }: ChunkReport): Promise<void> {
-    if (this.#refusal) return;
+    if (this.#firstError) return;
     this.#hasPassed = true;
     try {
       await this.#context.stream(name).write(JSON.parse(json));
       if (waits) this.#send({ kind: "receipt" });
     } catch (error) {
+      // The attempt has lost its task or was aborted, so the chunk is not at fault. Any other error
+      // is final, because a retry would write the same chunk.
       const isLate = error instanceof AttemptStaleError || error === this.#context.signal.reason;
-      this.#refusal ??= isLate ? error : asFinal(error);
+      this.#firstError ??= isLate ? error : asFinal(error);
       this.#send({ kind: "receipt", failure: failureOf(error) });
     }
   }
@@ -94,8 +107,8 @@ export class ChunkRelay {
   /** Called when the handler has ended. @throws the error of a chunk that was refused. */
   async close(): Promise<void> {
     this.#send = () => {};
-    // The last chunk may have come together with the answer.
+    // The last chunk may have arrived together with the result. Give its write time to fail.
     if (this.#hasPassed) await nextTurn(systemClock);
-    if (this.#refusal) throw this.#refusal;
+    if (this.#firstError) throw this.#firstError;
   }
 }

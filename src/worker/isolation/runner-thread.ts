@@ -1,4 +1,7 @@
-/** Entry of a thread that runs isolated tasks, started by `thread-runner.ts`. */
+/**
+ * Entry point of a *runner* thread, which runs isolated tasks for a worker. `thread-runner.ts`
+ * starts it. It sends the worker a message port, and then serves the requests that arrive on it.
+ */
 import { getHeapStatistics } from "node:v8";
 import { MessageChannel, parentPort } from "node:worker_threads";
 import type { ThreadGreeting, ToRunner } from "./protocol.ts";
@@ -12,6 +15,7 @@ parentPort.postMessage({ etaskPort } satisfies ThreadGreeting, [etaskPort]);
 serveRunner({
   send: (message) => port.postMessage(message),
   receive: (listener) => port.on("message", (message: ToRunner) => listener(message)),
+  // Only a runner process needs this, to wake the thread that watches its memory.
   busy: () => {},
   usedBytes: () => {
     const { used_heap_size, external_memory } = getHeapStatistics();

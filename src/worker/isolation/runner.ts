@@ -1,13 +1,14 @@
 /**
- * A thread or process that runs isolated tasks, with one request at a time.
+ * The worker's handle on one *runner*: a thread or process that runs isolated tasks. The worker
+ * sends it one request at a time, `load` or `run`, and gets a promise for the answer.
  *
- * Its states: starting, then idle or busy, then ended. A request made during the start is sent when
- * the runner is ready. A runner may end in any state: because the worker kills it (`kill`), because
- * it dies by itself, or because user code threw where nothing could catch it, after which it is
- * killed. The current request then fails with the known cause. A runner that does not start or load
- * a task in time is killed.
+ * A runner is first starting, then idle or busy, and finally ended. A request that is made during
+ * the start is sent when the runner is ready. A runner may end in any state: the worker kills it,
+ * or it dies by itself. The current request then rejects with the cause. A runner is also killed if
+ * user code throws where nothing can catch it, or if it does not start or load a task in time.
  *
- * If the worker dies, its threads die with it, and the guard ends a process.
+ * If the worker dies, its threads die with it, and a runner process kills itself
+ * (`runner-guard.ts`).
  */
 
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
@@ -35,40 +36,49 @@ import { startThreadRunner } from "./thread-runner.ts";
 const START_MS_MAX = 30_000;
 const LOAD_MS_MAX = 60_000;
 
-/** The properties of a runner. Runners of the same make are interchangeable. */
+/** The configuration of a runner. Runners with equal ones are interchangeable. */
 export interface RunnerMake {
   readonly kind: "thread" | "process";
   readonly memoryBytes: number;
 }
 
-/** Why the worker ended a runner. */
+/**
+ * Why the worker has killed a runner. `recycled`: the pool replaces it. `stopped`: the worker
+ * stops, or a task failed to load. `late`: it was not ready in time. `over`: its attempt has ended,
+ * and the handler has not stopped.
+ */
 export type KillReason = "recycled" | "idle" | "stopped" | "crashed" | "late" | "over";
 
 interface PendingRequest {
   readonly message: ToRunner;
   readonly answer: Deferred<RunnerAnswer>;
+  /** Receives the handler's progress, log lines, costs and stream chunks. */
   readonly report: (report: Report) => void;
 }
 
 /** One runner, as its worker sees it. */
 export class Runner {
   readonly make: RunnerMake;
+  /** Resolves when the thread or process has ended. */
   readonly ended: Promise<void>;
+  /** The names of the tasks that it has loaded. */
   readonly loaded: Set<string> = new Set();
   /** Number of attempts that it has run. */
   runs = 0;
   /** Memory in use after its last answer. */
   usedBytes = 0;
   readonly #clock: Clock;
+  /** The thread or process. `hold(true)` lets it keep the worker's process alive while it works. */
   readonly #body: RunnerBody;
   readonly #ended: Deferred<void> = createDeferred<void>();
   #ready = false;
   #request: PendingRequest | undefined;
-  #abort: AbortReason | undefined;
-  #killed: KillReason | undefined;
+  #abortBeforeReady: AbortReason | undefined;
+  #killReason: KillReason | undefined;
+  /** The uncaught error that the runner has reported. */
   #crash: TaskFailure | undefined;
   #end: RunnerEnd | undefined;
-  #cancelTimer: CancelTimer;
+  #cancelStartTimeout: CancelTimer;
 
   constructor(make: RunnerMake, clock: Clock) {
     this.make = make;
@@ -79,13 +89,13 @@ export class Runner {
       message: (message) => this.#onMessage(message),
       ended: (end) => this.#onEnd(end),
     });
-    this.#cancelTimer = clock.after(START_MS_MAX, () => this.kill("late"));
+    this.#cancelStartTimeout = clock.after(START_MS_MAX, () => this.kill("late"));
     publish("etask:runner:started", { kind: make.kind, runner: this.#body.id });
   }
 
   /** Whether it accepts requests. */
   get alive(): boolean {
-    return this.#end === undefined && this.#killed === undefined;
+    return this.#end === undefined && this.#killReason === undefined;
   }
 
   /**
@@ -96,7 +106,7 @@ export class Runner {
   async load(location: TaskLocation): Promise<RunnerAnswer> {
     const cancel = this.#clock.after(LOAD_MS_MAX, () => this.kill("late"));
     try {
-      const answer = await this.#ask({ kind: "load", place: location }, () => {});
+      const answer = await this.#sendRequest({ kind: "load", place: location }, () => {});
       if (answer.kind === "loaded") this.loaded.add(location.name);
       return answer;
     } finally {
@@ -109,7 +119,7 @@ export class Runner {
     this.runs += 1;
     const endWork = beginExternalWork();
     try {
-      return await this.#ask({ kind: "run", call }, report);
+      return await this.#sendRequest({ kind: "run", call }, report);
     } finally {
       endWork();
     }
@@ -119,7 +129,7 @@ export class Runner {
   abort(reason: AbortReason): void {
     if (!this.#request) return;
     if (this.#ready) this.#body.send({ kind: "abort", reason });
-    else this.#abort ??= reason;
+    else this.#abortBeforeReady ??= reason;
   }
 
   /** Acknowledges the stream chunks of the running handler, if there is one. */
@@ -129,13 +139,13 @@ export class Runner {
 
   /** Kills the runner in any state; `ended` follows. Only the first reason is kept. */
   kill(reason: KillReason): void {
-    this.#killed ??= reason;
+    this.#killReason ??= reason;
     if (this.#end === undefined) this.#body.kill();
   }
 
-  #ask(message: ToRunner, report: (report: Report) => void): Promise<RunnerAnswer> {
+  #sendRequest(message: ToRunner, report: (report: Report) => void): Promise<RunnerAnswer> {
     const answer = createDeferred<RunnerAnswer>();
-    if (this.#end) return Promise.reject(this.#error(this.#end));
+    if (this.#end) return Promise.reject(this.#errorOfEnd(this.#end));
     this.#request = { message, answer, report };
     this.#body.hold(true);
     if (this.#ready) this.#body.send(message);
@@ -146,7 +156,7 @@ export class Runner {
     switch (message.kind) {
       case "ready":
         this.#ready = true;
-        this.#begin();
+        this.#onReady();
         break;
       case "cost":
       case "progress":
@@ -165,18 +175,18 @@ export class Runner {
         this.kill("crashed");
         break;
       default:
-        this.#answered(message);
+        this.#onAnswer(message);
     }
   }
 
-  #begin(): void {
-    this.#cancelTimer();
+  #onReady(): void {
+    this.#cancelStartTimeout();
     if (this.#request) this.#body.send(this.#request.message);
     else this.#body.hold(false);
-    if (this.#abort) this.abort(this.#abort);
+    if (this.#abortBeforeReady) this.abort(this.#abortBeforeReady);
   }
 
-  #answered(answer: RunnerAnswer): void {
+  #onAnswer(answer: RunnerAnswer): void {
     this.usedBytes = answer.usedBytes;
     this.#body.hold(false);
     const request = this.#request;
@@ -186,16 +196,17 @@ export class Runner {
 
   #onEnd(end: RunnerEnd): void {
     this.#end = end;
-    this.#cancelTimer();
-    this.#request?.answer.reject(this.#error(end));
+    this.#cancelStartTimeout();
+    this.#request?.answer.reject(this.#errorOfEnd(end));
     this.#request = undefined;
     const { kind } = this.make;
-    const why = this.#killed ?? (end.outOfMemory ? "memory" : "died");
+    const why = this.#killReason ?? (end.outOfMemory ? "memory" : "died");
     publish("etask:runner:ended", { kind, runner: this.#body.id, why, runs: this.runs });
     this.#ended.resolve();
   }
 
-  #error(end: RunnerEnd): Error {
+  /** The error for a request that the runner has not answered before its end. */
+  #errorOfEnd(end: RunnerEnd): Error {
     const { kind, memoryBytes } = this.make;
     const name = `The ${kind} that ran the attempt`;
     if (this.#crash) {
@@ -203,8 +214,8 @@ export class Runner {
       const cause = rebuildError(this.#crash);
       return new RunnerDiedError(`${name} threw an uncaught error: ${message}`, { cause });
     }
-    if (this.#killed === "late") return new RunnerDiedError(`${name} was not ready in time.`);
-    if (this.#killed) return new RunnerDiedError(`${name} was killed by its worker.`);
+    if (this.#killReason === "late") return new RunnerDiedError(`${name} was not ready in time.`);
+    if (this.#killReason) return new RunnerDiedError(`${name} was killed by its worker.`);
     const cause = end.cause === undefined ? {} : { cause: end.cause };
     if (!end.outOfMemory) return new RunnerDiedError(`${name} ${end.how}.`, cause);
     return new MemoryLimitError(

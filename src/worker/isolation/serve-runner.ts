@@ -1,11 +1,13 @@
 /**
- * The inside of a runner, the same in a thread and in a process: loads tasks, runs one attempt at a
- * time, and answers.
+ * The main loop of a *runner*, the thread or process in which a worker runs isolated tasks. It
+ * receives one request at a time, to load a task or to run an attempt, and sends one answer.
  *
- * Errors of the handler are returned as data, after the task's retry policy has judged them here,
- * where their classes exist. An error that nothing can catch would end an ordinary Node process.
- * Here it is reported to the worker (`crashed`), which ends this runner and fails the current
- * attempt, if there is one.
+ * An error of the handler is sent back as data, and so loses its class. The task's `retryIf` and
+ * `noRetry` may test that class, so they are applied here.
+ *
+ * An error that nothing can catch would end an ordinary Node process. Here it is reported to the
+ * worker as `crashed`. The worker then kills this runner and fails the current attempt, if there is
+ * one.
  */
 
 import { listen } from "../../base/events/events.ts";
@@ -51,6 +53,8 @@ export function serveRunner(port: RunnerPort): void {
   const crash = (error: unknown) => port.send({ kind: "crashed", failure: failureOf(error) });
   process.on("uncaughtException", crash);
   process.on("unhandledRejection", (error, promise) => {
+    // If etask itself gave this error to a handler that still runs, as for a refused stream write,
+    // the handler may yet await the promise. Any other unhandled rejection is a crash.
     if (!givenTo(error)?.forgotten(promise, error)) crash(error);
   });
   // A runner has no logger, so the worker has to warn.
@@ -72,8 +76,8 @@ export function serveRunner(port: RunnerPort): void {
     port.busy(true);
     const outcome =
       message.kind === "run"
-        ? await outcomeOf(message.call, abort, context, load)
-        : await load(message.place).then(() => LOADED, thrown);
+        ? await runAttempt(message.call, abort, context, load)
+        : await load(message.place).then(() => LOADED, thrownAnswer);
     current = undefined;
     port.busy(false);
     port.send({ ...outcome, usedBytes: port.usedBytes() });
@@ -86,8 +90,8 @@ export function serveRunner(port: RunnerPort): void {
   port.send({ kind: "ready" });
 }
 
-/** Never rejects: every error becomes an outcome. */
-async function outcomeOf(
+/** Runs the handler once. Never rejects: every error becomes an outcome. */
+async function runAttempt(
   call: RunCall,
   abort: AttemptAbort,
   context: RunnerContext,
@@ -97,20 +101,22 @@ async function outcomeOf(
   try {
     isolatedTask.id = call.id;
     task = await load(call);
-    // The handler may change its input, from which its key is derived.
+    // The handler gets a copy, because the idempotency key is derived from the unchanged input.
     const input = await parseStoredInput(task.input, call.name, copyJson(call.input));
     const result = await runTask(task, input, context.of(call, abort));
+    // Throws if the handler has ignored the error of a write to a stream.
     await context.streams.requireHandled();
-    return { kind: "returned", result: returned(result, call) };
+    return { kind: "returned", result: encodeReturned(result, call) };
   } catch (error) {
     if (isRefusedInput(error)) return { kind: "refused-input", failure: failureOf(error) };
-    return judged(task, error);
+    return thrownWithRetryHints(task, error);
   } finally {
     context.close();
   }
 }
 
-function returned(result: unknown, { name, resultBytesMax }: RunCall): ReturnedValue {
+/** Converts the handler's return value to plain data. Throws if it is too large or not JSON. */
+function encodeReturned(result: unknown, { name, resultBytesMax }: RunCall): ReturnedValue {
   if (isAgain(result)) return { kind: "again", input: inputOf(result.input, resultBytesMax, name) };
   if (isSnooze(result)) {
     return { kind: "snooze", delayMs: result.delayMs, reason: result.reason };
@@ -120,22 +126,23 @@ function returned(result: unknown, { name, resultBytesMax }: RunCall): ReturnedV
   return { kind: "json", json: JSON.stringify(resultOf(name, result, resultBytesMax)) };
 }
 
-/** Judges an error by the task's retry policy, because in the worker it would lack its class. */
-function judged(task: RegisteredTask | undefined, error: unknown): RunOutcome {
+/** The answer for an error of the handler, marked `final` if the retry policy rules out a retry. */
+function thrownWithRetryHints(task: RegisteredTask | undefined, error: unknown): RunOutcome {
   const hints = hintsOf(error);
   const invalid = invalidRetryAfter(error);
-  // A runner has no logger, so the worker has to warn of it.
+  // Pass an invalid `retryAfterMs` on, so that the worker warns of it. A runner has no logger.
   if (invalid !== undefined) Object.assign(hints, { retryAfterMs: invalid });
-  if (task?.retry === undefined) return thrown(error, hints);
+  if (task?.retry === undefined) return thrownAnswer(error, hints);
   try {
     const final = hints.final || refusesRetry(resolveRetry(task.retry), error);
-    return thrown(error, { ...hints, ...(final ? { final } : undefined) });
-  } catch (broken) {
-    const failure = { ...failureOf(broken), cause: failureOf(error) };
+    return thrownAnswer(error, { ...hints, ...(final ? { final } : undefined) });
+  } catch (policyError) {
+    // The retry policy is user code, and has thrown itself. That fails the task.
+    const failure = { ...failureOf(policyError), cause: failureOf(error) };
     return { kind: "threw", failure, hints: { final: true } };
   }
 }
 
-function thrown(error: unknown, hints: FailureHints = {}): RunOutcome {
+function thrownAnswer(error: unknown, hints: FailureHints = {}): RunOutcome {
   return { kind: "threw", failure: failureWithFields(error), hints };
 }

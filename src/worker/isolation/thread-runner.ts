@@ -1,3 +1,11 @@
+/**
+ * The worker's side of a *runner* thread, which runs isolated tasks: starts it, exchanges messages
+ * with it, and explains its end. The thread itself begins in `runner-thread.ts`.
+ *
+ * User code in the thread can post to `parentPort`. So the thread first sends a *greeting* with a
+ * private port, and all further messages use that.
+ */
+
 import { type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import { startThread } from "../../base/thread.ts";
 import type { FromRunner, ThreadGreeting, ToRunner } from "./protocol.ts";
@@ -33,7 +41,8 @@ export function startThreadRunner(memoryBytes: number, events: RunnerBodyEvents)
   return {
     id,
     send: (message: ToRunner) => port?.postMessage(message),
-    hold: (held) => (held ? thread.ref() : thread.unref()),
+    // Sets whether the thread keeps the worker's process alive.
+    hold: (keepsAlive) => (keepsAlive ? thread.ref() : thread.unref()),
     kill: () => {
       thread.terminate();
     },

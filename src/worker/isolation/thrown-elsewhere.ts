@@ -1,3 +1,10 @@
+/**
+ * An isolated handler throws in a *runner*, another thread or process, and its error reaches the
+ * worker as plain data without its class. A task's `noRetry` and `retryIf` may test that class, so
+ * the runner has applied them already. This file remembers such errors, so that the worker does not
+ * apply the two options again to the rebuilt error.
+ */
+
 import { type FailureHints, rebuildError, type TaskFailure } from "../../task/failure.ts";
 
 /** Errors that a runner has already checked against the task's `noRetry` and `retryIf`. */

@@ -1,7 +1,11 @@
 /**
- * A run is *deferred* while it waits for the tasks of its previous run to end, as after a manual
- * retry (`broker/retry/deferral.ts`). The Beat normally starts it; this loop does while none leads.
- * A worker learns of one when it defers it, ends one of its old tasks, or is refused their take.
+ * Starts deferred tasks while no Beat leads. A task is *deferred* when its new run, as after a
+ * manual retry, waits for the child tasks of the previous run to end (`broker/retry/deferral.ts`).
+ * Normally the leading Beat cancels those children and starts the new run.
+ *
+ * A worker calls `note` when it comes across such a task: it has deferred the task itself, has
+ * ended one of the old children, or was not allowed to start one. The loop in `run` then does the
+ * Beat's work for the noted tasks. If a Beat leads, it drops them instead.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -23,9 +27,12 @@ const PAUSE_MS = 250;
 export class DeferredRuns {
   readonly #store: Store;
   readonly #runtime: Runtime;
+  /** The noted tasks by id. The value tracks since when no worker has had a hook they wait for. */
   readonly #runs = new Map<string, MissingSince>();
-  /** The runs to check in the next iteration. The others wait for keys to change. */
-  readonly #due = new Set<string>();
+  /**
+   * The tasks to check in the next iteration. The others are noted again when their keys change.
+   */
+  readonly #toCheck = new Set<string>();
   readonly #wakeup = new Wakeup();
 
   constructor(store: Store, runtime: Runtime) {
@@ -36,38 +43,42 @@ export class DeferredRuns {
   /** Notes a task that may be deferred. */
   note(id: string): void {
     if (!this.#runs.has(id)) this.#runs.set(id, new Map());
-    this.#due.add(id);
+    this.#toCheck.add(id);
     this.#wakeup.wake();
   }
 
   /** Works until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
+    // Watches the keys for which each task waits, and calls back when one of them changes.
     await using awaited = new AwaitedKeys(this.#store, this.#runtime, (id) => this.note(id));
-    for (const id of this.#runs.keys()) this.#due.add(id);
+    for (const id of this.#runs.keys()) this.#toCheck.add(id);
     while (!signal.aborted) {
-      if (this.#due.size === 0) await this.#wakeup.wait(signal);
+      if (this.#toCheck.size === 0) await this.#wakeup.wait(signal);
       else if (await readLeader(this.#store)) {
         for (const id of this.#runs.keys()) awaited.delete(id);
         this.#runs.clear();
-        this.#due.clear();
+        this.#toCheck.clear();
       } else {
-        await mapConcurrent([...this.#due], (id) => this.#advance(id, awaited));
+        await mapConcurrent([...this.#toCheck], (id) => this.#tryStart(id, awaited));
         await pause(this.#runtime, PAUSE_MS, signal);
       }
     }
   }
 
-  async #advance(id: string, awaited: AwaitedKeys): Promise<void> {
-    this.#due.delete(id);
+  async #tryStart(id: string, awaited: AwaitedKeys): Promise<void> {
+    this.#toCheck.delete(id);
     const task = await readTask(this.#store, id);
     if (!task || !isDeferred(task.state)) {
-      if (!this.#due.has(id)) this.#runs.delete(id);
+      // The task needs nothing more, unless it was noted again during the read.
+      if (!this.#toCheck.has(id)) this.#runs.delete(id);
       return awaited.delete(id);
     }
+    // Cancel the old children. The generator works in chunks, so run it to its end.
     for await (const _chunk of cancelSteps(this.#store, this.#runtime, task));
     const missingSince = this.#runs.get(id) ?? new Map();
     const waits = await startDeferred(this.#store, this.#runtime.clock, task, missingSince);
-    if (waits === "started" || !waits.keys || waits.needsWorkers) this.#due.add(id);
+    // Poll if a watch of keys cannot tell when to go on. The next check drops a started task.
+    if (waits === "started" || !waits.keys || waits.needsWorkers) this.#toCheck.add(id);
     else awaited.set(id, [awaitedKeyOf(id), ...waits.keys], task.readRevision);
   }
 }

@@ -1,19 +1,24 @@
 /**
- * Receives signals about the tasks that this worker runs: the keys under `signal/{worker}/`.
+ * Tells a worker when a task that it runs is cancelled.
  *
- * A single watch covers all of them. A signal means that `task/{id}#cancel` has a cancel request,
- * which is read and passed to the executor, and so to the handler. The outcome of the attempt
- * deletes both keys. A signal may arrive before the worker knows that its take succeeded. So a
- * request is remembered until its signal goes, and a signal for a task that does not run here is
- * deleted only after {@link STRAY_MS}.
+ * A cancel writes two keys: the request at `task/{id}#cancel`, and a *signal* under
+ * `signal/{worker}/`, which is a notification and unrelated to the signals of workflows. The worker
+ * has a single watch on that prefix. For each signal it reads the request and passes it to the
+ * executor, which aborts the handler. The commit that ends the attempt deletes both keys.
  *
- * After a cancel without undos the task has ended already, and the attempt has no outcome. That
- * signal is its own request, and is deleted here.
+ * A signal may arrive before the worker knows that it has got the task. So the request is
+ * remembered until its signal is deleted, and a signal for a task that does not run here is deleted
+ * only after {@link STRAY_MS}.
  *
- * A signal may also ask for this worker's time (`task/processes/time-question.ts`).
+ * Two other kinds of signal arrive in the same way:
  *
- * While the store is away no signals arrive. The request stays in the store, which refuses every
- * part that would let the task wait again, and Beat ends the task when its time is over.
+ * - A cancel without undos ends the task at once, so the attempt commits nothing. Its signal
+ *   contains the request, and is deleted here.
+ * - Another process may ask for this worker's time, to compare clocks
+ *   (`task/processes/time-question.ts`).
+ *
+ * While the store is unreachable, no signals arrive. The request stays in the store, which refuses
+ * to let the task wait again, and the Beat ends the task when its time is over.
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -29,6 +34,7 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import type { CancelRecord } from "../../task/records/records.ts";
 
+/** How long a signal that nobody here has a use for stays before it is deleted. */
 const STRAY_MS = 5_000;
 
 /** A request to cancel a task. */
@@ -38,10 +44,11 @@ export interface PendingCancel {
   readonly revision: Revision;
 }
 
-/** The executor, as an {@link CancelInbox} sees it. */
+/** The executor, as a {@link CancelInbox} sees it. */
 export interface InboxEvents {
   /** Called with each cancel request. Returns whether the task runs here. */
   cancelWanted(id: string, cancelRequest: PendingCancel): boolean;
+  /** Whether the task runs in this worker. */
   runs(id: string): boolean;
 }
 
@@ -68,6 +75,7 @@ export class CancelInbox {
   /** Follows the signals until `signal` aborts. */
   follow(signal: AbortSignal): Promise<void> {
     const sink = {
+      // Gets all existing signals when the watch starts. `apply` gets the changes after that.
       reset: (entries: readonly Entry[]) => {
         this.#cancelRequests.clear();
         for (const entry of entries) this.#onEntry(entry, signal);
@@ -82,7 +90,7 @@ export class CancelInbox {
     return follow(this.#store, signalRange(this.#worker), sink, signal);
   }
 
-  /** Deletes signals that will never be answered. Throws what the store throws. */
+  /** Deletes the remaining signals of a worker that has stopped. Throws what the store throws. */
   async clear(): Promise<void> {
     await clearSignals(this.#store, this.#worker);
   }
@@ -90,16 +98,20 @@ export class CancelInbox {
   #onEntry(entry: Entry, signal: AbortSignal): void {
     const id = idOfSignalKey(entry.key);
     if (id === undefined) return;
-    // The driver reports final errors of the store; Beat ends the task in time.
+    // A failure can be ignored: the store's driver reports it, and the Beat ends the task in time.
     this.#handle(id, entry, signal).catch(() => {});
   }
 
   async #handle(id: string, entry: Entry, signal: AbortSignal): Promise<void> {
     if (isTimeQuestion(entry.key)) return this.#answerTime(entry, signal);
     if (fieldsIn(entry.value).kind === "ended") return this.#stopEnded(id, entry, signal);
-    return this.#check(id, entry.key, signal);
+    return this.#readAndPassCancel(id, entry.key, signal);
   }
 
+  /**
+   * Writes this worker's time into the signal. That write arrives here as a signal, too. The asker
+   * normally deletes it; if the asker has died, it is deleted here.
+   */
   async #answerTime(entry: Entry, signal: AbortSignal): Promise<void> {
     const answer = timeAnswer(entry, this.#runtime.clock.now());
     if (answer) {
@@ -112,24 +124,28 @@ export class CancelInbox {
     if (!signal.aborted) await this.#store.commit([stray]);
   }
 
-  async #check(id: string, key: string, signal: AbortSignal): Promise<void> {
+  /**
+   * Handles an ordinary cancel. Deletes the signal at `key` if the task turns out not to run here.
+   */
+  async #readAndPassCancel(id: string, key: string, signal: AbortSignal): Promise<void> {
     const read = () => this.#store.get(taskKey(id, "cancel"));
     const entry = await untilAnswered(read, this.#runtime, signal);
-    if (entry && this.#pass(id, entry)) return;
+    if (entry && this.#passCancel(id, entry)) return;
     await pause(this.#runtime, STRAY_MS, signal);
     if (signal.aborted || this.#events.runs(id)) return;
     this.#cancelRequests.delete(id);
     await this.#store.commit([{ guards: [], writes: [del(key)] }]);
   }
 
+  /** Handles a cancel without undos: stops the handler, and deletes the signal. */
   async #stopEnded(id: string, entry: Entry, signal: AbortSignal): Promise<void> {
-    if (!this.#pass(id, entry)) await pause(this.#runtime, STRAY_MS, signal);
+    if (!this.#passCancel(id, entry)) await pause(this.#runtime, STRAY_MS, signal);
     const part = { guards: [keyUnchanged(entry.key, entry.modRevision)], writes: [del(entry.key)] };
     await untilAnswered(() => this.#store.commit([part]), this.#runtime, signal);
   }
 
   /** Passes a request to the executor. Returns whether its task runs here. */
-  #pass(id: string, request: Entry): boolean {
+  #passCancel(id: string, request: Entry): boolean {
     const cancel = readOr(request, decodeCancel);
     if (!cancel) return false;
     const cancelRequest = { cancel, revision: request.modRevision };

@@ -1,10 +1,13 @@
 /**
- * Keeps a worker's record under `worker/{worker}` up to date.
+ * Keeps a worker's record under `worker/{worker}` up to date. Other workers and diagnostic commands
+ * read it to learn such things as the worker's number of slots.
  *
- * The key is attached to the session's lease and every put is guarded by the session, so nothing
- * can bring it back once it is gone. Changes are written at most every {@link PAUSE_MS}, each time
- * with the latest values; without changes nothing is written. The session repeats a failed write:
- * the changes only inform, and no outcome depends on them.
+ * The first change is written at once. Further changes are merged and written at most every
+ * {@link PAUSE_MS}. Without changes, nothing is written.
+ *
+ * The writes go through the worker's *session*, which owns the leased key. It repeats a failed
+ * write, and guards each one so that none brings the key back after the lease has ended. A late
+ * write does no harm, because the record only informs, and no task's outcome depends on it.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -16,7 +19,7 @@ import { encodeRecord } from "../../task/records/records.ts";
 
 const PAUSE_MS = 3_000;
 
-/** The fields of a worker's record that may change. */
+/** The fields of a worker's record that may change; `WorkerRecord` explains them. */
 export type PresenceChange = Partial<
   Pick<
     WorkerRecord,
@@ -29,8 +32,9 @@ export class Presence {
   readonly #runtime: Runtime;
   readonly #session: Session;
   #record: WorkerRecord;
-  #written: WorkerRecord;
-  #waiting: CancelTimer | undefined;
+  #lastSent: WorkerRecord;
+  /** Set during the pause after a write. */
+  #cancelPause: CancelTimer | undefined;
   #ended = false;
 
   /** `record` is the one with which the session was opened. */
@@ -38,39 +42,40 @@ export class Presence {
     this.#runtime = runtime;
     this.#session = session;
     this.#record = record;
-    this.#written = record;
+    this.#lastSent = record;
   }
 
-  /** Takes a change, and writes it now or at the end of the current pause. */
+  /** Applies a change, and writes it now or at the end of the current pause. */
   change(change: PresenceChange): void {
     this.#record = { ...this.#record, ...change };
-    if (!this.#waiting) this.#write();
+    if (!this.#cancelPause) this.#write();
   }
 
-  /** Takes a change that other workers wait for, and writes it without a pause. */
+  /** Applies a change that other workers wait for, and writes it even during a pause. */
   changeNow(change: PresenceChange): void {
     this.#record = { ...this.#record, ...change };
     this.#write();
   }
 
+  /** Stops all further writes. */
   end(): void {
     this.#ended = true;
-    this.#waiting?.();
+    this.#cancelPause?.();
   }
 
   #write(): void {
     const record = this.#record;
-    this.#waiting?.();
-    this.#waiting = undefined;
-    if (this.#ended || record === this.#written) return;
-    this.#written = record;
+    this.#cancelPause?.();
+    this.#cancelPause = undefined;
+    if (this.#ended || record === this.#lastSent) return;
+    this.#lastSent = record;
     const written = this.#session.put(encodeRecord(record)).catch((error: unknown) => {
-      // The end of the session, as after a restore, is reported already.
+      // A write that fails because the session has ended, as after a restore, needs no report.
       if (this.#ended || this.#session.lost.aborted) return;
       publish("etask:loop:failed", { loop: "presence", error });
     });
     // The pause starts now; a write still in flight at its end is awaited first.
-    this.#waiting = this.#runtime.clock.after(PAUSE_MS, () => {
+    this.#cancelPause = this.#runtime.clock.after(PAUSE_MS, () => {
       written.then(() => this.#write());
     });
   }

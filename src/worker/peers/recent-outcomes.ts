@@ -1,9 +1,12 @@
 /**
- * Counts a worker's recent successes and failures for `diagnosis/clusters.ts`: of each task type,
- * and of each tag and node from its first failure on.
+ * Counts a worker's recent successes and failures, so that `diagnosis/clusters.ts` can tell whether
+ * failures concentrate on one worker, tag or node.
  *
- * The counts stay in memory while all is well. Once a type keeps failing in any worker, all workers
- * put their counts of it into their records, so that they can be compared.
+ * Counts are kept per *subject*: each task type, and each combination of a type with a tag or a
+ * node from its first failure on. A subject's counts are a sliding window of short *periods*.
+ *
+ * The counts stay in memory while all is well. Once a type keeps failing in any worker, every
+ * worker puts its counts of that type into its record in the store, so that they can be compared.
  */
 import { remember } from "../../base/collections/remember.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
@@ -15,13 +18,19 @@ const PERIOD_MS = 2_000;
 const PERIODS_MAX = 20;
 /** After this many periods without a failure, earlier failures no longer count. */
 const RECOVERED_PERIODS = 10;
-/** After this many, no failed tasks are named: other workers may have forgotten the outage. */
+/**
+ * After this many periods without a failure, the counts name no failed tasks, and so are not seen
+ * as failing. Other workers may have dropped the same outage from their counts by then.
+ */
 const RECOVERING_PERIODS = 5;
-const KEPT_MS = 600_000;
+const PERIOD_AGE_MS_MAX = 600_000;
+/** The delay before a report, and between two reports. */
 const REPORT_MS = 10_000;
+/** The most tags and nodes that are counted. Those that failed longest ago are dropped. */
 const SUBJECTS_MAX = 2_000;
+/** The most subjects in one report. */
 const ROWS_MAX = 30;
-const EXAMPLES = 3;
+const EXAMPLE_TASKS_MAX = 3;
 
 type TaggedTask = { readonly id: string; readonly name: string; readonly tags?: readonly string[] };
 
@@ -31,6 +40,7 @@ interface Tally {
 }
 
 interface Period extends Tally {
+  /** When the period began. */
   readonly at: number;
   /** The totals of the task type when the period began. */
   readonly before: Tally;
@@ -39,10 +49,12 @@ interface Period extends Tally {
 /** A task type, or its attempts with one tag or on one node. */
 interface Subject {
   readonly name: string;
+  /** The tag or node that its attempts have in common; empty for a whole type. */
   readonly shares: { readonly tag?: string; readonly node?: string };
   /** All attempts of the type so far; its subjects share this object. */
   readonly total: Tally;
   periods: Period[];
+  /** The ids of the last few tasks that failed, newest first. */
   tasks: string[];
 }
 
@@ -50,24 +62,25 @@ interface RecentOutcomesDeps {
   readonly clock: Clock;
   /** What the other workers report. */
   ofPeers(): readonly OutcomeCounts[];
+  /** Puts the counts into this worker's record; `undefined` removes them. */
   report(outcomes: readonly OutcomeCounts[] | undefined): void;
 }
 
 /** The recent outcomes of one worker. */
 export class RecentOutcomes {
   readonly #deps: RecentOutcomesDeps;
-  /** Bounded by the types that the worker knows. */
+  /** The subjects for whole task types, by name. Bounded by the types that the worker knows. */
   readonly #types = new Map<string, Subject>();
-  readonly #shared = new Map<string, Subject>();
-  #reported = "[]";
-  #waiting: CancelTimer | undefined;
+  readonly #tagsAndNodes = new Map<string, Subject>();
+  #lastReportJson = "[]";
+  #cancelReport: CancelTimer | undefined;
   #ended = false;
 
   constructor(deps: RecentOutcomesDeps) {
     this.#deps = deps;
   }
 
-  /** Counts an attempt that has ended. */
+  /** Counts an attempt that has ended at time `at`, for its type, its tags and its node. */
   note(
     { id, name, tags }: TaggedTask,
     node: string | undefined,
@@ -80,15 +93,15 @@ export class RecentOutcomes {
       this.#types.set(name, type);
     }
     this.#count(type, id, end, at);
-    if (end === "failed" || this.#shared.size > 0) {
+    if (end === "failed" || this.#tagsAndNodes.size > 0) {
       const all: Subject["shares"][] = tags?.map((tag) => ({ tag })) ?? [];
       if (node !== undefined) all.push({ node });
       for (const shares of all) {
         const key = `${name} ${shares.node ?? `#${shares.tag}`}`;
-        let subject = this.#shared.get(key);
+        let subject = this.#tagsAndNodes.get(key);
         if (end === "failed") {
           subject ??= { ...type, shares, periods: [], tasks: [] };
-          remember(this.#shared, key, subject, SUBJECTS_MAX);
+          remember(this.#tagsAndNodes, key, subject, SUBJECTS_MAX);
         }
         if (subject) this.#count(subject, id, end, at);
       }
@@ -98,76 +111,88 @@ export class RecentOutcomes {
 
   /** Reports soon, and again for as long as anything keeps failing. */
   wake(): void {
-    if (!this.#ended) this.#waiting ??= this.#deps.clock.after(REPORT_MS, () => this.#report());
+    if (!this.#ended)
+      this.#cancelReport ??= this.#deps.clock.after(REPORT_MS, () => this.#report());
   }
 
   end(): void {
     this.#ended = true;
-    this.#waiting?.();
+    this.#cancelReport?.();
   }
 
   #count(subject: Subject, id: string, end: keyof Tally, at: number): void {
     let period = subject.periods.at(-1);
     if (!period || Math.abs(at - period.at) >= PERIOD_MS) {
+      // The first attempt, or the last period is over. `Math.abs` covers a clock that was set back.
       period = { at, succeeded: 0, failed: 0, before: { ...subject.total } };
       subject.periods = [...subject.periods, period].slice(-PERIODS_MAX);
     }
     period[end] += 1;
     if (end === "succeeded") return;
-    subject.tasks = [...new Set([id, ...subject.tasks])].slice(0, EXAMPLES);
+    subject.tasks = [...new Set([id, ...subject.tasks])].slice(0, EXAMPLE_TASKS_MAX);
+    // A single task that keeps failing is no reason for a report.
     if (subject.tasks.length > 1) this.wake();
   }
 
+  /** Reports the counts of the types that keep failing in any worker, if they have changed. */
   #report(): void {
     const { clock, ofPeers, report } = this.#deps;
     const countsIn = (subjects: Map<string, Subject>) =>
       [...subjects.values()].flatMap((subject) => countsOf(subject, clock.now()) ?? []);
-    // After an outage, a tag without further attempts would stand out against the later successes.
-    for (const [key, subject] of this.#shared) {
+    // Drop tags and nodes that no longer have failures, or that failed along with most others.
+    // After such an outage, a tag without further attempts would stand out against later successes.
+    for (const [key, subject] of this.#tagsAndNodes) {
       const counts = countsOf(subject, clock.now());
       const isOutage = counts && counts.othersFailed > Math.max(2, counts.othersSucceeded);
-      if (!counts?.failed || isOutage) this.#shared.delete(key);
+      if (!counts?.failed || isOutage) this.#tagsAndNodes.delete(key);
     }
-    const shared = countsIn(this.#shared).filter(({ failed }) => failed > 1);
-    const all = [...countsIn(this.#types), ...shared.sort((a, b) => b.failed - a.failed)];
+    const failingSubsets = countsIn(this.#tagsAndNodes).filter(({ failed }) => failed > 1);
+    const all = [...countsIn(this.#types), ...failingSubsets.sort((a, b) => b.failed - a.failed)];
     const failing = new Set([...all, ...ofPeers()].filter(keepsFailing).map(({ name }) => name));
     const rows = all
       .filter(({ name }) => failing.has(name))
       .slice(0, ROWS_MAX)
-      // A tag may name a person.
+      // A tag may name a person, so only its digest is stored.
       .map((row) => (row.tag === undefined ? row : { ...row, tag: digestOf(row.tag) }));
     const text = JSON.stringify(rows);
-    if (text !== this.#reported) report(rows.length > 0 ? rows : undefined);
-    this.#reported = text;
-    this.#waiting = undefined;
+    if (text !== this.#lastReportJson) report(rows.length > 0 ? rows : undefined);
+    this.#lastReportJson = text;
+    this.#cancelReport = undefined;
     if (failing.size > 0) this.wake();
   }
 }
 
+/** Sums up the periods of a subject; `undefined` if it has no recent ones. */
 function countsOf(subject: Subject, now: number): OutcomeCounts | undefined {
   const { name, shares, total, tasks } = subject;
-  const kept = subject.periods.filter(({ at }) => Math.abs(now - at) < KEPT_MS);
-  // A worker with fewer attempts would still count an outage that the others have forgotten.
-  const recovered = kept.slice(kept.findLastIndex(({ failed }) => failed > 0) + 1);
-  const periods = recovered.length >= RECOVERED_PERIODS ? recovered : kept;
+  const fresh = subject.periods.filter(({ at }) => Math.abs(now - at) < PERIOD_AGE_MS_MAX);
+  // Once a subject has recovered, count only the periods since. Otherwise a worker with few
+  // attempts would still count an outage that busier workers have dropped.
+  const afterLastFailure = fresh.slice(fresh.findLastIndex(({ failed }) => failed > 0) + 1);
+  const periods = afterLastFailure.length >= RECOVERED_PERIODS ? afterLastFailure : fresh;
   const [first] = periods;
   if (!first) return undefined;
   const sum = (end: keyof Tally) => periods.reduce((all, period) => all + period[end], 0);
   const [succeeded, failed] = [sum("succeeded"), sum("failed")];
-  // Successes from before the first failure would make the start of an outage look like a cluster.
+  // The type's other attempts are counted from the subject's first failure on. With earlier
+  // successes, the start of a general outage would look like a problem of this subject.
   const start = periods.findIndex((period) => period.failed > 0);
-  const since = start < 0 ? [] : periods.slice(start);
+  const fromFirstFailure = start < 0 ? [] : periods.slice(start);
+  // The growth of the type's total since then, minus the subject's own attempts.
   const others = (end: keyof Tally) =>
-    since.reduce((all, period) => all - period[end], total[end] - (since[0]?.before ?? total)[end]);
+    fromFirstFailure.reduce(
+      (all, period) => all - period[end],
+      total[end] - (fromFirstFailure[0]?.before ?? total)[end],
+    );
   return {
     name,
     ...shares,
     succeeded,
     failed,
-    tasks: recovered.length >= RECOVERING_PERIODS ? [] : tasks.slice(0, failed),
+    tasks: afterLastFailure.length >= RECOVERING_PERIODS ? [] : tasks.slice(0, failed),
     othersSucceeded: others("succeeded"),
     othersFailed: others("failed"),
-    failedAt: since[0]?.at ?? 0,
+    failedAt: fromFirstFailure[0]?.at ?? 0,
     succeededAt: periods.findLast((period) => period.succeeded > 0)?.at ?? 0,
   };
 }

@@ -1,19 +1,22 @@
 /**
- * Gives the tasks of vanished workers back (see `broker/moves/rescue-worker.ts`).
+ * Every worker runs this loop to *rescue* the tasks of workers that have died: to requeue or end
+ * them (`broker/moves/rescue-worker.ts`).
  *
- * When a worker's key under `worker/` goes, the worker that rendezvous hashing prefers rescues its
- * tasks at once; the others follow about a second later if anything is left. Every rescue is
- * guarded by the worker's absence and by the task's fence. So several rescuers and a late outcome
- * of the vanished worker do no harm: only one of their writes succeeds.
+ * The *roster*, this worker's view of all live workers, reports when a worker's key has vanished. A
+ * hash picks one worker to rescue its tasks at once. The others follow about a second later, in
+ * case anything is left. Each write of a rescue applies only if the worker is still absent and the
+ * task is unchanged. So several rescuers and a late outcome of the vanished worker do no harm: only
+ * one of their writes succeeds.
  *
- * Every 10 to 20 seconds, and after a gap in the roster, the entries under `hand/` and `signal/`
- * are compared with the live workers. This finds tasks of workers that vanished unseen or whose
- * rescuer died half-way. The leading Beat does the same, in case there is no worker at all. The
- * audit is skipped while neither the entries nor the workers change.
+ * An *audit* finds workers that vanished unseen, or whose rescuer died half-way. It compares the
+ * live workers with those that have lists of running tasks (`hand/`) or notifications (`signal/`)
+ * in the store. It runs every 10 to 20 seconds unless nothing has changed, and after a gap in the
+ * roster's watch. The leading Beat audits too, in case there is no worker at all.
  *
- * Tasks with `atMostOnce` may be *spared* for a grace period, in case their worker comes back
- * (`broker/moves/rescue-grace.ts`). Their rescue is repeated when their grace ends, and whenever
- * their worker's key under `reclaimed/` changes.
+ * A begun task with `atMostOnce` cannot be requeued, only failed. So it may be *spared* for a grace
+ * period, in case its worker has only lost its lease (`broker/moves/rescue-grace.ts`). Such a
+ * worker writes a *claim* under `reclaimed/` to keep its tasks. The rescue is repeated when the
+ * grace ends, and whenever the claim changes.
  */
 
 import { createDeferred } from "../../base/async/deferred.ts";
@@ -33,8 +36,8 @@ import type { WorkerRecord } from "../../task/records/member-records.ts";
 import type { Roster } from "./roster.ts";
 
 const AUDIT_MS = 10_000;
-/** When the other workers follow. The rest of the manual's 2 s is for the rescue itself. */
-const FOLLOW_MS = { min: 1_000, jitter: 500 };
+/** When the other workers try the rescue. The rest of the manual's 2 s is for the rescue itself. */
+const BACKUP_DELAY_MS = { min: 1_000, jitter: 500 };
 
 interface RescuerDeps {
   readonly store: Store;
@@ -42,8 +45,9 @@ interface RescuerDeps {
   readonly worker: string;
   readonly session: Session;
   readonly roster: Roster;
+  /** Continues an attempt in this worker instead of requeueing it, if an agent has its call. */
   readonly adopter: Adopter;
-  /** The previous life of this worker ended in an outage of the store. */
+  /** This worker has just registered anew, because it lost its lease in an outage of the store. */
   readonly followsOutage: boolean;
 }
 
@@ -58,7 +62,7 @@ export class Rescuer {
   readonly #spared = new Map<string, WorkerRecord | undefined>();
   readonly #hasSpared = createDeferred<void>();
   readonly #audits: AuditWhenChanged;
-  #auditAt = 0;
+  #nextAuditAt = 0;
 
   constructor(deps: RescuerDeps) {
     this.#deps = deps;
@@ -67,22 +71,27 @@ export class Rescuer {
     this.#startedAt = deps.runtime.clock.monotonic();
   }
 
-  /** Schedules the rescue for a worker that is gone. */
+  /**
+   * Schedules the rescue for a worker that is gone. `known` is its last record, if that was seen.
+   */
   vanished(worker: string, known: WorkerRecord | undefined = this.#spared.get(worker)): void {
     const wait = this.#deps.roster.prefersRescue(worker)
       ? 0
-      : FOLLOW_MS.min + FOLLOW_MS.jitter * this.#deps.runtime.random.next();
+      : BACKUP_DELAY_MS.min + BACKUP_DELAY_MS.jitter * this.#deps.runtime.random.next();
     const at = this.#deps.runtime.clock.monotonic() + wait;
     this.#vanished.set(worker, { at, ...(known && { known }) });
     this.#audits.require();
     this.#wakeup.wake();
   }
 
-  /** Looks for workers that the roster has missed. At the start, the first audit does that. */
+  /**
+   * Called when the roster has read all workers afresh, and so may have missed some that came and
+   * went. Audits at once, except just after the start, which has an audit anyway.
+   */
   rosterListed(): void {
     const now = this.#deps.runtime.clock.monotonic();
-    if (now - this.#startedAt < FOLLOW_MS.min) return;
-    this.#auditAt = now;
+    if (now - this.#startedAt < BACKUP_DELAY_MS.min) return;
+    this.#nextAuditAt = now;
     this.#audits.require();
     this.#wakeup.wake();
   }
@@ -91,8 +100,8 @@ export class Rescuer {
   async run(signal: AbortSignal): Promise<void> {
     for (let isFirst = true; !signal.aborted; isFirst = false) {
       const now = this.#deps.runtime.clock.monotonic();
-      if (isFirst || now >= this.#auditAt) {
-        this.#auditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
+      if (isFirst || now >= this.#nextAuditAt) {
+        this.#nextAuditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
         // The first audit opens no watches, which would delay the worker's start.
         if (isFirst) await this.#audit();
         else await this.#audits.run(signal, () => this.#audit());
@@ -100,12 +109,17 @@ export class Rescuer {
       for (const [worker, { at }] of this.#vanished) {
         if (at <= now) await this.#rescue(worker, signal);
       }
-      const next = Math.min(this.#auditAt, ...Array.from(this.#vanished.values(), ({ at }) => at));
+      const next = Math.min(
+        this.#nextAuditAt,
+        ...Array.from(this.#vanished.values(), ({ at }) => at),
+      );
       await this.#wakeup.waitFor(Math.max(0, next - now), this.#deps.runtime.clock, signal);
     }
   }
 
-  /** Follows the claims from the first spared task on; throws what the store throws. */
+  /**
+   * Waits until a task is first spared, and then watches the claims; throws what the store throws.
+   */
   async followClaims(signal: AbortSignal): Promise<void> {
     await within(this.#hasSpared.promise, { signals: [signal] });
     const sink = {
@@ -123,35 +137,46 @@ export class Rescuer {
     this.vanished(worker, this.#vanished.get(worker)?.known);
   }
 
+  /** Rescues the tasks of one worker, and schedules another try if some of them were spared. */
   async #rescue(worker: string, signal: AbortSignal): Promise<void> {
     const { store, runtime, worker: by, adopter, session } = this.#deps;
-    const due = this.#vanished.get(worker);
-    const known = due?.known;
+    const scheduled = this.#vanished.get(worker);
+    const known = scheduled?.known;
     const sinceOutageMs = () => this.#sinceOutageMs(known !== undefined);
-    // A restarted etcd renews all leases, so a key may outlast the outage by a whole lease.
+    // If an outage explains the loss, the tasks are not blamed for it. Allow two leases: a
+    // restarted etcd renews all leases, so a key may outlast the outage by a whole lease.
     const isAfterOutage = this.#sinceOutageMs(true) < 2 * session.lease.ttlMs;
-    // Does nothing if the worker is alive and the roster cannot read its record, or not yet.
+    // The worker may be alive, with a record that the roster cannot read or has not seen yet.
+    // `rescueWorker` then does nothing.
     const who = { worker, by, known, adopter, sinceOutageMs, isAfterOutage };
     const retryInMs = await rescueWorker(store, runtime, who, signal);
     if (retryInMs === undefined) this.#spared.delete(worker);
     else {
       this.#spared.set(worker, known);
       this.#hasSpared.resolve();
-      // Its claim has changed since it was read.
-      if (this.#vanished.get(worker) !== due) return;
+      // The claim has changed during the rescue, and `vanished` has scheduled another one.
+      if (this.#vanished.get(worker) !== scheduled) return;
     }
+    // `undefined`: nothing was spared. `Infinity`: try again only when the claim changes.
     if (retryInMs === undefined || retryInMs === Infinity) this.#vanished.delete(worker);
-    else this.#vanished.set(worker, { ...due, at: runtime.clock.monotonic() + retryInMs });
+    else this.#vanished.set(worker, { ...scheduled, at: runtime.clock.monotonic() + retryInMs });
   }
 
-  /** A worker that was gone before this one started may have lost its lease in an outage. */
+  /**
+   * The time since the store may last have been unreachable, from which the grace counts. If this
+   * worker never saw the other one alive, or has itself come back from an outage, it assumes an
+   * outage just before its own start.
+   */
   #sinceOutageMs(wasSeenAlive: boolean): number {
     const { session, runtime, followsOutage } = this.#deps;
     if (wasSeenAlive && !followsOutage) return session.sinceOutageMs();
     return Math.min(session.sinceOutageMs(), runtime.clock.monotonic() - this.#startedAt);
   }
 
-  /** Finds workers that have left entries but have no key. */
+  /**
+   * Schedules a rescue for each worker that has left entries in the store but is not alive. Returns
+   * `Infinity`, because only a change makes another audit necessary.
+   */
   async #audit(): Promise<number> {
     for await (const worker of workersWithTraces(this.#deps.store)) {
       if (!this.#deps.roster.has(worker) && !this.#vanished.has(worker)) this.vanished(worker);

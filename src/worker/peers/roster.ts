@@ -1,4 +1,8 @@
-/** A live view of all workers, from the keys under `worker/`. */
+/**
+ * A worker's view of all live workers. Each worker keeps its record under a leased key in
+ * `worker/`, and the roster watches that prefix. The worker uses the view to decide who takes which
+ * task, and to notice when another worker has died.
+ */
 
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
@@ -19,7 +23,7 @@ export interface RosterEvents {
   vanished(worker: string, known: WorkerRecord): void;
   /** Called after each read of all workers. Others may have come and gone unseen before it. */
   listed?(): void;
-  /** Called when another worker has left a retry to the others. */
+  /** Called when another worker leaves the retry of a task that failed there to its peers. */
   retryLeft?(worker: string): void;
   /** Called when a worker reports its recent outcomes. */
   outcomesReported?(): void;
@@ -27,13 +31,13 @@ export interface RosterEvents {
 
 /** The workers as last seen. */
 export class Roster implements FollowerSink {
-  readonly #self: string;
+  readonly #ownId: string;
   readonly #events: RosterEvents;
-  readonly #workers = new Map<string, Rostered>();
-  #known = false;
+  readonly #workers = new Map<string, RosterEntry>();
+  #hasRead = false;
 
   constructor(self: string, events: RosterEvents) {
-    this.#self = self;
+    this.#ownId = self;
     this.#events = events;
   }
 
@@ -44,12 +48,12 @@ export class Roster implements FollowerSink {
 
   /** Whether the workers have been read at least once. */
   get known(): boolean {
-    return this.#known;
+    return this.#hasRead;
   }
 
   /** The recent outcomes that the other workers report. */
   get outcomes(): OutcomeCounts[] {
-    const others = [...this.#workers].filter(([worker]) => worker !== this.#self);
+    const others = [...this.#workers].filter(([worker]) => worker !== this.#ownId);
     return others.flatMap(([, { record }]) => record.outcomes ?? []);
   }
 
@@ -63,9 +67,12 @@ export class Roster implements FollowerSink {
     return [...this.#workers.values()].some(({ record }) => takesFrom(record.queues, queue));
   }
 
-  /** Whether a live worker that could run this task has another release than this worker. */
+  /**
+   * Whether a live worker that could run this task has another release (version of the user's code)
+   * than this worker, as during a rolling deploy.
+   */
   hasOtherRelease({ ready, position }: Attempt): boolean {
-    const own = this.#workers.get(this.#self)?.record;
+    const own = this.#workers.get(this.#ownId)?.record;
     if (!own) return false;
     return [...this.#workers.values()].some(
       ({ record: { release, kinds, queues } }) =>
@@ -73,48 +80,54 @@ export class Roster implements FollowerSink {
     );
   }
 
-  /** The workers by id. The map follows their changes. */
+  /** The workers by id. The map is live, and not a snapshot. */
   get workers(): ReadonlyMap<string, Peer> {
     return this.#workers;
   }
 
-  /** Whether this worker is the first to rescue the tasks of `vanished`. */
+  /**
+   * Whether this worker is the first to rescue the tasks of `vanished`. By rendezvous hashing, that
+   * is the worker with the highest weight among those that have slots.
+   */
   prefersRescue(vanished: string): boolean {
-    const own = weigh(this.#self, vanished);
+    const ownWeight = weigh(this.#ownId, vanished);
     for (const [worker, { record }] of this.#workers) {
-      if (worker === this.#self || record.concurrency === 0) continue;
+      if (worker === this.#ownId || record.concurrency === 0) continue;
       const weight = weigh(worker, vanished);
-      if (weight > own || (weight === own && worker > this.#self)) return false;
+      if (weight > ownWeight || (weight === ownWeight && worker > this.#ownId)) return false;
     }
     return true;
   }
 
+  /** Called by `follow` with all records, at the start and whenever the watch has to start over. */
   reset(entries: readonly Entry[]): void {
     const before = [...this.#workers];
     this.#workers.clear();
     for (const entry of entries) this.#add(entry);
-    this.#known = true;
+    this.#hasRead = true;
     for (const [worker, { record }] of before) {
       if (!this.#workers.has(worker)) this.#events.vanished(worker, record);
     }
-    // A worker announces its retries only every few seconds, and may just have done so.
+    // `handoffs` counts the retries that a worker has left to others. It may have risen unseen just
+    // now, and is written only every few seconds, so assume that it has.
     for (const [worker, { record }] of this.#workers) {
-      if (record.handoffs && worker !== this.#self) this.#events.retryLeft?.(worker);
+      if (record.handoffs && worker !== this.#ownId) this.#events.retryLeft?.(worker);
     }
     this.#events.listed?.();
     this.#events.changed();
   }
 
+  /** Called by `follow` with each batch of changes. */
   apply({ events }: WatchBatch): void {
     let changed = false;
     for (const event of events) {
       const worker = nameOfKey(event.key);
       const before = this.#workers.get(worker);
       if (event.type === "put") {
-        const now = this.#add(event.entry);
-        changed ||= now?.text !== before?.text;
-        const hasLeftRetry = now?.record.handoffs !== before?.record.handoffs;
-        if (hasLeftRetry && worker !== this.#self) this.#events.retryLeft?.(worker);
+        const after = this.#add(event.entry);
+        changed ||= after?.text !== before?.text;
+        const hasLeftRetry = after?.record.handoffs !== before?.record.handoffs;
+        if (hasLeftRetry && worker !== this.#ownId) this.#events.retryLeft?.(worker);
       } else if (before) {
         this.#workers.delete(worker);
         changed = true;
@@ -124,7 +137,8 @@ export class Roster implements FollowerSink {
     if (changed) this.#events.changed();
   }
 
-  #add(entry: Entry): Rostered | undefined {
+  /** Stores a worker's record in the view. A damaged record is skipped. */
+  #add(entry: Entry): RosterEntry | undefined {
     const record = readOr(entry, decodeWorker);
     if (!record) return undefined;
     if (record.outcomes) this.#events.outcomesReported?.();
@@ -137,7 +151,10 @@ export class Roster implements FollowerSink {
   }
 }
 
-interface Rostered extends Peer {
-  /** Changes whenever the candidates of a task may; other fields of the record do not affect it. */
+interface RosterEntry extends Peer {
+  /**
+   * The fields that decide which tasks the worker can take, as one string for comparison: its
+   * queues, its task types (`kinds`), and whether it has slots.
+   */
   readonly text: string;
 }

@@ -1,10 +1,14 @@
 /**
- * Takes care of running tasks that no handler attends to.
+ * Takes care of tasks that the store shows as running although no handler attends to them. That
+ * happens in two ways.
  *
- * If a worker dies while an agent runs its task's call, this worker *adopts* the attempt and
- * continues it: at once, and without a slot. And if a take has failed although a copy of it was
- * applied, the store lists tasks under this worker that it does not run. These are adopted or put
- * back like those of a lost worker, but without blame.
+ * A worker may die while an agent runs its task's call. This worker then *adopts* the attempt: it
+ * records itself as the task's worker, and continues the attempt at once, without a slot.
+ *
+ * And a *take*, the commit by which this worker starts a batch of tasks, may report a failure
+ * although the store has applied it. Each take stores an *in-flight list* of its tasks. So a
+ * periodic audit compares this worker's lists with the tasks that it really runs. The others are
+ * adopted or requeued like those of a dead worker, but the loss does not count against them.
  */
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts";
@@ -26,6 +30,7 @@ interface UnattendedDeps {
   readonly runtime: Runtime;
   readonly worker: string;
   readonly session: Session;
+  /** Numbers this worker's takes, and knows which of their tasks it runs. */
   readonly takenBatches: TakenBatches;
   /** Whether this worker runs tasks of a name from a queue, and is not stopping. */
   serves(name: string, queue: string): boolean;
@@ -37,18 +42,20 @@ interface UnattendedDeps {
 export class Unattended implements Adopter {
   readonly #deps: UnattendedDeps;
   readonly #adoptions = new Set<Promise<boolean>>();
-  /** Quiet while the worker is known to have no batch in the store. */
-  readonly #inFlight: QuietRanges;
+  /** Lets the audit skip its read while the worker is known to have no in-flight list. */
+  readonly #inFlightWatch: QuietRanges;
 
   constructor(deps: UnattendedDeps) {
     this.#deps = deps;
-    this.#inFlight = new QuietRanges(deps.store, [inFlightRange(deps.worker)]);
+    this.#inFlightWatch = new QuietRanges(deps.store, [inFlightRange(deps.worker)]);
   }
 
+  /** Whether this worker could adopt the task. */
   serves({ task: { spec }, state }: AtNode): boolean {
     return this.#deps.serves(spec.name, positionOf(spec, state).queue);
   }
 
+  /** Adopts a task whose call an agent has accepted. Resolves to whether this worker got it. */
   adopt(found: AtNode): Promise<boolean> {
     const adopting = this.#adopt(found);
     this.#adoptions.add(adopting);
@@ -60,7 +67,7 @@ export class Unattended implements Adopter {
     await Promise.allSettled(this.#adoptions);
   }
 
-  /** Audits the worker's own entries until `signal` aborts; throws what the store throws. */
+  /** Audits the worker's in-flight lists until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { runtime, takenBatches } = this.#deps;
     while (!signal.aborted) {
@@ -70,26 +77,29 @@ export class Unattended implements Adopter {
   }
 
   async #audit(signal: AbortSignal): Promise<void> {
-    if (this.#inFlight.areQuiet) return;
+    if (this.#inFlightWatch.areQuiet) return;
     const { store, runtime, worker, takenBatches } = this.#deps;
     const { entries, revision } = await listAll(store, inFlightRange(worker));
+    // The range also has status keys of the worker, which have no batch number.
     const hasBatch = entries.some(({ key }) => batchOfInFlightKey(key) !== undefined);
-    if (!hasBatch) this.#inFlight.readAt(revision, signal);
+    if (!hasBatch) this.#inFlightWatch.readAt(revision, signal);
     for (const { key, ids } of readLists(entries)) {
       const batch = batchOfInFlightKey(key);
       if (batch === undefined) continue;
-      const strays = ids.filter((id) => !takenBatches.attends(batch, id));
-      if (strays.length === 0) continue;
+      const unattendedIds = ids.filter((id) => !takenBatches.attends(batch, id));
+      if (unattendedIds.length === 0) continue;
       const own = { worker, batch, adopter: this };
-      const isRescued = await rescueOwn(store, runtime, own, strays);
-      const rest = isRescued ? takenBatches.leftOver(batch) : [];
-      if (rest.length > 0) await store.commit(rest);
+      const isRescued = await rescueOwn(store, runtime, own, unattendedIds);
+      // Delete the list if none of its tasks runs here any more.
+      const deletions = isRescued ? takenBatches.leftOver(batch) : [];
+      if (deletions.length > 0) await store.commit(deletions);
     }
   }
 
   async #adopt(found: AtNode): Promise<boolean> {
     const { store, runtime, worker, session, takenBatches, run } = this.#deps;
     if (!this.serves(found)) return false;
+    // An adoption counts as a take of one task. `hand` is the number of its batch.
     const hand = takenBatches.begin();
     const by = { worker, alive: session.alive(), hand, at: runtime.clock.now() };
     const { part, attempt } = adoption(found, by);

@@ -1,4 +1,12 @@
-/** Calls a handler as `run/attempt-stages.ts` does, with a context that discards its output. */
+/**
+ * Calls a workflow's handler in a *dry replay*, which checks new code against the stored history of
+ * a workflow without starting or recording anything.
+ *
+ * It takes the steps that a worker takes in `run/attempt-stages.ts`: middleware, validation of the
+ * input, the handler, and the check that the handler has skipped no recorded step. But the context
+ * discards logs, progress and streams. The `DryHost` stands in for the worker, and is told the
+ * verdict: `leave()` if the code fits the history, and `fail(error)` if the workflow would fail.
+ */
 
 import { untilOver } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -22,11 +30,18 @@ import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
 import { createStreamWriter } from "../streams/stream-writer.ts";
 import type { DryHost } from "./dry-host.ts";
 
+/** The outcome that middleware sees: the attempt does not count. */
 const RELEASED: AttemptReport = { outcome: "released" };
 
-/** Tells `host` how the call ends. Never settles if the engine abandons the handler. */
+/**
+ * Runs the handler inside the app's middleware, and tells `host` how the call ends. Never settles
+ * if the engine abandons the handler at a step.
+ */
 export async function callDry(host: DryHost, task: RegisteredTask, app: Host): Promise<void> {
-  const context = new AttemptContext(runOf(host), host.spec, { store: app.app.store, host: app });
+  const context = new AttemptContext(contextRunOf(host), host.spec, {
+    store: app.app.store,
+    host: app,
+  });
   const addHeaders = (headers: MoreHeaders) => {
     context.headers = { ...context.headers, ...addedHeaders(headers) };
   };
@@ -44,6 +59,8 @@ export async function callDry(host: DryHost, task: RegisteredTask, app: Host): P
 async function replay(host: DryHost, task: RegisteredTask, context: AttemptContext): Promise<void> {
   const { spec, attempt, runtime } = host;
   const input = await checkedInput(task, spec, copyJson(spec.input));
+  // A workflow that is being undone is replayed only until its handler has passed all `undo`
+  // functions again. `areGiven` says that none is missing.
   const undos = isUndoing(attempt.state) ? host.workflow.undos : undefined;
   if (undos?.areGiven || host.giveUp.aborted) return;
   host.calledAt = runtime.clock.monotonic();
@@ -52,6 +69,7 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   host.isCalling = false;
   if (undos) return replayForUndos(host, running);
   const result = await running;
+  // A handler that asks to run later has not ended, so it cannot have skipped a step by returning.
   if (!isSnooze(result) && !isRetryAt(result)) await host.workflow.judgeReturn();
   if (host.workflow.misuse) throw host.workflow.misuse;
 }
@@ -65,11 +83,15 @@ async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>):
     if (!endsWithoutPause(workflow)) await pauseAfter(workflow, error);
   }
   workflow.loop.wake();
-  // The engine ends the replay when it has delivered all that it can.
+  // Never resolve: the engine ends the replay when it has delivered all the events that it can.
   await new Promise(() => {});
 }
 
-/** An error at the end of the history is no sign of a deploy: the old code may throw it, too. */
+/**
+ * Handles an error of the handler. It is a problem if the workflow had got past this point before,
+ * or if the handler has misused a step. An error at the end of the history is none, because the old
+ * code may throw it, too.
+ */
 async function judgeThrown(host: DryHost, error: unknown): Promise<void> {
   const { workflow } = host;
   if (await pauseAfter(workflow, error)) return;
@@ -79,11 +101,12 @@ async function judgeThrown(host: DryHost, error: unknown): Promise<void> {
   if (workflow.misuse || hadPassed(workflow)) host.fail(workflow.misuse ?? error);
 }
 
-function runOf(host: DryHost): ContextRun {
-  // It never aborts, because a listener might clean up what the real workflow still needs.
+/** The stand-in for the running attempt that a context needs. It discards all output. */
+function contextRunOf(host: DryHost): ContextRun {
+  // `ctx.signal` never aborts, because a listener might clean up what the real workflow needs.
   const { signal } = new AbortController();
   const discard = () => {};
-  // A pipe that outlives the replay is abandoned, like its handler.
+  // After the replay, writes to a stream never resolve. That halts a pipe which is still running.
   const add = () => (host.giveUp.aborted ? new Promise<void>(discard) : undefined);
   return {
     attempt: host.attempt,

@@ -1,6 +1,12 @@
 /**
- * What the workflow engine gets in place of a worker's attempt when a stored workflow is replayed
- * to check a deploy. It only reads, and has no lease and no slot.
+ * A *dry replay* checks a deploy: it runs new code against the stored history of a workflow, and
+ * reports what a worker with that code would do. The workflow engine normally runs inside a
+ * worker's attempt, its *host* (`StepsHost`). {@link DryHost} stands in for that. It only reads,
+ * has no lease and no slot, and throws if the engine tries to write or to start a step.
+ *
+ * The engine delivers the recorded *events*, such as the results of steps, to the handler. The
+ * replay ends without a problem when the history is used up. It ends with one if the handler
+ * *diverges* (skips recorded steps), throws, or hangs at a point that the workflow had passed.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import type { Revision } from "../../store/store.ts";
@@ -34,14 +40,18 @@ export interface DryDeps extends Omit<StepsDeps, "store" | "giveUp"> {
   readonly timeoutMs: number;
 }
 
+/** The inputs of one replay. */
 interface DryRun {
   readonly stored: StoredTask;
   readonly store: PlainStore;
   readonly encodedStore: EncodedStore;
+  /** Whether every divergence pauses the workflow. */
   readonly isStrict: boolean;
+  /** Whether a skipped sleep or wait for a signal is no divergence. */
   readonly ignoresWaits: boolean;
   /** Aborts when the replay has ended. */
   readonly giveUp: AbortSignal;
+  /** Called when the replay only waits for time to pass, so that others may run meanwhile. */
   onIdle(): void;
   /** Ends the replay. Only the first call counts. */
   end(problem: ReplayProblem | undefined): void;
@@ -49,21 +59,21 @@ interface DryRun {
 
 function nothing(): void {}
 
-function refuse(): never {
+function refuseWrite(): never {
   throw new InvalidCommitError("A replay starts and records nothing.");
 }
 
 const COMMITS: HostCommits = {
   guardsMax: 1,
-  commit: refuse,
-  start: refuse,
-  lostBy: refuse,
+  commit: refuseWrite,
+  start: refuseWrite,
+  lostBy: refuseWrite,
   declaresUndo: nothing,
 };
 
 const POLICY: HostPolicy = {
   timeout: undefined,
-  judge: refuse,
+  judge: refuseWrite,
   claimTry: () => false,
   timedOut: nothing,
   runs: nothing,
@@ -77,13 +87,13 @@ export class DryHost implements StepsHost {
   readonly cancel: undefined;
   readonly commits: HostCommits = COMMITS;
   readonly policy: HostPolicy = POLICY;
-  readonly nextSequence: StepsHost["nextSequence"] = refuse;
+  readonly nextSequence: StepsHost["nextSequence"] = refuseWrite;
   readonly slot: HostSlot = {
     wait: (pause) => this.#wait(pause),
     restMs: () => 0,
-    rest: () => this.#holdDivergence(),
+    rest: () => this.#extendTimeoutForDivergence(),
     resume: () => undefined,
-    beforeSleep: refuse,
+    beforeSleep: refuseWrite,
     onLateActivity: nothing,
   };
   readonly runtime: StepsHost["runtime"];
@@ -97,14 +107,16 @@ export class DryHost implements StepsHost {
   readonly ignoresWaits: boolean;
   readonly spec: StepsHost["spec"];
   readonly attempt: Attempt;
+  /** The workflow's recorded steps. */
   readonly journal: Journal;
   readonly end: DryRun["end"];
+  /** When the handler was called, and whether it has yet to reach its first `await`. */
   calledAt = 0;
   isCalling = false;
   readonly #timeoutMs: number;
   readonly #onIdle: () => void;
   #workflow: Workflow | undefined;
-  #timer: AbortController | undefined;
+  #timeout: AbortController | undefined;
 
   constructor(deps: DryDeps, run: DryRun) {
     this.runtime = deps.runtime;
@@ -123,12 +135,15 @@ export class DryHost implements StepsHost {
     this.attempt = nextAttempt(run.stored, deps.runtime.clock.now());
     this.journal = new Journal(this);
     onAbort(run.giveUp, (reason) => {
-      this.#timer?.abort(reason);
+      this.#timeout?.abort(reason);
       this.#workflow?.close(true);
     });
   }
 
-  /** Created at its first use, as in a worker: `ctx.since` depends on that moment. */
+  /**
+   * The engine's state for this call of the handler. It is created at its first use, as in a
+   * worker, because the answer of `ctx.since` depends on that moment.
+   */
   get workflow(): Workflow {
     this.#workflow ??= new Workflow(this, this.journal);
     if (this.giveUp.aborted) this.#workflow.close(true);
@@ -138,17 +153,24 @@ export class DryHost implements StepsHost {
   /** Gives the handler its whole timeout again, after `graceMs`. */
   restartTimeout(graceMs = 0): void {
     if (this.giveUp.aborted) return;
-    this.#timer?.abort("restarted");
-    this.#timer = new AbortController();
+    this.#timeout?.abort("restarted");
+    this.#timeout = new AbortController();
     const timedOut = () => {
+      // The handler waits for the engine's own reads, which is not its fault.
       if (this.workflow.reads.arePending) this.restartTimeout();
-      // At the end of its history, a handler may take as long as it likes.
+      // It hangs only if the workflow once got further. New code may take as long as it likes.
       else this.end(hadPassed(this.workflow) ? hangs(this.#timeoutMs) : undefined);
     };
-    this.runtime.clock.sleep(graceMs + this.#timeoutMs, this.#timer.signal).then(timedOut, nothing);
+    this.runtime.clock
+      .sleep(graceMs + this.#timeoutMs, this.#timeout.signal)
+      .then(timedOut, nothing);
   }
 
-  /** Ends the replay before an event that leads only to code which no call has finished yet. */
+  /**
+   * The engine calls this before it delivers the event with this revision, and does not deliver it
+   * if the result is true. A dry replay uses that to end before an event which leads only to code
+   * that no earlier call of the handler has finished.
+   */
   replays(revision: Revision): boolean {
     const { workflow } = this;
     const { history, undos } = workflow;
@@ -161,15 +183,20 @@ export class DryHost implements StepsHost {
     return true;
   }
 
+  /** Called before each event. The timeout counts from the last one. */
   delivers(): void {
     this.restartTimeout();
   }
 
+  /** Called when an error would pause the workflow. */
   pauses(error: unknown): void {
     this.end(problemOf(error, "pause"));
   }
 
-  /** The history is replayed. A workflow that is being undone needs all of its undos by now. */
+  /**
+   * Called when the whole history is replayed. That is a success, unless the workflow is being
+   * undone and the handler has not passed one of the `undo` functions that it needs.
+   */
   leave(): void {
     const { undos, journal } = this.workflow;
     const [key, undo] =
@@ -178,17 +205,24 @@ export class DryHost implements StepsHost {
     else this.fail(undoMissing(undo?.record.name ?? key, !undo?.record.unsure, undefined));
   }
 
+  /** Called when an error would fail the workflow. */
   fail(error: unknown): void {
     this.end(problemOf(error, "fail"));
   }
 
-  /** The engine waits, because I/O of the handler may yet end a divergence. */
-  #holdDivergence(): void {
+  /**
+   * The engine has found a divergence, and waits because the handler may still request the missing
+   * step after I/O of its own. That wait must not count as a hang.
+   */
+  #extendTimeoutForDivergence(): void {
     this.restartTimeout(findDivergence(this.workflow)?.timeoutMs);
     this.#onIdle();
   }
 
-  /** The engine waits for a branch that was slow before, which is not the handler's fault. */
+  /**
+   * Waits for a branch that was slow in an earlier call, and extends the timeout by as much.
+   * Returns false, because the steps need no new read: the replay sees a snapshot.
+   */
   async #wait({ ms, wakeup }: Pause): Promise<boolean> {
     if (Number.isFinite(ms)) {
       this.restartTimeout(ms);

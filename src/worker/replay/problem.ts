@@ -1,12 +1,20 @@
+/**
+ * A *dry replay* checks a deploy by running the new code against the stored history of a workflow.
+ * These are the problems that it can find, with the messages that users see.
+ */
+
 import { isEtaskError } from "../../base/errors.ts";
 import type { ReplayDivergedError } from "../../task/define/replay.ts";
 import { failureOf } from "../../task/failure.ts";
 
-/** What a deploy would do to one workflow; see `ReplayGroup`. */
+/** What a deploy would do to one workflow. Users get these fields in a `ReplayGroup`. */
 export interface ReplayProblem {
+  /** `diverges`: the code skips a recorded step. `unreadable`: the codec cannot decode the data. */
   readonly problem: "diverges" | "throws" | "unknown-task" | "hangs" | "unreadable";
+  /** What would become of the workflow in a worker with the new code. */
   readonly effect: "pause" | "continue" | "fail" | "wait";
   readonly message: string;
+  /** For `diverges`: the step that the code requests, and the recorded step that it leaves out. */
   readonly requested?: string;
   readonly recorded?: string;
 }
@@ -36,7 +44,7 @@ export function isolated(name: string): ReplayProblem {
   return { problem: "throws", effect: "fail", message };
 }
 
-/** The problem of a handler that has stopped within its history. */
+/** The problem of a handler that does not get as far as its history goes within the timeout. */
 export function hangs(timeoutMs: number): ReplayProblem {
   const message =
     `The handler did not get to its next step within ${timeoutMs} ms. Check what it awaits ` +

@@ -1,4 +1,12 @@
-/** Replays one stored workflow without effects, and says what a deploy of that code would do. */
+/**
+ * Checks a deploy against one unfinished workflow: replays its stored history with the new code,
+ * and says what a worker with that code would do. The replay reads a snapshot of the store, and
+ * starts and records nothing.
+ *
+ * The first replay is strict, so it finds every *divergence*: a point where the code skips a
+ * recorded step. If it would pause a task that does not have `replay: "strict"`, a second, lenient
+ * replay finds out what would really happen.
+ */
 
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred } from "../../base/async/deferred.ts";
@@ -19,7 +27,7 @@ import { type DryDeps, DryHost } from "./dry-host.ts";
 import { isolated, missingHandler, type ReplayProblem } from "./problem.ts";
 import { Snapshot } from "./snapshot.ts";
 
-/** A compaction may remove the revision at which a workflow is being read. */
+/** A compaction of the store may remove the revision that a replay reads. It then starts again. */
 const TRIES_MAX = 3;
 
 /** The store and the code of a replay. */
@@ -29,7 +37,10 @@ export interface ReplayDeps extends DryDeps {
   /** The app's `replay` option. */
   readonly replay: ReplayMode | undefined;
   readonly signal: AbortSignal;
-  /** Called when only time has to pass for a divergence to be certain. `bytes` have been read. */
+  /**
+   * Called when the replay only waits for time to pass before a divergence is certain, so that
+   * others may run meanwhile. `bytes` is how much it has read.
+   */
   readonly onIdle?: (bytes: number) => void;
   /** Runs users' code so that its writes are discarded. */
   around(call: (app: Host) => Promise<void>): Promise<void>;
@@ -42,7 +53,7 @@ export interface ReplayVerdict {
   readonly isUnchecked?: boolean;
 }
 
-/** Whether a task is an unfinished workflow whose history can be judged. */
+/** Whether a task is an unfinished workflow that can be checked. The chunks of a map cannot. */
 export function isReplayable({ spec, state, cancel }: StoredTask): boolean {
   if (!hasSteps(state) || isFinal(state.state) || spec.chunk) return false;
   // A handler that is being cancelled skips events, and records that only when it ends.
@@ -50,7 +61,7 @@ export function isReplayable({ spec, state, cancel }: StoredTask): boolean {
 }
 
 /**
- * Resolves to `undefined` if the workflow has ended meanwhile.
+ * Replays the workflow `id`. Resolves to `undefined` if it has ended meanwhile.
  *
  * @throws the store's error, or the reason of the signal.
  */
@@ -62,27 +73,34 @@ export async function replayWorkflow(
     const stored = await readTask(deps.store, id);
     if (!stored || !isReplayable(stored)) return undefined;
     try {
-      return { name: stored.spec.name, ...(await judge(deps, stored)) };
+      return { name: stored.spec.name, ...(await findProblem(deps, stored)) };
     } catch (error) {
       if (tries === TRIES_MAX || !isEtaskError(error) || error.code !== "HISTORY_LOST") throw error;
     }
   }
 }
 
-async function judge(deps: ReplayDeps, stored: StoredTask): Promise<ReplayVerdict> {
+async function findProblem(deps: ReplayDeps, stored: StoredTask): Promise<ReplayVerdict> {
   const { name } = stored.spec;
   const task = deps.tasks.find(name);
   if (!task) return { problem: missingHandler(name) };
   if (resolveIsolate(task.isolate)) return { problem: isolated(name) };
   const { replay = deps.replay } = replayOptionOf(task);
+  // Skipped sleeps and waits for signals count only for a task that is really strict.
   const ignoresWaits = replay !== "strict";
-  const found = await replayOnce(deps, task, stored, { isStrict: true, ignoresWaits });
-  if (found.problem?.effect !== "pause" || replay === "strict") return found;
-  // What happens without the option depends on the case, so the engine is asked again.
+  const strict = await replayOnce(deps, task, stored, { isStrict: true, ignoresWaits });
+  if (strict.problem?.effect !== "pause" || replay === "strict") return strict;
+  // A lenient workflow may pause, fail or continue, depending on the case. Ask the engine again.
   const lenient = await replayOnce(deps, task, stored, { isStrict: false, ignoresWaits });
-  return { ...found, problem: { ...found.problem, effect: lenient.problem?.effect ?? "continue" } };
+  return {
+    ...strict,
+    problem: { ...strict.problem, effect: lenient.problem?.effect ?? "continue" },
+  };
 }
 
+/**
+ * Calls the handler once. The replay ends at the first call of `end`, with or without a problem.
+ */
 async function replayOnce(
   deps: ReplayDeps,
   task: RegisteredTask,
@@ -94,6 +112,7 @@ async function replayOnce(
   const encodedStore = new Snapshot(deps.store, stored.readRevision, reject);
   const store = decodingStore(encodedStore, deps.coder, ({ message }) => {
     end({ problem: "unreadable", effect: "wait", message });
+    // The read never settles, so that the handler cannot catch the error.
     return new Promise(() => {});
   });
   const ended = new AbortController();
@@ -111,13 +130,13 @@ async function replayOnce(
     isUnchecked = hasLateSteps(host.journal.recordsOf(""));
     await deps.around((app) => callDry(host, task, app));
   };
-  const forget = onAbort(deps.signal, reject);
+  const stopListening = onAbort(deps.signal, reject);
   play().catch(reject);
   try {
     const problem = await promise;
     return { problem, isUnchecked };
   } finally {
-    forget();
+    stopListening();
     ended.abort("replayed");
   }
 }

@@ -11,11 +11,14 @@ import type {
 } from "../../store/store.ts";
 
 /**
- * The store at one revision, so that a workflow may go on while it is replayed. It refuses writes.
- * A read that fails is reported and never settles: no handler may take it for an error of its own.
+ * A read-only view of the store at one revision. A replay that checks a deploy reads through it, so
+ * that it sees one consistent history while the real workflow goes on.
+ *
+ * A read that fails calls `failed` and never settles. If it rejected, the replayed handler could
+ * catch the store's error and treat it as its own.
  */
 export class Snapshot extends PassingStore {
-  /** The size of all that was read. */
+  /** The total size of the values that were read. */
   bytes = 0;
   readonly #failed: (error: unknown) => void;
 
@@ -24,6 +27,7 @@ export class Snapshot extends PassingStore {
     this.#failed = failed;
   }
 
+  /** Reads through {@link range}, which counts the bytes and handles failures. */
   override async get(key: string): Promise<Entry | undefined> {
     return (await this.range(keyRange(key), { limit: 1 })).entries[0];
   }

@@ -1,10 +1,13 @@
 /**
- * Wakes tasks whose handlers may have been left behind too early.
+ * Wakes workflows that went to sleep while their handlers still had work to do.
  *
- * When a task goes to sleep, its worker cannot see whether the handler has a branch that does I/O.
- * If it has, the branch continues, and finally requests a step that no longer starts. Then the task
- * is woken: its handler is called again, and stays awake for longer. A worker that stops will not
- * see that happen, so it wakes all tasks that it has put to sleep in the last minute (rule 9).
+ * A workflow that waits for steps goes to *sleep*: its attempt ends, and its handler is abandoned
+ * in memory. But the worker cannot see whether the handler has another branch that is doing I/O
+ * outside of any step. Such a branch later requests a step, which no longer starts. `wake` then
+ * requeues the task, and its next call of the handler stays in memory for longer.
+ *
+ * A worker that stops will not see that request. So `wakeRecent` wakes all tasks that it has put to
+ * sleep in the last minute (rule 9 in `worker/steps/engine/README.md`: a stop loses no branch).
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -18,16 +21,18 @@ import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { generationOf } from "../../task/records/current.ts";
 
-/** Pause while the task is awake for another reason. */
-const AGAIN_MS = 1_000;
-/** After a minute of tries, the awake attempt's own branch requests the step. */
+/** The pause before another try, if the task is not asleep at the moment. */
+const RETRY_WAKE_MS = 1_000;
+/** If the task stays awake for a minute, the branch in its new attempt requests the step itself. */
 const TRIES_MAX = 60;
 
+/** How long, and how many, sleeping tasks are remembered for `wakeRecent`. */
 const RECENT_MS = 60_000;
 const RECENT_MAX = 10_000;
 /** Longest time for which these wakes delay a stop. */
 const STOP_MS_MAX = 5_000;
 
+/** Identifies the attempt with which a task went to sleep, and says `since` when it sleeps. */
 interface Sleeper {
   readonly worker: string | undefined;
   readonly takenAt: number | undefined;
@@ -43,7 +48,7 @@ function elapsedMs(clock: Clock): number {
 export class AbandonedHandlers {
   readonly #deps: { readonly store: Store; readonly runtime: Runtime; giveUp: AbortSignal };
   /** By task id, the oldest first. */
-  readonly #recent = new Map<string, Sleeper>();
+  readonly #recentSleepers = new Map<string, Sleeper>();
 
   constructor(deps: { store: Store; runtime: Runtime; giveUp: AbortSignal }) {
     this.#deps = deps;
@@ -52,41 +57,45 @@ export class AbandonedHandlers {
   /** Notes that the task of this attempt goes to sleep. */
   note({ id, state: { worker, takenAt } }: Attempt): void {
     const since = elapsedMs(this.#deps.runtime.clock);
-    remember(this.#recent, id, { worker, takenAt, since }, RECENT_MAX);
+    remember(this.#recentSleepers, id, { worker, takenAt, since }, RECENT_MAX);
   }
 
   /** Notes that the handler of a task is called again, with all of its branches. */
   forget(id: string): void {
-    this.#recent.delete(id);
+    this.#recentSleepers.delete(id);
   }
 
-  /** Wakes the task of this attempt, unless it is over. Never rejects. */
+  /**
+   * Wakes the task of this attempt, and asks that its handler then stay in memory for `awakeMs`.
+   * Does nothing if the task has ended or was retried manually. Never rejects.
+   */
   async wake({ id, state }: Attempt, awakeMs: number): Promise<void> {
+    // The generation counts the task's manual retries.
     const generation = generationOf(state);
     const { store, runtime, giveUp } = this.#deps;
     const tryWake = () => wake(store, runtime.clock, id, { generation, awakeMs });
     try {
       for (let tries = 0; tries < TRIES_MAX && !giveUp.aborted; tries += 1) {
         if ((await untilAnswered(tryWake, runtime, giveUp)) !== "later") return;
-        await pause(runtime, AGAIN_MS, giveUp);
+        await pause(runtime, RETRY_WAKE_MS, giveUp);
       }
     } catch {
       // The task is gone.
     }
   }
 
-  /** Called when the worker stops. Never rejects. */
+  /** Called when the worker stops. Wakes the recent sleepers, the newest first. Never rejects. */
   async wakeRecent(): Promise<void> {
     const { store, runtime } = this.#deps;
     const { clock } = runtime;
     const now = clock.monotonic();
     const oldest = elapsedMs(clock) - RECENT_MS;
-    const recent = [...this.#recent].filter(([, { since }]) => since >= oldest).reverse();
-    this.#recent.clear();
+    const recent = [...this.#recentSleepers].filter(([, { since }]) => since >= oldest).reverse();
+    this.#recentSleepers.clear();
     if (recent.length === 0) return;
     const woken = mapConcurrent(recent, async ([id, sleeper]) => {
       if (clock.monotonic() > now + STOP_MS_MAX) return;
-      // The task is gone, or the store is away.
+      // Ignore a failure: the task is gone, or the store is unreachable.
       await wakeAfter(store, clock, id, sleeper).catch(() => {});
     });
     await within(woken, { ms: STOP_MS_MAX, clock });

@@ -1,9 +1,13 @@
 /**
- * Tasks with `atMostOnce`: once such a task has begun, nothing starts it again but a person.
+ * Enforces the option `atMostOnce`: once such a task has begun, only a manual retry starts it
+ * again.
  *
- * That it has begun is a record: `began` in its state, written before the handler is called, or an
- * agent's acceptance. A rescuer fails a task with `began` (`broker/moves/rescue.ts`), unless its
- * worker has reclaimed it (`worker/reclaim.ts`).
+ * Before the handler is called, `markBegun` writes `began` into the task's state. For a task that
+ * calls an agent, the agent's record of the accepted call serves instead. From then on, whatever
+ * would requeue the task fails it with `OUTCOME_UNKNOWN`. `onlyOnce` does that when the worker
+ * stops. If the worker is lost, the process that rescues its tasks does (`broker/moves/rescue.ts`),
+ * unless the worker has come back for them (`worker/reclaim.ts`). If the handler still succeeds
+ * afterwards, `keepLateResult` stores its result for the person who checks the task.
  */
 
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -32,30 +36,37 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 export interface OnceRun
   extends Pick<StepsRun, "attempt" | "spec" | "signal" | "aborted" | "tracksWrite" | "lose"> {
   readonly workflow: Workflow | undefined;
+  /** `facts` is set once an agent has accepted a call of this attempt. */
   readonly agentCalls: { readonly facts: { readonly agent: string } | undefined } | undefined;
+  /** Resolves when no write of the task's state is under way. */
   readonly stateWritten: Promise<void> | undefined;
+  /** The task has `atMostOnce` and has begun, so it must not begin again. */
   readonly isSpent: boolean;
   hasBegun: boolean;
 }
 
 /**
- * Records that the task of an attempt begins.
+ * Records in the store that the task begins, unless that is recorded already.
  *
  * @throws the reason of the attempt's signal if it must stop, or has lost its task.
  */
 export async function markBegun(run: OnceRun, deps: AttemptRunDeps): Promise<void> {
   await run.stateWritten;
   if (!run.attempt.state.began && !run.aborted) await run.tracksWrite(writeBegun(run, deps));
+  // The store has refused the write, so the attempt has lost its task. `lose` aborts the signal.
   if (!run.attempt.state.began && !run.aborted) run.lose("start");
   run.signal.throwIfAborted();
   run.hasBegun = true;
 }
 
+/** Returns the attempt with its new state, or `undefined` if it no longer holds its task. */
 async function writeBegun(
   { attempt, spec }: OnceRun,
   { store, runtime, giveUp, leaseTtlMs = 1 }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
+  // The value is the lease time, for which a rescuer waits for the worker to come back.
   const { state } = attemptWith(attempt, { began: leaseTtlMs });
+  // If the store's answer is lost, the *witness* key shows whether the write was applied.
   const witness = taskKey(attempt.id, "state");
   const writes = [put(witness, encodeState(indexedTask(attempt, spec), state))];
   const part = { guards: [attemptHolds(attempt)], writes, witness };
@@ -63,24 +74,31 @@ async function writeBegun(
   return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
 }
 
-/** A failure in place of an outcome that would give back a task which has begun. */
+/** Replaces `released`, which would requeue the task, by a failure if the task has begun. */
 export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
   if (outcome.kind !== "released" || !run.isSpent) return outcome;
-  // A replay of a workflow repeats none of its steps, unless a function was cut off.
+  // A workflow that only waits for steps may be requeued, because a replay repeats none of them.
+  // The exception is a `ctx.step` that was stopped half-way.
   const loop = run.workflow?.loop;
   if (loop?.rests && !loop.hasCutOffFunction) return outcome;
   const why = run.aborted === "preempted" ? "it was preempted" : "its worker stopped";
   return { kind: "failed", error: outcomeUnknown(run.attempt.ready, why), reason: "no-retry" };
 }
 
-/** @throws StoreUnavailableError (`STORE_UNAVAILABLE`) while the task still has the attempt. */
+/**
+ * Checks that the attempt's end is stored. The error makes `untilAnswered` try again later.
+ *
+ * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) while the task's state is unchanged since the
+ *   attempt wrote it.
+ */
 export function requireAttemptOver({ fence, heldAt = fence }: Attempt, task: StoredTask): void {
   if (task.stateRevision !== heldAt) return;
   throw new StoreUnavailableError(`The end of task ${task.id} is not stored yet.`, "no");
 }
 
 /**
- * Keeps the result of an attempt that has lost its task, if the task ended with that attempt.
+ * Stores a result that came too late to be the outcome, in the task's progress record. Does nothing
+ * unless the task has failed or was cancelled in this very attempt.
  *
  * @throws the store's error when that is final, or when `giveUp` has aborted.
  */
@@ -89,13 +107,15 @@ export async function keepLateResult(
   result: unknown,
   { store, runtime, giveUp }: AttemptRunDeps,
 ): Promise<void> {
-  const { id, state: own } = run.attempt;
+  const { id, state: ownState } = run.attempt;
   const agent = run.agentCalls?.facts?.agent;
+  // `changeTask` reads the task, and commits the `part` (guards and writes) that this returns.
   const decide = (task: StoredTask) => {
     requireAttemptOver(run.attempt, task);
     const { state, worker, attempt } = task.state ?? {};
-    const isOwn = worker === own.worker && attempt === own.attempt;
-    if (!isOwn || (state !== "failed" && state !== "cancelled")) return { answer: undefined };
+    const endedWithThisAttempt = worker === ownState.worker && attempt === ownState.attempt;
+    if (!endedWithThisAttempt || (state !== "failed" && state !== "cancelled"))
+      return { answer: undefined };
     const late = lateResultPart(task, { ...(agent && { agent }), result }, runtime.clock.now());
     return { part: { ...late, guards: [...taskAsRead(task), ...late.guards] }, answer: undefined };
   };

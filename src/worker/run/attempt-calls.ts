@@ -1,12 +1,20 @@
 /**
- * Tracks the calls that one attempt makes to agents. An agent stores a record when it accepts a
- * call (`task/nodes/acceptances.ts`), and the call may outlive the attempt. So its outcome must
- * agree with these records:
+ * Tracks the calls that one attempt makes to agents. The handler of an `rpcTask` reports each call
+ * here, through the interface `AgentCalls`, and the worker consults this when it ends the attempt.
  *
- * - A call that was offered may be accepted at any moment, so the outcome is guarded by its record.
- * - Once it is accepted, a worker that stops leaves the task running, for another one to adopt.
- * - While its method runs, or its node is down, the permits of the attempt pass to the node.
- * - Its record is deleted with the outcome that has used it.
+ * An agent stores a *record* when it accepts a call (`task/nodes/acceptances.ts`), and the call may
+ * outlive the attempt. A call is normally `offered` (sent), then `open` (its method runs), and then
+ * `returned` (the handler has its result). It may also be `stored` (its result is only in the
+ * record), `stopped` (interrupted), `lost` (the agent is gone) or `down` (it has shut its agent
+ * down, which is not back). The attempt's outcome must agree with the records:
+ *
+ * - An offered call may be accepted at any moment, so the outcome applies only if its record is
+ *   unchanged.
+ * - Once a call is accepted, a worker that stops leaves the task running, for another one to
+ *   continue.
+ * - While a call is open or down, the attempt's *permits* (its rights to run under the task's
+ *   limits) pass to the node.
+ * - A record is deleted with the outcome that has used its result.
  */
 
 import { pause } from "../../base/async/loop.ts";
@@ -42,9 +50,10 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 const POLL_MS = 500;
 /** Most calls whose log lines are counted: a handler may call several agents at once. */
 const RELAYED_MAX = 64;
-const COUNTED_MAX = 10_000;
+/** The most distinct calls that `count` remembers. */
+const DIGESTS_MAX = 10_000;
 
-/** An outcome was refused, because a record has changed since the attempt read it. */
+/** The store refused an outcome, because an agent changed a call's record after it was read. */
 export class RecordChanged extends Error {
   readonly found: readonly Acceptance[];
 
@@ -57,27 +66,35 @@ export class RecordChanged extends Error {
 interface CallsRun extends OnceRun, DecodingRun, Pick<StepsRun, "slot" | "runs"> {
   readonly output: HandlerOutput;
   readonly isAtMostOnce: boolean;
+  /** The handler only waits for an agent to come back, as from a reboot. */
   isAtRest: boolean;
 }
 
 /** The calls of one attempt, by agent. */
 export class AttemptCalls implements AgentCalls {
-  /** What the task's state says of its calls; `undefined` if no agent has accepted one. */
+  /**
+   * The fields for the task's state: the last agent that accepted a call, and how often a method
+   * has begun for the task. `undefined` if no agent has accepted a call of this attempt.
+   */
   facts: Required<Pick<StateRecord, "agent" | "accepted">> | undefined;
+  /** The revision of the key `forgotten/{agent}`, as {@link cancelIfForgotten} last read it. */
   forgottenSeen: Revision | undefined;
   readonly #run: CallsRun;
   readonly #deps: AttemptRunDeps;
+  /** The status of the latest call, by the name of its agent. */
   readonly #calls = new Map<string, CallStatus>();
-  readonly #counts = new Map<string, number>();
+  readonly #callCountByDigest = new Map<string, number>();
   /** The handler gave its slot away during a reboot, and must get one back before it returns. */
-  #hasRested = false;
+  #hasGivenUpSlot = false;
+  /** The worker has decided the attempt's outcome. */
   #isDecided = false;
-  /** Nothing but the attempt's one call can have begun the task. */
+  /** The attempt has made one call, and nothing else can have begun the task. */
   #isOnlyCall = false;
 
   constructor(run: CallsRun, deps: AttemptRunDeps) {
     this.#run = run;
     this.#deps = deps;
+    // An attempt that is continued, as after its worker died, starts with the records of its calls.
     for (const each of run.attempt.accepted ?? []) {
       this.note(each.agent, { is: isUnderWay(each) ? "open" : "stored" });
     }
@@ -87,23 +104,28 @@ export class AttemptCalls implements AgentCalls {
     return this.#run.attempt.state.worker as string;
   }
 
+  /** The revision of the task's state. An agent accepts a call only while that is unchanged. */
   get revision(): Revision {
     const { heldAt, fence } = this.#run.attempt;
     return heldAt ?? fence;
   }
 
+  /** The task's sort key among the tasks that wait for its agent. */
   get order(): string {
     return callOrder(this.#run.attempt.position);
   }
 
+  /** How often an agent has begun a method for the task, in all attempts. */
   get begun(): number {
     return this.facts?.accepted ?? this.#run.attempt.state.accepted ?? 0;
   }
 
+  /** How often the task was requeued because no agent accepted its call. */
   get refused(): number {
     return this.#run.attempt.state.refused ?? 0;
   }
 
+  /** Whether an earlier attempt, also before a manual retry, may have begun a method. */
   get isRepeat(): boolean {
     const { state } = this.#run.attempt;
     return state.attempt > 1 || generationOf(state) > 1 || state.accepted !== undefined;
@@ -113,19 +135,23 @@ export class AttemptCalls implements AgentCalls {
     return [...this.#calls.keys()];
   }
 
+  /** For a task that chooses its agent by labels: the agent that keeps a slot for it. */
   get reserved(): string | undefined {
     return this.#run.attempt.state.reserved;
   }
 
+  /** Set if an agent accepts the call even while its node is drained. */
   get whileDrained(): true | undefined {
     return this.#run.spec?.whileDrained ? true : undefined;
   }
 
+  /** Throws if the task has `atMostOnce`, and so must not repeat a call. */
   requireRepeatable(why: string, options?: ErrorOptions): void {
     const { isAtMostOnce, attempt } = this.#run;
     if (isAtMostOnce) throw new OutcomeUnknownError(attempt.ready, why, options);
   }
 
+  /** The task has `atMostOnce`, and only an agent's record could show that it has begun before. */
   get mustBeFirst(): boolean {
     return this.#run.isAtMostOnce && this.#isOnlyCall && !this.#run.workflow;
   }
@@ -134,10 +160,14 @@ export class AttemptCalls implements AgentCalls {
     return this.#deps.coder.decodes;
   }
 
+  /**
+   * Pauses the task because its data cannot be decoded, as without the encryption key, and throws.
+   */
   waitForKey(error: Error): never {
     return waitForKey(this.#run, this.#deps, error);
   }
 
+  /** Decodes the stored result or error of a call. If that fails, keeps the record and pauses. */
   async decodeEnd<End extends object>(agent: string, end: End): Promise<End> {
     const call = { end: { ...end } };
     await this.#deps.coder.decodeFields(fieldsOfCall(call))?.catch((error: Error) => {
@@ -147,29 +177,38 @@ export class AttemptCalls implements AgentCalls {
     return call.end;
   }
 
+  /** The time by which the task must begin, if it has one and has not begun. */
   get expiresAt(): number | undefined {
     const { spec, attempt } = this.#run;
     return !this.facts && isFirstTry(attempt.state) ? spec?.expiresAt : undefined;
   }
 
+  /** Whether the agent may have a record of the task, from this attempt or an earlier one. */
   mayBeAt(agent: string): boolean {
     return this.#calls.has(agent) || this.#run.attempt.ready.attempt !== undefined;
   }
 
+  /** Sets the status of the call to an agent. */
   note(agent: string, status: CallStatus): void {
     const isLate = this.#isDecided && status.is === "returned";
     this.#calls.set(agent, isLate ? { is: "stored" } : status);
   }
 
-  /** The outcome is decided. It has not used a result that comes now, so that record stays. */
+  /**
+   * Called once the outcome is decided. A result that arrives later is unused, so its record stays.
+   */
   decided(): void {
     this.#isDecided = true;
   }
 
+  /**
+   * Cancels the task if it was meant for a node of this name that an operator has since *forgotten*
+   * (given up for good). Returns whether it did.
+   */
   async cancelIfForgotten(agent: string): Promise<boolean> {
     const { spec, attempt } = this.#run;
     this.forgottenSeen = undefined;
-    // `forget` itself finds the tasks that name their agent.
+    // If the spec names the agent, the command that forgets the node cancels the task itself.
     if (spec?.agent === agent) return false;
     const { store, runtime, giveUp } = this.#deps;
     const cancel = () => cancelForForgottenNode(store, runtime.clock, attempt.id, agent);
@@ -179,34 +218,41 @@ export class AttemptCalls implements AgentCalls {
     return false;
   }
 
+  /** Counts a call, given as a digest. Returns how often the attempt has made it before. */
   async count(digest: string): Promise<number> {
-    const before = this.#counts.get(digest) ?? 0;
-    remember(this.#counts, digest, before + 1, COUNTED_MAX);
-    const isFirst = before === 0 && this.#counts.size === 1;
+    const before = this.#callCountByDigest.get(digest) ?? 0;
+    remember(this.#callCountByDigest, digest, before + 1, DIGESTS_MAX);
+    const isFirst = before === 0 && this.#callCountByDigest.size === 1;
     this.#isOnlyCall = isFirst && !this.#run.attempt.state.began;
-    // A worker that adopted the task would repeat the earlier calls of its handler.
+    // From the second call on, an `atMostOnce` task must record that it has begun. Otherwise a
+    // worker that continued the attempt would repeat the earlier calls.
     if (!isFirst) await this.beginUnrecorded();
     return before;
   }
 
+  /** Records that an `atMostOnce` task has begun, where no agent's record will show that. */
   async beginUnrecorded(): Promise<void> {
     if (this.#run.isAtMostOnce) await markBegun(this.#run, this.#deps);
   }
 
+  /** Called when an agent has begun a method for the task, for the `begun`th time. */
   accepted(agent: string, begun: number): void {
     this.facts = { agent, accepted: Math.max(begun, this.begun) };
     this.#run.hasBegun = true;
     this.#run.output.progress.calledAt(agent);
   }
 
+  /** Called when the accepted method has done nothing, so that `atMostOnce` may allow a retry. */
   notStarted(): void {
     const { spec, workflow } = this.#run;
     if (!this.#isOnlyCall || !this.facts) return;
     this.facts = { ...this.facts, accepted: this.facts.accepted - 1 };
-    // An expiry does not limit a retry, and `atMostOnce` promises that nothing begins after it.
+    // A task with an expiry gets no retry. Retries ignore the expiry, but `atMostOnce` promises
+    // that nothing begins after it.
     if (spec && spec.expiresAt === undefined && !workflow) this.#run.hasBegun = false;
   }
 
+  /** Called when the accepted call was refused after all. Returns false if other work has begun. */
   withdrawn(): boolean {
     if (!this.#isOnlyCall || this.#run.workflow) return false;
     this.facts = undefined;
@@ -214,6 +260,7 @@ export class AttemptCalls implements AgentCalls {
     return true;
   }
 
+  /** Reads how many of the agents' log lines the task's log has, so that none is added twice. */
   async recallLog(): Promise<void> {
     const { store, runtime } = this.#deps;
     const { attempt, output, signal } = this.#run;
@@ -223,20 +270,25 @@ export class AttemptCalls implements AgentCalls {
     output.relayed ??= records.findLast(({ relayed }) => relayed)?.relayed;
   }
 
+  /** How many lines of one call the task's log has. */
   linesOf(call: string): number {
     const { relayed = {} } = this.#run.output;
     return Object.hasOwn(relayed, call) ? (relayed[call] as number) : 0;
   }
 
+  /**
+   * Calls `log` to add an agent's lines, and stores that the log now has `lines` lines of `call`.
+   */
   relay(call: string, lines: number, log: () => void): void {
     const { output } = this.#run;
     const others = Object.entries(output.relayed ?? {}).filter(([other]) => other !== call);
     output.relay(log, Object.fromEntries([...others, [call, lines]].slice(-RELAYED_MAX)));
   }
 
+  /** Frees the handler's slot and stops its timeout. The returned function restores both. */
   rest(): () => Promise<void> {
     const run = this.#run;
-    this.#hasRested = true;
+    this.#hasGivenUpSlot = true;
     run.isAtRest = true;
     run.runs(false);
     run.slot?.lend();
@@ -248,29 +300,35 @@ export class AttemptCalls implements AgentCalls {
     };
   }
 
+  /** Stops the handler's timeout. The returned function starts it anew. */
   pauseTimeout(): () => void {
     this.#run.runs(false);
     return () => this.#run.runs(true);
   }
 
+  /** The worker's store that stays usable after this session has ended. */
   get lastingStore(): Store {
     return this.#deps.lastingStore ?? this.#deps.store;
   }
 
   /** Whether a node has the task or its result, so that it must not wait in its queue again. */
   get isAtNode(): boolean {
-    return this.#agents("open", "stored", "returned", "down").length > 0;
-  }
-
-  /** Whether a node needs the task's permits; `undefined` if only the records can tell. */
-  get known(): PermitOwner["calls"] {
-    if (this.#agents("open", "down").length > 0) return "at node";
-    const hasEarlier = this.#run.attempt.state.kept && !isFirstTry(this.#run.attempt.state);
-    return hasEarlier || this.#agents("stored").length > 0 ? undefined : "none";
+    return this.#agentsWith("open", "stored", "returned", "down").length > 0;
   }
 
   /**
-   * Commits the part that ends the attempt, with the guards and deletions for its calls.
+   * Whether a node still needs the task's permits: `"at node"` or `"none"`. `undefined` if only the
+   * records in the store can tell.
+   */
+  get known(): PermitOwner["calls"] {
+    if (this.#agentsWith("open", "down").length > 0) return "at node";
+    const hasEarlier = this.#run.attempt.state.kept && !isFirstTry(this.#run.attempt.state);
+    return hasEarlier || this.#agentsWith("stored").length > 0 ? undefined : "none";
+  }
+
+  /**
+   * Commits `part`, the conditional transaction that ends the attempt. Adds a guard for the record
+   * of each offered call, and deletes the records that are no longer needed.
    *
    * @throws RecordChanged if the attempt still holds its task, and a node may have it.
    */
@@ -283,37 +341,44 @@ export class AttemptCalls implements AgentCalls {
     const offers = [...this.#calls].flatMap(([agent, call]) =>
       call.is === "offered" ? [{ agent, id, revision: call.seen }] : [],
     );
-    // A task that is given back finds its result again. One that is cancelled while it waits for a
-    // slot gets it as a late result.
-    const keepsResult = kind === "released" || (kind === "cancelled" && this.#hasRested);
-    const used = this.#agents("stopped", keepsResult ? "stopped" : "returned");
-    const own = part.otherwise ?? [];
+    // A requeued task reads its result from the record again. A task that is cancelled while it
+    // waits for a slot gets it as a late result. Otherwise the record of a returned call is
+    // deleted.
+    const keepsResult = kind === "released" || (kind === "cancelled" && this.#hasGivenUpSlot);
+    const agentsToClear = this.#agentsWith("stopped", keepsResult ? "stopped" : "returned");
+    // `otherwise` lists keys that the store reads if a guard fails. Ours follow the caller's.
+    const callerReads = part.otherwise ?? [];
     const offerKeys = offers.map(({ agent }) => acceptanceKey(agent, id));
     const result = await commit({
       ...part,
       guards: [...part.guards, ...offers.map(acceptanceAsRead)],
-      writes: [...part.writes, ...used.map((agent) => del(acceptanceKey(agent, id)))],
-      ...(offerKeys.length > 0 && { otherwise: [...own, taskKey(id, "state"), ...offerKeys] }),
+      writes: [...part.writes, ...agentsToClear.map((agent) => del(acceptanceKey(agent, id)))],
+      ...(offerKeys.length > 0 && {
+        otherwise: [...callerReads, taskKey(id, "state"), ...offerKeys],
+      }),
     });
-    const [state, ...records] = result.reads.slice(own.length);
+    const [state, ...records] = result.reads.slice(callerReads.length);
     const hasChanged = offers.some(
       ({ revision }, at) => (records[at]?.modRevision ?? 0) !== revision,
     );
+    // The task's state is unchanged, so the attempt still holds it, and a record caused the
+    // refusal.
     if (state?.modRevision === this.revision && hasChanged) {
       throw new RecordChanged(records.flatMap((entry) => acceptanceIn(entry) ?? []));
     }
-    return { ...result, reads: result.reads.slice(0, own.length) };
+    return { ...result, reads: result.reads.slice(0, callerReads.length) };
   }
 
   /**
-   * Resolves when no method runs any more that began in this attempt, by revision `since`.
+   * Polls until no method of this attempt runs any more. A call from an attempt that took the task
+   * after revision `since` is not waited for.
    *
    * @throws the store's error, or the reason of `giveUp` when that aborts.
    */
   async over(since: Revision): Promise<void> {
     const { store, runtime, giveUp } = this.#deps;
     const { id } = this.#run.attempt;
-    for (const agent of this.#agents("open", "offered")) {
+    for (const agent of this.#agentsWith("open", "offered")) {
       const read = () => readAcceptance(store, { agent, id });
       for (;;) {
         const found = await untilAnswered(read, runtime, giveUp);
@@ -324,7 +389,7 @@ export class AttemptCalls implements AgentCalls {
     }
   }
 
-  #agents(...statuses: CallStatus["is"][]): string[] {
+  #agentsWith(...statuses: CallStatus["is"][]): string[] {
     return [...this.#calls].flatMap(([agent, { is }]) => (statuses.includes(is) ? [agent] : []));
   }
 }

@@ -1,3 +1,13 @@
+/**
+ * The `ctx` that a handler gets in a worker. `TaskContext` documents its public members. Most are
+ * getters that delegate to the running attempt, or to the workflow engine for steps such as
+ * `ctx.step`. Some further members are for middleware, batches and the built-in RPC and HTTP tasks.
+ *
+ * Usually an attempt calls its handler once, with one context. There are two exceptions, in which
+ * `next` creates a context for each further call. A *chunk* of `ctx.map` is one task that calls the
+ * handler for several inputs. And a test app replays a workflow's handler within one attempt.
+ */
+
 import { requireNoOptions } from "../../base/values/options.ts";
 import { isPreemptible } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -56,8 +66,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   readonly store: Store;
   readonly #deps: ContextDeps;
   readonly #run: ContextRun;
-  /** The names of its steps begin with this. */
-  #prefix = "";
+  /**
+   * In a chunk, the input's index and a dot, with which the names of its steps begin. Else empty.
+   */
+  #stepPrefix = "";
   /** Set when the handler is called again in this attempt, with a new context. */
   #isReplaced = false;
   #workflow: Workflow | undefined;
@@ -72,6 +84,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     this.id = id;
     this.name = name;
     this.queue = position.queue;
+    // A workflow that runs its undos is queued at the highest priority. Show its own instead.
     this.priority = run.spec?.ending?.priority ?? position.priority;
     this.headers = headers === NO_HEADERS ? headers : { ...headers };
     this.tags = tags ? [...tags] : NO_TAGS;
@@ -82,11 +95,13 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     this.#run = run;
   }
 
-  /** The context for the next call of the handler in this attempt. */
+  /**
+   * Creates the context for the next call of the handler in this attempt, which replaces this one.
+   */
   next(prefix: string): AttemptContext {
     const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.#deps);
     next.headers = this.headers;
-    next.#prefix = prefix;
+    next.#stepPrefix = prefix;
     this.#isReplaced = true;
     this.#run.streams?.begin(prefix);
     return next;
@@ -97,33 +112,38 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return this.#methods;
   }
 
-  /** The steps of the call that has this context. */
+  /** The engine's state for the call that has this context. It is created at the first use. */
   static workflowOf(context: AttemptContext): Workflow {
-    return context.#workflow ?? context.#begin();
+    return context.#workflow ?? context.#beginWorkflow();
   }
 
-  #begin(): Workflow {
-    const workflow = this.#run.beginWorkflow(this.#prefix, this.#isReplaced);
+  #beginWorkflow(): Workflow {
+    const workflow = this.#run.beginWorkflow(this.#stepPrefix, this.#isReplaced);
     const { attempt } = this;
-    // Rule 5: inside a step's function, `ctx.attempt` grows with each try.
+    // Inside a `ctx.step`, `ctx.attempt` grows with each try of that step (rule 5 in
+    // `worker/steps/engine/README.md`).
     const get = () => attempt + (workflow.call?.retries ?? 0);
     Object.defineProperty(this, "attempt", { get, enumerable: true });
     this.#workflow = workflow;
     return workflow;
   }
 
-  /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
+  /**
+   * Where log lines and progress go. A call that a replay has replaced writes nothing more, but the
+   * call for an earlier input of a chunk still may.
+   */
   get #output(): ContextOutput | undefined {
-    return this.#isReplaced && this.#prefix === "" ? undefined : this.#run.output;
+    return this.#isReplaced && this.#stepPrefix === "" ? undefined : this.#run.output;
   }
 
   get idempotencyKey(): string {
     const spec = this.#run.spec as SpecRecord;
-    if (this.#prefix === "") return idempotencyKeyOf(spec, { is: "task" });
+    if (this.#stepPrefix === "") return idempotencyKeyOf(spec, { is: "task" });
     // The prefix of a chunk's input is its index and a dot.
-    return idempotencyKeyOf(spec, { is: "item", index: Number.parseInt(this.#prefix, 10) });
+    return idempotencyKeyOf(spec, { is: "item", index: Number.parseInt(this.#stepPrefix, 10) });
   }
 
+  /** Whether the task is a workflow's step whose HTTP request sends its idempotency key. */
   get isKeyedStep(): boolean {
     return this.#run.spec?.parent?.keyed === 1;
   }
@@ -136,18 +156,22 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return this.#run.attempt.state.worker as string;
   }
 
+  /** 1, plus the number of the task's manual retries. */
   get generation(): number {
     return generationOf(this.#run.attempt.state);
   }
 
+  /** Identifies this run of the task. It changes with a manual retry, `again()` or a reused id. */
   get edition(): string {
     return editionOf(this.#run.spec, this.#run.attempt.state);
   }
 
+  /** The number of attempts that count: snoozes do, lost workers do not. */
   get outcomes(): number {
     return outcomesOf(this.#run.attempt.state);
   }
 
+  /** Whether the task runs only while its host has spare capacity. */
   get idle(): boolean {
     return this.#run.attempt.position.idle === true;
   }
@@ -156,6 +180,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return isPreemptible(this.#run.attempt.ready);
   }
 
+  /** Tracks this attempt's calls to agents. */
   get calls(): AgentCalls {
     return this.#run.callsAgents();
   }
@@ -164,13 +189,18 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return this.#run.spec?.schedule?.name;
   }
 
+  /**
+   * The `traceparent` that all attempts of a workflow share, or that a step has from its parent.
+   */
   get trace(): string | undefined {
     const { attempt, spec } = this.#run;
     return attempt.state.trace ?? (spec?.parent && spec.headers?.traceparent);
   }
 
+  /** Inside a `ctx.step`, the signal of its current try. Elsewhere, that of the attempt. */
   get signal(): AbortSignal {
     const call = this.#workflow?.call;
+    // The handler may pass the attempt's signal into a step, so a step's timeout must abort it too.
     this.#run.sharesSignal ||= !call;
     return (call ?? this.#run).signal;
   }
@@ -185,8 +215,8 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
 
   get setCost(): TaskContext["setCost"] {
     return (cost, options) => {
-      const real = realCostOf(cost, options);
-      if (real) this.#output?.setCost(real);
+      const realCost = realCostOf(cost, options);
+      if (realCost) this.#output?.setCost(realCost);
     };
   }
 
@@ -238,6 +268,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return this.#steps.since;
   }
 
+  /** For a batched task: `join` lets the tasks of the batch share one call of `together`. */
   get meeting(): BatchMeeting | undefined {
     const { batch } = this.#run;
     const join: BatchMeeting["join"] = (call, together) =>
@@ -250,7 +281,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
     return (stream, ...extra: []) => {
       requireNoOptions("ctx.stream", extra);
       const name = requireStreamName(stream);
-      if (!this.#isReplaced) return this.#run.usesStreams(this.#prefix).writer(name);
+      if (!this.#isReplaced) return this.#run.usesStreams(this.#stepPrefix).writer(name);
       const add = () => refuseLateWrite(name);
       return createStreamWriter(name, { add, pipes: () => this.#run.signal });
     };

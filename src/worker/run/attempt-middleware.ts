@@ -1,3 +1,9 @@
+/**
+ * Runs an attempt of an app that has middleware. `runStages` does the work of an attempt, from
+ * reading the task to calling its handler. This file wraps it in the middleware, which needs the
+ * handler's context beforehand, may add headers to it, and is told the outcome afterwards.
+ */
+
 import { createDeferred } from "../../base/async/deferred.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { addedHeaders } from "../../task/define/headers.ts";
@@ -14,7 +20,7 @@ import { readSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
 import { unfinishedOutcome } from "./thrown-outcome.ts";
 
-/** Like {@link runStages}, inside the middleware. Errors of the middleware become outcomes, too. */
+/** Returns the attempt's outcome. Errors of the middleware become outcomes, too. */
 export async function runStagesInMiddleware(
   run: AttemptRun,
   deps: StagesDeps & { readonly middleware: readonly Middleware[] },
@@ -26,10 +32,13 @@ export async function runStagesInMiddleware(
     const addHeaders = (headers: MoreHeaders) => {
       const { traceparent: _parent, tracestate: _state, ...untraced } = context.headers;
       const added = addedHeaders(headers);
+      // A new `traceparent` replaces the producer's trace, so the old `tracestate` must go too.
       context.headers = { ...(added.traceparent ? untraced : context.headers), ...added };
       if (added.traceparent) run.attempt = { ...run.attempt, trace: added.traceparent };
     };
     const report = createDeferred<AttemptReport>();
+    // The worker calls `run.ended` once the outcome is stored, which is after this function
+    // returns.
     run.ended = report.resolve;
     const stages = () => runStages(run, deps, context);
     return await aroundAttempt(deps.middleware, context, stages, report.promise, addHeaders);

@@ -1,3 +1,19 @@
+/**
+ * The in-memory state of one attempt that runs in this worker. The executor creates an
+ * {@link AttemptRun} for each task that it takes. The code that calls the handler, the workflow
+ * engine, the timers and the code that records the outcome all share it.
+ *
+ * In order: `recall` loads what earlier attempts have recorded. `decided` runs the handler and
+ * resolves to the *outcome*, such as `succeeded` or `retry`. `abort` asks the handler to stop, and
+ * `end` sets an outcome without waiting for it. `close` stops all other writes, and `ending`
+ * returns the attempt as the outcome's commit stores it. A handler may outlive its attempt.
+ *
+ * The helpers for output, steps, streams and agent calls are created at their first use, because
+ * most tasks need none. A task's *spec* is the record of what was enqueued, and its *state* the
+ * record of where it is now. An attempt has *lost its task* if somebody else has changed that
+ * state; the store then refuses its writes.
+ */
+
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { currentMicrotasks, type MicrotaskRun } from "../../base/async/microtasks.ts";
@@ -50,31 +66,40 @@ interface Limit {
 
 /** An attempt that runs in this process: its data, and the decisions about it. */
 export class AttemptRun implements Killable, HeldAttempt, StepsRun {
+  /** The attempt as the store has it. It is replaced whenever the attempt rewrites its state. */
   attempt: Attempt;
+  /** The task's definition; `undefined` if this worker does not know its type. */
   readonly task: RegisteredTask | undefined;
+  /** `undefined` until it is read, if it was too large to come with the task's queue entry. */
   spec: SpecRecord | undefined;
   /** Size of the spec's record in bytes. */
   specBytes: number;
   /** When the handler was last called, by the monotonic clock, and whether it has yet to yield. */
   handlerCalledAt = 0;
   isCalling = false;
-  /** The run of microtasks in which the handler was called. */
+  /**
+   * The run of microtasks in which the handler was called. No I/O has happened until it is over.
+   */
   calledIn: MicrotaskRun | undefined;
-  /** The time limits of the handler, and of each function of its steps. */
+  /** The time limits of the handler, and of each `ctx.step`. */
   timeout: TimeoutRecord | undefined;
-  /** The handler has taken `ctx.signal` outside of a function, and may pass it to one. */
+  /** The handler has read `ctx.signal` outside of a `ctx.step`, and may pass it into one. */
   sharesSignal = false;
   cancelRequest: CancelRecord | undefined;
-  /** Whether the task has exceeded its total time. */
+  /** Whether the task has exceeded its `totalTimeout`. */
   overall = false;
   /** Whether the handler has ended or was not started. */
   handlerEnded = false;
   /** What the handler's end has led to, even if another outcome was recorded before. */
   handlerOutcome: Outcome | undefined;
-  /** The outcome was recorded while the handler still ran, or the store refused it. */
+  /**
+   * The handler's end may have to be stored separately: the outcome was recorded while the handler
+   * still ran, or the store refused an outcome that had the program's exit.
+   */
   endsLate = false;
-  /** How its program ended after it was told to stop; see `program-end.ts`. */
+  /** How the program of a command task ended after it was told to stop; see `program-end.ts`. */
   exit: TaskFailure | undefined;
+  /** Kills the handler. Set only while it runs isolated, in a thread or process of its own. */
   kill: (() => void) | undefined;
   /** The batch of a batched task. Its tasks share one call of the handler. */
   batch: TaskBatch | undefined;
@@ -83,10 +108,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * attempt still held its task.
    */
   recorded: Promise<boolean> | undefined;
-  /** What its take has reserved. An adopted attempt had no take here. */
+  /** What the worker reserved when it took the task, such as permits. Absent if it adopted it. */
   reservation: Reservation | undefined;
   slot: SlotHandle | undefined;
-  /** Set once its handler is called. */
+  /**
+   * Attributes unhandled errors of the process to this attempt. Set before its handler is called.
+   */
   suspicion: Suspicion | undefined;
   /** Tells the app's middleware how the attempt ended. */
   ended: ((end: AttemptReport) => void) | undefined;
@@ -94,12 +121,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   stepsRead: Promise<AllSteps | undefined> | undefined;
   /** Set once the task uses streams. */
   streams: AttemptStreams | undefined;
+  /** The read of the streams of earlier attempts. Resolves to `undefined` if there are none. */
   #storedStreams: Promise<AttemptStreams | undefined> | undefined;
   /** Set once it may have called an agent. */
   agentCalls: AttemptCalls | undefined;
   /** An agent has accepted its call, or it has recorded that it begins; see `at-most-once.ts`. */
   hasBegun: boolean;
-  /** Its handler only waits until an agent is back. */
+  /** The handler has given up its slot, and only waits until an agent is back. */
   isAtRest = false;
   /** Resolves when no write of the task's state is under way; see {@link tracksWrite}. */
   stateWritten: Promise<void> | undefined;
@@ -110,12 +138,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   readonly #abort = new AttemptAbort();
   #output: HandlerOutput | undefined;
   #steps: AttemptSteps | undefined;
-  /** Whether all steps that are tasks have ended; known after {@link close}. */
+  /** Whether all child tasks of the workflow have ended; known after {@link close}. */
   stepsEnded = false;
   /** Whether the outcome stores steps that the next attempt must read. */
   #storesSteps = false;
   #closed = false;
-  #isAbandoned = false;
+  #hasLostLease = false;
   #timers: CancelTimer[] | undefined;
   #limits: readonly Limit[] = [];
   #handlerDone: Deferred<void> | undefined;
@@ -159,24 +187,28 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.agentCalls;
   }
 
-  /** Also asks the task's definition, because a task that was enqueued by name lacks the option. */
+  /**
+   * Whether the task has `atMostOnce`. One that was enqueued by name has it only in its definition.
+   */
   get isAtMostOnce(): boolean {
     // An undo is repeated until it has succeeded.
     if (isUndoing(this.attempt.state)) return false;
     return this.attempt.ready.atMostOnce === 1 || this.task?.atMostOnce === true;
   }
 
-  /** Whether the task must not begin again. */
+  /** Whether the task has `atMostOnce` and has begun, so that it must not begin again. */
   get isSpent(): boolean {
     return this.hasBegun && this.isAtMostOnce;
   }
 
-  /** Whether it goes on without its worker's lease; see `worker/reclaim.ts`. */
+  /** Whether the handler goes on if its worker loses the lease; see `worker/reclaim.ts`. */
   get outlivesLease(): boolean {
-    return this.isSpent && !this.isAtRest && !this.#isAbandoned;
+    return this.isSpent && !this.isAtRest && !this.#hasLostLease;
   }
 
-  /** Whether it also goes on if the store has lost writes; see `worker/survivors.ts`. */
+  /**
+   * Whether it even goes on if the store has lost writes, as in a restore (`worker/survivors.ts`).
+   */
   get outlivesEpoch(): boolean {
     const { state } = this.attempt;
     return this.outlivesLease && state.began !== undefined && !hasSteps(state) && !this.workflow;
@@ -184,14 +216,15 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Tells the handler to stop, because its worker has lost the task along with its lease. */
   loseLease(): void {
-    this.#isAbandoned = true;
+    this.#hasLostLease = true;
     this.abort("lease-lost");
-    // The worker's next life shares the slots, and has to tell why it lacks this one.
+    // The worker registers anew with the same slots, and has to report that this one is occupied.
     this.slot?.hang();
   }
 
   /**
-   * Whether the handler must not be called. If an agent has the call, it runs to relay a cancel.
+   * Whether the attempt was aborted, so that its handler must not be called. The exception is a
+   * cancel of a call that an agent has accepted: the handler then runs to pass the cancel on.
    */
   get isCalledOff(): boolean {
     const { aborted, attempt } = this;
@@ -203,15 +236,15 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const { journal } = this.steps;
     const { state } = this.attempt;
     // A load modifies the result of the early read, so a second load must not reuse it.
-    const begun = this.stepsRead;
+    const earlyRead = this.stepsRead;
     this.stepsRead = undefined;
     await Promise.all([
-      journal.load(begun),
+      journal.load(earlyRead),
       state.logged && hasSteps(state) && journal.withRetry(() => this.output.recall()),
     ]);
   }
 
-  /** Reads the streams of earlier attempts, and takes back what no longer counts. */
+  /** Reads the streams of earlier attempts, and retracts the chunks that no longer count. */
   async recallStreams(): Promise<void> {
     const streams = await this.#loadStreams();
     if (!streams || this.#closed) return;
@@ -219,7 +252,10 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     streams.begin("");
   }
 
-  /** Takes back the output of shown children, before they are removed. */
+  /**
+   * Retracts the stream output that was copied from child tasks, before those are removed.
+   * `isMeant` selects their steps.
+   */
   async forgetShown(isMeant: (step: string) => boolean): Promise<void> {
     if (this.attempt.state.logged) await (await this.#loadStreams())?.forget(isMeant);
   }
@@ -231,7 +267,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#storedStreams;
   }
 
-  /** Returns its streams, created at the first use. `prefix` is that of the handler's call. */
+  /** Returns the streams, created at the first use. `prefix` is as in {@link beginWorkflow}. */
   usesStreams(prefix: string): AttemptStreams {
     if (this.streams) return this.streams;
     this.streams = new AttemptStreams(this.#deps, this);
@@ -240,13 +276,14 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.streams;
   }
 
-  /** The history of the task, if it has steps. */
+  /** The recorded steps of the task, if it has any. */
   get journal(): AttemptSteps["journal"] | undefined {
     return this.#steps?.journal;
   }
 
+  /** The attempt's connection to the workflow engine, created at the first use. */
   get steps(): AttemptSteps {
-    // In a batch only chunks may have steps: their inputs are remembered like steps.
+    // A batched task cannot use steps. A chunk of a map needs them to record each of its inputs.
     if (this.batch && !this.spec?.chunk) throw stepInBatch();
     this.#steps ??= this.#events.steps();
     return this.#steps;
@@ -257,12 +294,15 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#steps?.workflow;
   }
 
-  /** Called when a call of the handler first uses a step; `isOver`: another call has begun. */
+  /**
+   * Called when a call of the handler first uses a step. `prefix` is empty, except in a chunk of a
+   * map, which calls the handler once per input. `isOver`: another call has begun already.
+   */
   beginWorkflow(prefix: string, isOver: boolean): Workflow {
     const workflow = this.steps.begin(prefix, isOver);
     if (isOver) return workflow;
     this.#output?.usesSteps();
-    if (this.#closed) this.#abandon(workflow);
+    if (this.#closed) this.#abandonHandler(workflow);
     return workflow;
   }
 
@@ -273,8 +313,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /**
-   * The task's state is being rewritten; `done` resolves to the attempt as it is after that, or to
-   * `undefined` if the write was refused. Resolves when {@link attempt} is up to date.
+   * Tracks a write of the task's state. `done` resolves to the attempt as it is after that write,
+   * or to `undefined` if the store refused it. Resolves when {@link attempt} is up to date.
    */
   tracksWrite(done: Promise<Attempt | undefined>): Promise<void> {
     const writing = async () => {
@@ -287,42 +327,50 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /**
-   * Reports the progress of the steps: now if the handler continues, else with the outcome. Returns
-   * false if it does not count, because the handler reports its progress itself.
+   * Reports the progress that the steps have made: now if the handler continues (`goesOn`), else
+   * with the outcome. Returns false if it is ignored, because the handler reports progress itself.
    */
   stepsAt(percent: number, goesOn: boolean): boolean {
     return this.output.progress.setBySteps(percent, goesOn);
   }
 
-  /** Shows readers what the handler waits for while it is awake; `undefined`: it goes on. */
+  /** Shows users what the handler waits for while it stays in memory; `undefined` clears that. */
   waits(wait: AwakeWait | undefined): void {
     this.output.progress.waits(wait);
   }
 
-  /** The handler is about to receive an event. */
+  /** Called before the handler receives an event, such as the result of a step. */
   delivers(): void {
     this.#output?.delivers();
   }
 
-  /** Starts the time limits afresh, or stops them while the handler waits for steps. */
+  /**
+   * With `true`, restarts the timeouts. With `false`, stops them while the handler waits for steps.
+   */
   runs(ownCode: boolean): void {
     for (const { cancel } of this.#limits) cancel();
     if (ownCode) this.#limits = this.#limits.map(({ ms, action }) => this.#startLimit(ms, action));
   }
 
-  /** A function has exceeded the task's time limit. It may know only the handler's signal. */
+  /**
+   * Called when a `ctx.step` has timed out. Aborts the attempt's signal, if the step may use that.
+   */
   timedOut(): void {
     if (this.sharesSignal) this.abort("timeout");
   }
 
+  /**
+   * Whether a refused write that was made as `attempt` proves that the task is lost. It does not if
+   * this attempt has rewritten the state itself meanwhile.
+   */
   async lostBy(attempt: Attempt): Promise<boolean> {
     await this.stateWritten;
     return this.attempt === attempt;
   }
 
   /**
-   * The attempt as its outcome records it: the state tells whether it has a log or remembered
-   * steps, what the next call need not write again, and which agent had the task.
+   * The attempt with the fields that its outcome adds to the state: whether it has a log or steps,
+   * how much output a replay must skip, and which agent had the task.
    */
   ending(): Attempt {
     const { attempt } = this;
@@ -344,7 +392,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const writes = this.#closeOutput(outcome);
     if (!streams) return writes;
     const end = handlerEndOf(outcome, Boolean(this.cancelRequest ?? this.#steps?.cancel));
-    // The parts are judged once the last records of the steps are stored.
+    // Close the streams after the steps: which chunks count depends on the steps' last records.
     return Promise.resolve(writes)
       .then(() => streams.close(end))
       .then(() => writes);
@@ -358,27 +406,33 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   async #closeSteps(steps: AttemptSteps, outcome: Outcome, progress: readonly Write[]) {
     const { workflow } = steps;
-    if (workflow) this.#abandon(workflow);
+    if (workflow) this.#abandonHandler(workflow);
+    // Tell a `ctx.step` that is still running to stop.
     if (workflow?.loop.isWorking) this.abort("cancelled");
-    const kept = await steps.close(outcome);
+    const stepWrites = await steps.close(outcome);
     await this.stateWritten;
     this.stepsEnded = steps.journal.areTasksOver;
-    this.#storesSteps = kept.length > 0;
+    this.#storesSteps = stepWrites.length > 0;
     const hasFailed = !["asleep", "released", "succeeded"].includes(outcome.kind);
-    return [...progress, ...((await this.#output?.closeLog(hasFailed)) ?? []), ...kept];
+    return [...progress, ...((await this.#output?.closeLog(hasFailed)) ?? []), ...stepWrites];
   }
 
-  /** The handler counts as ended once it waits for a step, because that never continues. */
-  #abandon(workflow: Workflow): void {
+  /**
+   * Closes the workflow. The handler counts as ended once it waits for a step, whose promise will
+   * never settle.
+   */
+  #abandonHandler(workflow: Workflow): void {
     workflow.loop.left.then(() => {
-      this.#markEnded();
-      // If its task was given back without it, the executor still waits for its outcome.
+      this.#markHandlerEnded();
+      // If a stopping worker has requeued the task already, the executor still awaits an outcome.
       this.#resolveOutcome?.({ kind: "released" });
     });
     workflow.close(false);
   }
 
-  /** The store has refused a write: the attempt has lost its task. */
+  /**
+   * Called when the store has refused a write, which shows that the task is lost. `what` names it.
+   */
   lose(what: string): void {
     this.#events.stale(what);
     this.abort("lease-lost");
@@ -401,13 +455,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.batch?.noteAbort(this.attempt.id, reason);
   }
 
-  /** The outcome of `handler`, unless {@link end} decides it earlier. */
+  /** Calls `handler` and resolves to its outcome, unless {@link end} sets another one first. */
   decided(handler: () => Promise<Outcome>): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#resolveOutcome = resolve;
       const ended = () => {
-        this.#markEnded();
-        // If its task went to sleep meanwhile, the handler was left behind too early.
+        this.#markHandlerEnded();
+        // If the task has gone to sleep meanwhile, the handler still had work to do. Have it woken.
         if (this.workflow?.isClosed) this.workflow.loop.onHandlerActivity();
       };
       handler().then(
@@ -424,7 +478,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     });
   }
 
-  /** Whether its code does something, rather than to wait for a step or for its batch. */
+  /** Whether the handler is working, and not waiting for a step or for its batch to fill. */
   get isActive(): boolean {
     if (this.handlerEnded || this.batch?.gathers) return false;
     return !this.workflow?.loop.rests || this.#steps?.rehearsed?.call.doesIo === true;
@@ -439,21 +493,22 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Ends the attempt at a step. The handler never continues and is forgotten. */
   leave(outcome: Outcome): void {
-    this.#markEnded();
+    this.#markHandlerEnded();
     this.end(outcome);
   }
 
-  #markEnded(): void {
-    // A function that continues after its timeout keeps the permits, like a handler that does.
+  #markHandlerEnded(): void {
+    // A `ctx.step` that continues after its timeout keeps the task's permits, as a handler does.
     const zombies = this.workflow?.loop.zombies;
-    if (zombies) return void zombies.then(() => this.#markEnded());
+    if (zombies) return void zombies.then(() => this.#markHandlerEnded());
     this.handlerEnded = true;
     this.#handlerDone?.resolve();
   }
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
   end(outcome: Outcome): void {
-    if (this.workflow?.loop.rests) this.#markEnded();
+    if (this.workflow?.loop.rests) this.#markHandlerEnded();
+    // A chunk of a map may replace the outcome when it is cut short.
     this.#resolveOutcome?.(this.#steps?.chunk?.cut(outcome) ?? outcome);
   }
 

@@ -1,3 +1,10 @@
+/**
+ * Gets the *spec* for a running attempt: the record of what was enqueued, with the input and
+ * options. A small spec comes with the task's entry in its queue, and a large one has to be read.
+ * If the app has a codec, as for encryption, the user's data in it is wrapped in *envelopes*, which
+ * are decoded here.
+ */
+
 import { NEXT_STAGE } from "../../base/async/next-stage.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
@@ -14,18 +21,22 @@ import type { AttemptRun } from "./attempt-run.ts";
 import { waitForKey } from "./missing-key.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
-/** The spec of an attempt, if it needs no {@link readSpec}. */
+/** The spec of an attempt if it is at hand and decoded. Otherwise call {@link readSpec}. */
 export function loadedSpec({ spec, attempt }: AttemptRun): SpecRecord | undefined {
   return spec?.id === attempt.id && !isEncodedSpec(spec) ? spec : undefined;
 }
 
+/**
+ * Whether a field with user data is still encoded: an input, or the error that the spec records.
+ */
 function isEncodedSpec({ input, parentInputs, ending, hookOf }: SpecRecord): boolean {
   if (isEnvelope(input) || isEnvelope(parentInputs)) return true;
   return ending?.error?.encoded !== undefined || hookOf?.error.encoded !== undefined;
 }
 
 /**
- * Reads the spec of an attempt if it was too large for the ready entry, and decodes it.
+ * Reads the spec unless the attempt has it, decodes it, and stores it in `run.spec`. If the codec
+ * fails, the task is paused, and the codec's error is thrown.
  *
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when it is missing or damaged.
  */
@@ -39,9 +50,11 @@ export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<S
     run.specBytes = entry?.value.byteLength ?? 0;
   }
   if (run.spec && isEncodedSpec(run.spec)) {
+    // `decodeFields` works in place, so copy the objects that it changes.
     const spec = { ...run.spec };
     if (spec.ending) spec.ending = { ...spec.ending };
     if (spec.hookOf) spec.hookOf = { ...spec.hookOf };
+    // Yield for one microtask. Attempts that start together then decode in a row, which is faster.
     await NEXT_STAGE;
     const pending = coder.decodeFields(fieldsOfSpec(spec));
     if (pending) await pending.catch((error) => waitForKey(run, deps, error));
@@ -52,13 +65,13 @@ export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<S
 }
 
 /**
- * Starts to read the steps of a workflow whose spec must be read too, which saves a round trip. If
- * that fails, the journal reads them itself, and handles the error.
+ * Starts to read a workflow's recorded steps while its spec is being read, which saves a round
+ * trip. If this read fails, the engine reads them again later, and handles the error.
  */
 export function readStepsBesideSpec(run: AttemptRun, { store, coder }: AttemptRunDeps): void {
   const { id, state } = run.attempt;
   if (!hasSteps(state)) return;
-  // An envelope must not pass for the result of a step.
+  // Reject if decoding fails, or an envelope would be taken for the result of a step.
   const decoded = decodingStore(store, coder, (error) => Promise.reject(error));
   run.stepsRead = readAllSteps(decoded, id).catch(() => undefined);
 }

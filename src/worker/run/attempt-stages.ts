@@ -1,8 +1,11 @@
 /**
- * The stages of one attempt, from its spec to its outcome. {@link runStages} lists them in order.
+ * The stages of one attempt: from reading the task's *spec* (the record of what was enqueued),
+ * through calling its handler, to an *outcome* such as `succeeded` or `retry`. The executor calls
+ * {@link runStages} for each task that the worker has taken, and then stores the outcome. The
+ * outcome `released` requeues the task without counting the attempt.
  *
- * Most tasks need few of the stages, and every `await` costs time. So the list tests whether a
- * stage applies before it awaits that stage: a plain task awaits only its input and its handler.
+ * Most tasks need few of the stages, and every `await` costs time. So each stage is awaited only
+ * after a test of whether it applies: a plain task awaits only its input and its handler.
  */
 
 import { RecordMalformedError } from "../../base/errors.ts";
@@ -59,6 +62,7 @@ export interface StagesDeps
   readonly host: Host;
   readonly resultBytesMax: BytesMax;
   readonly isolation: Isolation;
+  /** Called with a task whose producer enqueued it by name, without its definition. */
   readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
 }
 
@@ -66,8 +70,9 @@ export interface StagesDeps
 type Runner = ReservedRunner | undefined;
 
 /**
- * Runs an attempt from its spec to its outcome. Errors of the handler become outcomes, too.
- * Middleware passes the context that it has seen, and has started the time limits already.
+ * Runs an attempt from its spec to its outcome. Errors of the handler become outcomes, too. If the
+ * app has middleware, the caller passes the context that this has seen, and has started the time
+ * limits already.
  */
 export async function runStages(
   run: AttemptRun,
@@ -81,11 +86,11 @@ export async function runStages(
     if (spec.byName) deps.tookByName?.(spec);
     const task = requireTask(run, spec);
 
-    // 2. Wait for the tasks that this one replaces.
-    const held = spec.replace && (await heldByReplaced(run.attempt, spec, deps));
-    if (held) return held;
+    // 2. With `unique.replace`, wait for the tasks that this one replaces.
+    const waitOutcome = spec.replace && (await heldByReplaced(run.attempt, spec, deps));
+    if (waitOutcome) return waitOutcome;
 
-    // 3. Load what the handler needs. A runner checks the input itself, and so does an undo.
+    // 3. Load what the handler needs. An isolated runner and `undoSteps` check the input later.
     using runner = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
     const undoes = isUndoing(run.attempt.state);
     const input =
@@ -94,8 +99,9 @@ export async function runStages(
     if (run.attempt.state.logged) await run.recallStreams();
 
     // 4. Begin, unless it is too late by now.
-    const isStopped = mayBeMarked(run, spec) && (await isTerminated(deps, run.attempt, spec));
-    if (isStopped) return { kind: "released" };
+    const isCancelledFromAbove =
+      mayHaveCancelledAncestor(run, spec) && (await isTerminated(deps, run.attempt, spec));
+    if (isCancelledFromAbove) return { kind: "released" };
     const refused = refusedStart(run, spec, deps);
     if (refused) return refused;
     const isLate = needsBeginMarker(run, task, runner) && !(await markBegunInTime(run, deps));
@@ -109,17 +115,19 @@ export async function runStages(
       ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
       : callHandler(run, input, context, deps.rehearsal));
 
-    // 6. Finish its streams and steps.
+    // 6. Finish its streams and steps. A replay must not return before its recorded steps.
     const continues = isSnooze(result) || isRetryAt(result);
-    const judged = continues || runner ? undefined : replayOf(run)?.judgeReturn();
-    if (judged) await judged;
+    const divergenceCheck = continues || runner ? undefined : replayOf(run)?.judgeReturn();
+    if (divergenceCheck) await divergenceCheck;
     if (run.streams && !spec.chunk) await run.streams.requireHandled();
     if (run.workflow) {
       await run.workflow.returned(continues);
+      // A child workflow with undos that was cancelled meanwhile ends as cancelled.
       const cancelled = await lateReturn(run.workflow, result);
       // The workflow stays open, so that its running functions record results for their undos.
       if (cancelled) return cancelled;
       run.workflow.close(false);
+      // The result of `ctx.map` is read lazily, so turn it into an array.
       result = await readOut(result);
     }
 
@@ -129,6 +137,7 @@ export async function runStages(
   } catch (error) {
     // 8. Or turn what any stage threw into an outcome.
     noteExit(run, error);
+    // The error may ask to pause the task's limit. An error in a replay may pause the workflow.
     if (run.spec?.limits) await pauseLimit(deps.store, deps.runtime, run.spec, error);
     const paused = isReplay(run) && (await pausedReplay(run, error));
     if (paused) return paused;
@@ -141,8 +150,11 @@ function requireTask({ task }: AttemptRun, { name }: SpecRecord): RegisteredTask
   throw new RecordMalformedError(`This worker does not know the task type ${name}.`);
 }
 
-/** Whether a task above may have ended. Only the takes of hooks and undos do not check that. */
-function mayBeMarked({ attempt }: AttemptRun, spec: SpecRecord): boolean {
+/**
+ * Whether the store must be asked if an ancestor was cancelled without undos. The commit that takes
+ * an ordinary task checks that, but not the one for an `onFailed` hook or for undos.
+ */
+function mayHaveCancelledAncestor({ attempt }: AttemptRun, spec: SpecRecord): boolean {
   const isUnguarded = spec.hookOf !== undefined || isUndoing(attempt.state);
   return isUnguarded && possibleMarkers(spec).length > 0;
 }
@@ -153,9 +165,9 @@ function needsHistory(run: AttemptRun, runner: Runner): boolean {
 }
 
 /**
- * The outcome of an attempt whose handler must not start. While the earlier stages waited, the
- * attempt may have been aborted, or the task's deadline or the permit for its start may have
- * passed.
+ * The outcome of an attempt whose handler must not start; `undefined` if it may. While the earlier
+ * stages waited, the attempt may have been aborted, or the task's deadline may have passed. Or the
+ * time that a rate limit or budget had reserved for this start may have passed (`isLate`).
  */
 function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outcome | undefined {
   if (run.isCalledOff) return unfinishedOutcome(run, deps, run.signal.reason);
@@ -172,12 +184,12 @@ function needsBeginMarker(run: AttemptRun, task: RegisteredTask, runner: Runner)
   return run.isAtMostOnce && (runner !== undefined || !task.callsAgent);
 }
 
-/** Records the begin. Returns false if the permit for the start has passed during that write. */
+/** Records the begin. Returns false if the reserved start time has passed during that write. */
 async function markBegunInTime(run: AttemptRun, deps: StagesDeps): Promise<boolean> {
   const { hasBegun } = run;
   await markBegun(run, deps);
   if (!run.reservation?.isLate()) return true;
-  // The handler is not called, so the task may be given back. That removes the record.
+  // The handler will not be called, so the task may be requeued, which removes the record.
   run.hasBegun = hasBegun;
   return false;
 }

@@ -1,4 +1,7 @@
-/** Publishes the start and end of an attempt to followers of tasks (`base/events/story.ts`). */
+/**
+ * Publishes the start and the end of each attempt to the task's *story*: the running account that
+ * `etask worker --watch` prints (`base/events/story.ts`). `tell` adds one entry, a `Happening`.
+ */
 import { type Happening, tell } from "../../base/events/story.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -7,14 +10,14 @@ import { countedAttempts, hasSteps } from "../../task/records/current.ts";
 /** An outcome as it was stored: a cancel may have replaced the decided one. */
 export type RecordedOutcome = Outcome | { readonly kind: "cancelled" };
 
-/** Tells that an attempt begins. */
+/** Tells that an attempt begins, or that a workflow with recorded steps resumes. */
 export function tellStart(attempt: Attempt): void {
   const { state } = attempt;
   if (hasSteps(state)) tell(attempt, { is: "resumed" });
   else tell(attempt, { is: "started", attempt: countedAttempts(state) });
 }
 
-/** Tells how an attempt has ended, unless that is known already. */
+/** Tells how an attempt has ended, unless another entry or event has said so already. */
 export function tellOutcome(attempt: Attempt, outcome: RecordedOutcome): void {
   const happening = happeningOf(outcome);
   if (happening) tell(attempt, happening);
@@ -27,12 +30,12 @@ function happeningOf(outcome: RecordedOutcome): Happening | undefined {
     case "retry":
       return { is: "retry", delayMs: outcome.delayMs, failure: outcome.error };
     case "snoozed":
-      // A pause for other code has an event of its own.
+      // A workflow that is paused because its code has changed has an event of its own.
       if (outcome.pause === "code") return undefined;
       if (outcome.again) return { is: "again" };
       return { is: "snoozed", delayMs: outcome.delayMs, waitsFor: outcome.waitsFor };
     case "asleep":
-      // Sleeps, waits for signals and retries of steps were told when they began.
+      // Tell only a wait for child tasks (`on`). Other waits were told when they began.
       return outcome.on?.length ? { is: "asleep", waitsFor: outcome.waitsFor } : undefined;
     default:
       return { is: outcome.kind };

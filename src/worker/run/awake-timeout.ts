@@ -1,3 +1,9 @@
+/**
+ * A workflow that waits for steps first stays *awake*: its handler remains in memory, so it can
+ * continue without a replay. After a timeout it goes to *sleep*: its attempt ends, and a later one
+ * replays the handler. This file chooses that timeout.
+ */
+
 import { kindOf } from "../../base/values/canvas-names.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -5,12 +11,17 @@ import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
 /**
- * How long a workflow waits for its steps in memory before it goes to sleep.
+ * The timeout is normally the worker's `awakeMs`. It is 0 if other tasks would have to wait for
+ * something that the workflow holds while it is awake:
  *
- * The default is `awakeMs`. It is 0 if others would wait for what the workflow holds: a permit, a
- * slot of a queue with its own limit, the slot of a batch, or a worker that runs it alone as a
- * crash suspect. It is also 0 for a canvas (`chain`, `group`), which waits for nothing but steps.
- * If an earlier sleep cut off a branch, the state has a minimum (`abandoned-handlers.ts`).
+ * - a permit of a limit;
+ * - a slot of a queue that has its own concurrency or a strict order;
+ * - the slot of a batch, of a chunk of a map, or of an idle task;
+ * - a whole worker, which runs it alone because it is suspected of crashing workers.
+ *
+ * It is also 0 for a canvas (`chain`, `group`), which waits for nothing but steps. In every case,
+ * `awakeMs` in the task's state is a minimum. That is set if an earlier sleep cut off a branch that
+ * was still working (`abandoned-handlers.ts`).
  */
 export function awakeTimeoutOf(
   { attempt, batch, spec }: AttemptRun,
@@ -19,14 +30,16 @@ export function awakeTimeoutOf(
   const { state, lent, ready, position } = attempt;
   const { concurrency, order } = settings.of(position.queue).record;
   const holdsPermit = (state.permits ?? lent ?? []).length > 0;
-  const isCounted = concurrency !== undefined || order === "strict";
-  const isSingle = position.idle === true || isSuspect(ready);
+  const hasQueueLimit = concurrency !== undefined || order === "strict";
+  const isIdleOrSuspect = position.idle === true || isSuspect(ready);
   const sharesSlot = batch !== undefined || spec?.chunk === true;
-  const holdsUp = holdsPermit || isCounted || isSingle || sharesSlot || playsCanvas(attempt);
-  return Math.max(state.awakeMs ?? 0, holdsUp ? 0 : awakeMs);
+  const sleepsAtOnce =
+    holdsPermit || hasQueueLimit || isIdleOrSuspect || sharesSlot || playsCanvas(attempt);
+  return Math.max(state.awakeMs ?? 0, sleepsAtOnce ? 0 : awakeMs);
 }
 
 /** Whether the handler of an attempt is our own code, which runs a canvas such as a `chain`. */
 export function playsCanvas({ ready }: Attempt): boolean {
+  // `kindOf` returns the name unchanged for every task type that a user has defined.
   return kindOf(ready.name) !== ready.name;
 }

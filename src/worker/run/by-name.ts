@@ -1,9 +1,12 @@
 /**
- * Applies a definition to a task that was enqueued without it, as `byName` in its spec records.
+ * A producer may enqueue a task by its name, without having its definition. The task's *spec*, the
+ * record of what was enqueued, then lacks the definition's options, such as limits and tags. Its
+ * field `byName` lists the options that the producer did set.
  *
- * The worker that takes such a task gives it back before its handler starts. One fenced commit
- * writes the completed spec and returns the task to its old position, now in the subqueue of its
- * limits; the attempt does not count. If the definition adds nothing, the task runs at once.
+ * The worker that takes such a task completes the spec here, before the handler starts. If the
+ * definition adds nothing, the task runs at once. Otherwise the executor requeues it with the new
+ * spec, at its old position and without counting the attempt, so that its limits apply from the
+ * start. `LATE` lists the options that can be added in this way.
  */
 import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";
@@ -19,9 +22,9 @@ import type { AttemptRun } from "./attempt-run.ts";
 import { checkedInput } from "./call-handler.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
-/** Whether {@link definedSpec} may change the task. A large spec has not been read yet. */
+/** Whether {@link definedSpec} may change the task. A large spec is still `undefined` here. */
 export function mayLackDefinition({ spec, task, attempt }: AttemptRun): boolean {
-  // A task that a node already has cannot wait again.
+  // A task whose call an agent has already accepted cannot be requeued.
   if ((spec && !spec.byName) || attempt.accepted) return false;
   return task?.tags !== undefined || LATE.some((option) => task?.[option]);
 }
@@ -36,45 +39,51 @@ export async function definedSpec(
   run: AttemptRun,
   stored: SpecRecord,
 ): Promise<SpecRecord | undefined> {
-  const { byName: set, ...spec } = stored;
-  // A run that has inherited permits must not get their limits back.
-  if (!set || spec.inherited) return undefined;
+  const { byName: producerOptions, ...spec } = stored;
+  // A run that has inherited the previous run's permits omits their limits, which must stay so.
+  if (!producerOptions || spec.inherited) return undefined;
   const task = run.task as RegisteredTask;
   const { settings, expiresInMs } = resolveDelayOptions(task);
   const needsInput = task.limit || tagsFollowInput(task.tags);
   const input = needsInput && (await checkedInput(task, spec, copyJson(spec.input)));
-  const callLimit = set.includes("limit") ? false : undefined;
-  const own = resolveLimits(spec.name, task.limit, callLimit, input);
-  const limits = own?.filter(({ name }) => !spec.limits?.some((has) => has.name === name)) ?? [];
-  // A manual retry begins a new period, whose start is not recorded.
+  // If the producer has set `limit` itself, `false` turns the definition's limits off.
+  const callLimit = producerOptions.includes("limit") ? false : undefined;
+  const definedLimits = resolveLimits(spec.name, task.limit, callLimit, input);
+  const limits =
+    definedLimits?.filter(({ name }) => !spec.limits?.some((existing) => existing.name === name)) ??
+    [];
+  // The total timeout and the expiry count from the task's creation or due time. After a manual
+  // retry (`generation`) they count anew. Its time is not recorded, so that of the state is used.
   const { generation, at } = run.attempt.state;
   const [createdAt, readyAt] = generation
     ? [at, at]
     : [spec.createdAt, spec.dueAt ?? spec.createdAt];
-  const late = lateSettings(spec, settings, set);
+  const late = lateSettings(spec, settings, producerOptions);
   const added = {
     ...(limits.length > 0 && { limits: [...(spec.limits ?? []), ...limits] }),
     ...late,
     ...(late.totalMs && { deadlineAt: readyAt + late.totalMs }),
     ...(expiresInMs &&
       !spec.expiresAt &&
-      !set.includes("expiresIn") && { expiresAt: createdAt + expiresInMs }),
+      !producerOptions.includes("expiresIn") && { expiresAt: createdAt + expiresInMs }),
   };
-  const tagged = spec.definedTags ? undefined : tagsOfDefinition(task, input);
-  if (!tagged && Object.keys(added).length === 0) return undefined;
-  return withTags({ ...spec, ...added }, tagged);
+  const definedTags = spec.definedTags ? undefined : tagsOfDefinition(task, input);
+  if (!definedTags && Object.keys(added).length === 0) return undefined;
+  return withTags({ ...spec, ...added }, definedTags);
 }
 
-/** The settings of the definition that a spec lacks, unless its call has `set` them. */
-function lateSettings(spec: SpecRecord, defined: TaskSettings, set: readonly string[]) {
+/** The settings of the definition that the spec lacks, except those that the producer has set. */
+function lateSettings(spec: SpecRecord, defined: TaskSettings, producerOptions: readonly string[]) {
   const late: { -readonly [Field in keyof TaskSettings]?: TaskSettings[Field] } = {};
   for (const option of LATE) {
+    // `stored` is the name of the option's field in a spec.
     const { stored }: OptionRow = OPTION_TABLE[option];
     if (!stored || !defined[stored] || spec[stored]) continue;
     // No call can turn `atMostOnce` off.
-    if (set.includes(option) && option !== "atMostOnce") continue;
+    if (producerOptions.includes(option) && option !== "atMostOnce") continue;
     Object.assign(late, { [stored]: defined[stored] });
   }
+  // `preempt` applies only to an idle task, which has `when`.
   if (!spec.when && !late.when) delete late.preempt;
   return late;
 }
@@ -87,7 +96,11 @@ export function requireBudgets(
   return untilAnswered(() => new BudgetCheck().require(store, limits), runtime, giveUp);
 }
 
-/** Keeps the age of a task for an agent, which decides whether it was for a forgotten node. */
+/**
+ * For a task that calls an agent, notes the revision of its spec before that is rewritten. When an
+ * operator removes a node for good, this revision shows whether the task is older, and so was meant
+ * for that node.
+ */
 export async function withRequestRevision(
   { task, attempt }: AttemptRun,
   { store, runtime, giveUp }: AttemptRunDeps,

@@ -1,3 +1,13 @@
+/**
+ * Calls the handler of a task in the worker's own thread. Normally that is a single call of
+ * `task.run(input, ctx)`. In two cases an attempt calls the handler several times, each time with a
+ * new context:
+ *
+ * - The task is a *chunk* of `ctx.map`: its input is a list, and each item gets a call.
+ * - In a test app, a *rehearsal* may abandon a workflow's handler between two steps and replay it,
+ *   to check that it is deterministic.
+ */
+
 import { copyJson } from "../../base/values/json.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import { parseStoredInput } from "../../task/define/stored-input.ts";
@@ -18,23 +28,25 @@ export function checkedInput(
   { name, chunk, hookOf }: SpecRecord,
   input: unknown,
 ): unknown {
+  // An `onFailed` hook gets the failed task's id and error along with its input.
   if (hookOf) return { ...(copyJson(hookOf) as object), input };
   // The inputs of a chunk are checked one by one, each before its call.
   return task.input && !chunk ? parseStoredInput(task.input, name, input) : input;
 }
 
-/** Calls a task's handler. A chunk calls it once per input, and a test once per replay. */
+/** Calls a task's handler, and returns its result or a promise of it. */
 export function callHandler(
   run: AttemptRun,
   input: unknown,
-  first: AttemptContext,
+  firstContext: AttemptContext,
   rehearsal: Rehearsal | undefined,
 ): unknown {
   const [task, spec] = [run.task as RegisteredTask, run.spec as SpecRecord];
-  let context = first;
-  const plain = (given: unknown) => {
+  let context = firstContext;
+  const callDirectly = (given: unknown) => {
     run.calls();
     try {
+      // Only `mapError` needs the wrapper `runTask`.
       if (task.mapError) return runTask(task, given, context);
       return task.run(given as never, context as never);
     } finally {
@@ -42,42 +54,48 @@ export function callHandler(
     }
   };
   const { suspicion } = run;
-  // `erase` must identify a task that erases its own tag, `delay` one that uses its own key, and
-  // `retry` and `resolve` a hook.
-  const isIdentified =
+  // Some calls inside a handler must know which task makes them: `erase` for a task that erases its
+  // own tag, `delay` for one that uses its own unique key, and `retry` and `resolve` for a hook.
+  // `suspicion.identified` runs the handler in an async context that tells them.
+  const needsCallingTask =
     suspicion && (spec.tags || spec.unique || spec.replace || hookAtOrAbove(spec.id));
-  const call = isIdentified ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
+  const call = needsCallingTask
+    ? (given: unknown) => suspicion.identified(() => callDirectly(given))
+    : callDirectly;
   if (spec.chunk) {
     requireNoHook(task);
     const inputs = [...(input as unknown[])];
+    // JSON has turned `undefined` inputs into `null`. `absent` lists their indexes.
     for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;
-    return runChunk(run.steps, inputs, async (one, prefix) => {
+    return runChunk(run.steps, inputs, async (item, prefix) => {
       context = context.next(prefix);
-      return call(await checkedInput(task, { ...spec, chunk: undefined }, one));
+      return call(await checkedInput(task, { ...spec, chunk: undefined }, item));
     });
   }
   if (!rehearsal || run.batch) return call(input);
   // The handler may change its input, so each call gets a copy.
-  const copy = () => checkedInput(task, spec, copyJson(spec.input));
+  const freshInput = () => checkedInput(task, spec, copyJson(spec.input));
   return new Promise((resolve, reject) => {
-    const play = (given: unknown) => {
-      const own = context;
-      const isReplay = own !== first || hasSteps(run.attempt.state);
+    const callObserved = (given: unknown) => {
+      const thisContext = context;
+      const isReplay = thisContext !== firstContext || hasSteps(run.attempt.state);
       const runKey = runOf({ spec, attempt: run.attempt });
       const observed = rehearsal.observe({ spec, runKey, isReplay });
+      // The engine calls this to abandon the current call and start a replay.
       const again = () => {
         observed.end();
         run.replays();
         context = context.next("");
-        Promise.resolve(copy()).then(play, reject);
+        Promise.resolve(freshInput()).then(callObserved, reject);
       };
       if (run.steps.isClosed) observed.end();
       else run.steps.rehearsed = { call: observed, again };
+      // Only the latest call settles the promise. The `async` wrapper catches a synchronous throw.
       (async () => observed.around(() => call(given)))().then(
-        (result) => own === context && resolve(result),
-        (error) => own === context && reject(error),
+        (result) => thisContext === context && resolve(result),
+        (error) => thisContext === context && reject(error),
       );
     };
-    play(input);
+    callObserved(input);
   });
 }

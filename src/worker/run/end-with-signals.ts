@@ -1,6 +1,11 @@
 /**
- * Ends a workflow that may have unread signals. If `signalOrStart` has sent one just before the
- * end, the task starts again for it (`broker/enqueue/signal-or-start.ts`).
+ * Records the end of a workflow that may have unread signals.
+ *
+ * `signalOrStart` sends a signal to a running workflow, or starts one if none runs. If it sends the
+ * signal just as the handler returns, nobody would ever read it. So the commit that ends the
+ * workflow applies only if no such signal has arrived. If one has, and the run has succeeded, the
+ * task starts again to read it (`broker/enqueue/signal-or-start.ts`). Otherwise the task ends, and
+ * is marked as having unread signals.
  */
 
 import { hasListeners, publish } from "../../base/events/events.ts";
@@ -19,18 +24,21 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 import type { EndingAttempt, StartOverDeps } from "./start-over.ts";
 import { endWithNextRun } from "./start-over.ts";
 
-const ENDS: readonly Outcome["kind"][] = ["succeeded", "failed", "cancelled"];
+const FINAL_OUTCOMES: readonly Outcome["kind"][] = ["succeeded", "failed", "cancelled"];
 
-/** Whether an outcome ends a run that was started for a signal, or has waited for one. */
+/**
+ * Whether an outcome needs {@link endWithSignals}: it ends a top-level workflow that was started
+ * for a signal, or has waited for one.
+ */
 export function endsWithSignals({ spec, workflow }: AttemptRun, { kind }: Outcome): boolean {
-  if (!spec || spec.parent || !ENDS.includes(kind)) return false;
+  if (!spec || spec.parent || !FINAL_OUTCOMES.includes(kind)) return false;
   if (spec.signalsRead !== undefined) return true;
   return workflow !== undefined && [...workflow.steps.values()].some((s) => s.kind === "signal");
 }
 
 /**
- * Like `endAttempt`, but a success with an unread signal from `signalOrStart` starts the task
- * again.
+ * Commits the outcome like `endAttempt`, but a success with an unread signal from `signalOrStart`
+ * starts the task again. Returns `undefined` if the attempt no longer holds its task.
  */
 export async function endWithSignals(
   deps: StartOverDeps,
@@ -44,6 +52,7 @@ export async function endWithSignals(
   let signals = await read();
   while (signals.unread === 0) {
     const { revision } = signals;
+    // Every `signalOrStart` writes `startKey`, so this guard fails if one comes after the read.
     const unlessSignalled: EndingCommit = (ending) => {
       const guards = [...ending.part.guards, keyUnchanged(startKey(id), revision)];
       return commit({ ...ending, part: { ...ending.part, guards } });
@@ -51,20 +60,23 @@ export async function endWithSignals(
     const ended = await endAttempt(unlessSignalled, attempt, outcome, facts);
     if (ended) return ended;
     signals = await read();
+    // No signal has come, so the store refused the commit because the attempt has lost its task.
     if (signals.revision === revision) return undefined;
   }
   if (outcome.kind === "succeeded" && startsAgain(facts.spec as SpecRecord, signals)) {
-    const readWay = () => restartFor(store, facts.spec as SpecRecord, signals);
-    const way = await untilAnswered(readWay, runtime, giveUp);
-    // A cancel refuses this part, but comes too late for a run that has succeeded (rule 8).
+    const readRestart = () => restartFor(store, facts.spec as SpecRecord, signals);
+    const restart = await untilAnswered(readRestart, runtime, giveUp);
+    // A cancel request makes the store refuse the restart. But it comes too late for a run that has
+    // succeeded (rule 8 in `worker/steps/engine/README.md`). So hide the reads that would show it
+    // to `endAttempt`; the task then ends as succeeded below.
     const hidingCancel: EndingCommit = async (ending) => ({ ...(await commit(ending)), reads: [] });
-    const restarted = await endWithNextRun(deps, hidingCancel, { run, attempt, facts }, way);
+    const restarted = await endWithNextRun(deps, hidingCancel, { run, attempt, facts }, restart);
     if (restarted?.kind === "snoozed") {
       publish("etask:task:restarted", { id, name: (facts.spec as SpecRecord).name, by: "worker" });
     }
     if (restarted) return restarted;
   }
-  // The signals are removed with the task, so it stays for as long as a failure would.
+  // The unread signals are removed with the task, so keep it for as long as a failed one.
   const { succeededMs, failedMs } = facts.retention;
   const retention = { succeededMs: Math.max(succeededMs, failedMs), failedMs };
   const also = [...facts.also, put(unreadKey(id), new Uint8Array())];
@@ -79,7 +91,7 @@ export async function reportUnread(
   { attempt }: AttemptRun,
   { kind }: Ended,
 ): Promise<void> {
-  if (!ENDS.includes(kind) || !hasListeners("etask:task:signals-unread")) return;
+  if (!FINAL_OUTCOMES.includes(kind) || !hasListeners("etask:task:signals-unread")) return;
   const { id } = attempt;
   try {
     const unread = await readUnread(store, id);

@@ -1,33 +1,36 @@
 /**
- * Runs attempts, one function call each, and records their outcomes.
+ * Runs the attempts of a worker and records their outcomes. The worker calls `run` for each task
+ * that it has *taken*, which means committed as running under its id.
  *
  * An attempt goes through the stages of `attempt-stages.ts`, which call the handler and yield an
- * outcome. The executor commits the outcome, guarded by the fence: the revision at which this
- * worker took the task. The commit is repeated until the store answers, because the outcome exists
- * only in this process. If the store refuses the commit, the attempt has lost its task. The
- * executor reports that as `etask:task:stale`, and the worker that holds the task now records an
- * outcome of its own.
+ * *outcome*, such as `succeeded` or `retry`. The executor commits the outcome on the condition that
+ * the task's state is unchanged since the take, whose revision is the attempt's *fence*. The commit
+ * is repeated until the store answers, because the outcome exists only in this process. If the
+ * store refuses it, the attempt has lost its task to somebody else. The executor reports that as
+ * `etask:task:stale`, and the new holder records an outcome of its own.
+ *
+ * The outcome `released` *gives a task back*: it becomes pending again, and the attempt does not
+ * count.
  *
  * The executor tells a handler to stop by aborting `ctx.signal`. What follows depends on the
  * reason:
  *
- * - The worker stops (`abortAll`): the task is given back when its handler ends, and the attempt
- *   does not count. Attempts from takes still in flight are given back without a start.
- *   `releaseAll` does not wait for handlers, only for outcomes that are being recorded.
- * - An idle task is preempted (`preempt.ts`): it is given back in the same way.
+ * - The worker stops (`abortAll`): the task is given back when its handler ends. Tasks that were
+ *   still being taken are given back without a start. `releaseAll` does not wait for handlers, only
+ *   for outcomes that are being recorded.
+ * - An idle task has to make way for other work (`preempt.ts`): it is given back in the same way.
  * - A cancel or a time limit: this is the outcome if the handler throws. A handler that returns has
  *   succeeded all the same, except in `late-return.ts`.
  *
- * While the worker stops for a signal, a task whose last attempt throws is given back, too
- * (`steps/interrupted.ts`).
+ * While the worker stops for a signal such as SIGTERM, a task whose last attempt throws is given
+ * back too, because the signal may have caused the error (`steps/interrupted.ts`).
  *
- * To give a task back is to make it pending again, with the outcome `released`. A task whose call
- * an agent has accepted is never given back, because the agent still works on the call. Such a task
- * stays running, and this worker or the next continues the attempt. A handler that does not stop in
- * time is a zombie (`zombies.ts`).
+ * A task whose call an agent has accepted is never given back, because the agent still works on the
+ * call. It stays running, and this worker or the next continues the attempt. A handler that does
+ * not stop in time is a *zombie* (`zombies.ts`).
  *
- * If the process dies before the commit, the lease expires and a rescuer gives the task back. If it
- * dies after the commit, the outcome stands.
+ * If the process dies before the commit, its lease expires and another process gives the task back.
+ * If it dies after the commit, the outcome stands.
  */
 
 import { LinkedList } from "../../base/collections/linked-list.ts";
@@ -85,6 +88,9 @@ interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker
   readonly replay?: ReplayMode | undefined;
   readonly registry: Pick<Registry, "find">;
   readonly interruption: Pick<Interruption, "covers" | "noteTake">;
+  /**
+   * An *epoch* ends when the store has lost writes, as in a restore. `store` then stops working.
+   */
   readonly epoch: Pick<EpochStore, "ended" | "isEnd">;
   /** The worker's store, which outlasts the epoch. */
   readonly lastingStore: Store;
@@ -94,7 +100,7 @@ interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker
   readonly streamBytesMax: number | undefined;
   readonly slots: Slots;
   readonly permits: StepsWorker["permits"];
-  /** How long a handler that waits for steps stays awake while nothing moves. */
+  /** How long a handler that waits for steps stays in memory while nothing happens. */
   readonly awakeMs: number;
   /** The known cancel request for a task that is about to run. */
   cancelRequestOf(id: string): PendingCancel | undefined;
@@ -104,9 +110,13 @@ interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker
 export class Executor {
   /** The handlers that wait for steps. */
   readonly awake: AwakeHandlers;
+  /** Wakes workflows that went to sleep while a branch of their handler was still working. */
   readonly abandonedHandlers: AbandonedHandlers;
+  /** Reports the attempts that are stuck because the codec fails, as without an encryption key. */
   readonly keyWaits: KeyWaits;
-  /** It has left tasks running at nodes, for other workers to adopt. */
+  /**
+   * Whether this stopping worker has left tasks running at agents, for other workers to continue.
+   */
   hasLeftTasks = false;
   readonly #deps: ExecutorDeps;
   readonly #outcomes: OutcomeRecorder;
@@ -115,20 +125,21 @@ export class Executor {
   /** The attempts that have ended while their handlers go on. */
   readonly #outliving = new Set<AttemptRun>();
   /** With a codec: the running attempts by task id, so that writes need not read a task's tags. */
-  readonly #encoded = new Map<string, AttemptRun>();
-  /** Source of the sequences of tasks that are steps. */
+  readonly #runsWithCodec = new Map<string, AttemptRun>();
+  /** Generates the sort keys that child tasks get in their queues. */
   #nextSequence: IdSource | undefined;
   /** Once set, no attempt starts any more. */
   #abortReason: AbortReason | undefined;
   #isStopping = false;
 
   constructor(given: ExecutorDeps) {
+    // The codec is told the name and tags of the task whose data it encodes.
     const known = (id: string) => {
-      const spec = this.#encoded.get(id)?.spec;
+      const spec = this.#runsWithCodec.get(id)?.spec;
       return spec && contextOf(spec);
     };
     const failed = (id: string) => {
-      if (this.#encoded.has(id)) this.keyWaits.failed(id);
+      if (this.#runsWithCodec.has(id)) this.keyWaits.failed(id);
     };
     const deps = { ...given, store: encodingStore(given.store, given.coder, { known, failed }) };
     this.keyWaits = new KeyWaits(given.runtime.clock);
@@ -144,43 +155,50 @@ export class Executor {
     return this.#running.size;
   }
 
+  /** Whether an attempt of the task runs here. */
   runs(id: string): boolean {
     return this.#running.items.some(({ attempt }) => attempt.id === id);
   }
 
-  /** Runs one attempt to its end; leaves its `slot` as soon as it is free. Never rejects. */
+  /**
+   * Runs one attempt and records its outcome. Resolves when its handler has ended too, and frees
+   * the `slot` as soon as it can. Never rejects.
+   */
   async run(attempt: Attempt, slot: SlotHandle, reservation?: Reservation): Promise<void> {
     const { worker } = this.#deps;
     const { id, state, ready } = attempt;
-    const run = this.#runOf(attempt, reservation);
+    const run = this.#createRun(attempt, reservation);
     run.batch = slot.batch;
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
     if (isStoryFollowed()) tellStart(attempt);
     this.#deps.interruption.noteTake(worker);
     run.slot = slot;
-    if (this.#deps.coder.encodes) this.#encoded.set(id, run);
+    if (this.#deps.coder.encodes) this.#runsWithCodec.set(id, run);
     try {
       let outcome = await this.#decide(run);
       run.stopTimers();
+      // The last attempt has failed. If a stop signal may be the cause, give the task back instead.
       if (isExhausted(outcome)) {
         // No other branch of the handler may start a step meanwhile.
         if (run.workflow) run.workflow.hasReturned = true;
         outcome = await unlessInterrupted(this.#deps.interruption, outcome);
       }
+      // Before a workflow undoes its steps, those that still run must record their results.
       if (run.workflow && needsResults(run.attempt.state, outcome)) await run.workflow.fails();
       if (outcome.kind === "asleep" && !playsCanvas(attempt)) this.abandonedHandlers.note(attempt);
       if (run.handlerEnded) slot.leave();
       else outlive(run, slot, this.#deps);
       await this.#record(run, outcome);
     } catch (error) {
-      this.#failed(id, error);
+      this.#reportError(id, error);
     } finally {
       run.stopTimers();
       remove();
       if (!run.handlerEnded) this.#outliving.add(run);
-      if (this.#encoded.get(id) === run) this.#encoded.delete(id);
+      if (this.#runsWithCodec.get(id) === run) this.#runsWithCodec.delete(id);
       this.keyWaits.ended(id);
+      // Has no effect if middleware has been told the recorded outcome already.
       run.ended?.({ outcome: "lost" });
     }
     if (!run.handlerEnded) await run.handlerDone;
@@ -188,24 +206,26 @@ export class Executor {
     run.suspicion?.end();
     slot.leave();
     if (run.endsLate)
-      await keepLateEnd(run, this.#deps).catch((error) => this.#lateEndLost(run, error));
+      await keepLateEnd(run, this.#deps).catch((error) => this.#onLateEndError(run, error));
   }
 
   /** Gives back a task that was taken but is not to run here after all. Never rejects. */
   async giveBack(attempt: Attempt, reservation: Reservation): Promise<void> {
-    const run = this.#runOf(attempt, reservation);
+    const run = this.#createRun(attempt, reservation);
     run.abort("preempted");
     const remove = this.#running.add(run);
     try {
       await this.#record(run, await this.#decide(run));
     } catch (error) {
-      this.#failed(attempt.id, error);
+      this.#reportError(attempt.id, error);
     } finally {
       remove();
     }
   }
 
-  /** Called when the worker stops. Ends the attempts that only wait, for steps or for a reboot. */
+  /**
+   * Called when the worker stops. Ends the attempts that only wait, for steps or a node's reboot.
+   */
   stop(): void {
     this.#isStopping = true;
     this.awake.end();
@@ -227,12 +247,15 @@ export class Executor {
     this.awake.end();
   }
 
-  /** After {@link loseLease}: also stops those survivors that have read the store's history. */
+  /**
+   * Called when the store has lost writes, after {@link loseLease}. Also stops the survivors that
+   * rely on more than their own recorded start, such as workflows.
+   */
   loseEpoch(): void {
     for (const run of this.survivors) if (!run.outlivesEpoch) run.loseLease();
   }
 
-  /** The attempts that go on if the lease is lost. */
+  /** The attempts that go on if the lease is lost: those with `atMostOnce` that have begun. */
   get survivors(): readonly AttemptRun[] {
     return this.#running.items.filter((run) => run.outlivesLease);
   }
@@ -251,6 +274,7 @@ export class Executor {
   cancel(id: string, { cancel, revision }: PendingCancel): boolean {
     let found = false;
     for (const run of this.#running.items) {
+      // A request from before the take was meant for an earlier attempt.
       if (run.attempt.id !== id || revision < run.attempt.fence) continue;
       found = true;
       if (!run.cancelRequest || cancel.undo === false) this.#cancel(run, cancel);
@@ -264,29 +288,30 @@ export class Executor {
    */
   async releaseAll(): Promise<number> {
     const released = this.#running.items.map(async (run) => {
-      const decided = run.recorded !== undefined;
-      if (!decided && run.task?.programStop) await awaitProgram(run, this.#deps.runtime.clock);
-      if (!decided) await endIsolated(run, this.#deps.runtime.clock);
+      const wasDecided = run.recorded !== undefined;
+      if (!wasDecided && run.task?.programStop) await awaitProgram(run, this.#deps.runtime.clock);
+      if (!wasDecided) await endIsolated(run, this.#deps.runtime.clock);
       const stored = await (run.recorded ?? this.#record(run, { kind: "released" }));
-      const isDone = run.task?.programStop && run.handlerOutcome?.kind === "succeeded";
-      return stored && !decided && !isDone ? 1 : 0;
+      const programSucceeded = run.task?.programStop && run.handlerOutcome?.kind === "succeeded";
+      return stored && !wasDecided && !programSucceeded ? 1 : 0;
     });
     const counts = await Promise.allSettled(released);
     return counts.reduce((sum, count) => sum + (count.status === "fulfilled" ? count.value : 0), 0);
   }
 
-  #runOf(attempt: Attempt, reservation: Reservation | undefined): AttemptRun {
+  #createRun(attempt: Attempt, reservation: Reservation | undefined): AttemptRun {
     const task = this.#deps.registry.find(attempt.ready.name);
     const run: AttemptRun = new AttemptRun(attempt, task, this.#deps, {
-      stale: (what) => this.#stale(attempt, what),
-      steps: () => this.#stepsOf(run),
+      stale: (what) => this.#reportStale(attempt, what),
+      steps: () => this.#createSteps(run),
     });
     run.reservation = reservation;
     return run;
   }
 
-  #stepsOf(run: AttemptRun): AttemptSteps {
-    // Steps sort with their parent, so that older work ends first, and in order among themselves.
+  #createSteps(run: AttemptRun): AttemptSteps {
+    // Children sort with their parent, so that older work ends first. The time in their sort key is
+    // the parent's, so a constant clock will do here: the ids only order them among themselves.
     const next = this.#nextSequence ?? createIdSource({ now: () => 1 }, this.#deps.runtime.random);
     this.#nextSequence = next;
     this.abandonedHandlers.forget(run.attempt.id);
@@ -303,11 +328,15 @@ export class Executor {
     });
   }
 
+  /**
+   * Aborts the handler, and ends the attempt without it if it outlasts the cancel's grace period.
+   */
   #cancel(run: AttemptRun, cancelRequest: CancelRecord): void {
     const { runtime } = this.#deps;
     run.cancelRequest = cancelRequest;
     run.abort("cancelled");
-    // The attempt's signal aborts only once, and an earlier cancel has let the undos go on.
+    // The attempt's signal aborts only once, and undos go on after an ordinary cancel. So a later
+    // cancel without undos has to stop them directly.
     if (cancelRequest.undo === false) run.workflow?.abort("cancelled");
     run.after(runtime, cancelRequest.at + cancelRequest.graceMs - runtime.clock.now(), () => {
       run.end({ kind: "cancelled", cancel: { ...cancelFacts(cancelRequest), forced: true } });
@@ -327,12 +356,16 @@ export class Executor {
       return { kind: "released" };
     }
     const decide = () => (mayLackDefinition(run) ? this.#startIfDefined(run) : this.#start(run));
+    // `Suspicion` attributes unhandled errors to this attempt. `runFor` binds `delay()` to its app.
     const suspicion = new Suspicion(run.attempt, run.batch !== undefined);
     run.suspicion = suspicion;
     return run.decided(() => runFor(this.#deps.host, () => suspicion.around(decide)));
   }
 
-  /** Gives a task back with its definition applied, or starts it if that changes nothing. */
+  /**
+   * For a task that was enqueued by name: gives it back with the options of its definition added,
+   * or starts it if they add nothing.
+   */
   async #startIfDefined(run: AttemptRun): Promise<Outcome> {
     try {
       const stored = await readSpec(run, this.#deps);
@@ -363,47 +396,58 @@ export class Executor {
     return deps.middleware.length === 0 ? runStages(run, deps) : runStagesInMiddleware(run, deps);
   }
 
+  /**
+   * Records the outcome, unless one is being recorded. Resolves to whether the task was still held.
+   */
   #record(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     run.recorded ??= this.#commit(run, withDeployBackoff(run.attempt, this.#deps, outcome));
     return run.recorded;
   }
 
+  /**
+   * Commits the outcome, and handles a refusal. `stored` is true if it was stored, false if the
+   * task is lost, and an `Attempt` if the task stays running because an agent has its call.
+   */
   async #commit(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     const { epoch, coder, lastingStore } = this.#deps;
     let stored: boolean | Attempt = false;
     run.endsLate = !run.handlerEnded;
     try {
       stored = await this.#outcomes.record(run, outcome, this.#isStopping);
-      if (!stored && run.cancelRequest?.undo !== false) this.#stale(run.attempt, "outcome");
+      if (!stored && run.cancelRequest?.undo !== false) this.#reportStale(run.attempt, "outcome");
     } catch (error) {
       if (!epoch.isEnd(error)) throw error;
       run.loseLease();
     }
     // The result of a workflow rests on steps, which the store may have lost.
-    const isSound = !epoch.ended.aborted || !run.workflow;
-    if (!stored && run.attempt.state.began && outcome.kind === "succeeded" && isSound) {
+    const isResultValid = !epoch.ended.aborted || !run.workflow;
+    // An `atMostOnce` task (`began`) that is lost will not run again, so keep its late result.
+    if (!stored && run.attempt.state.began && outcome.kind === "succeeded" && isResultValid) {
       const store = epoch.ended.aborted ? encodingStore(lastingStore, coder) : this.#deps.store;
       await keepLateResult(run, outcome.result, { ...this.#deps, store });
     }
     if (!stored && run.exit) run.endsLate = true;
     if (typeof stored === "boolean") return stored;
+    // An agent has the call. Continue the attempt here, unless this worker is stopping.
     if (this.#isStopping) this.hasLeftTasks = true;
     else void this.run(stored, NO_SLOT, run.reservation);
     return true;
   }
 
-  #failed(id: string, error: unknown): void {
+  #reportError(id: string, error: unknown): void {
     if (!this.#deps.epoch.isEnd(error)) publish("etask:loop:failed", { loop: `task ${id}`, error });
   }
 
-  /** The task may have been removed, or its app closed, while the program ran. */
-  #lateEndLost({ attempt }: AttemptRun, error: unknown): void {
+  /**
+   * Handles a failure to store a late result. The task may be removed, or its app closed, by then.
+   */
+  #onLateEndError({ attempt }: AttemptRun, error: unknown): void {
     const isGone = isEtaskError(error) && ["TASK_NOT_FOUND", "STORE_CLOSED"].includes(error.code);
-    if (isGone) this.#stale(attempt, "late result");
-    else this.#failed(attempt.id, error);
+    if (isGone) this.#reportStale(attempt, "late result");
+    else this.#reportError(attempt.id, error);
   }
 
-  #stale({ id, state }: Attempt, what: string): void {
+  #reportStale({ id, state }: Attempt, what: string): void {
     publish("etask:task:stale", { id, attempt: state.attempt, worker: this.#deps.worker, what });
   }
 }

@@ -1,9 +1,15 @@
 /**
- * Passes on the log lines and progress reports of a handler, except those that a replay repeats.
+ * Passes a handler's *outputs*, its log lines and progress reports, on to their writers, except
+ * those that a replay repeats.
  *
- * The outputs are counted (`told`). The count is stored with the outcome of the attempt, and with
- * each write of the log, so that it also survives a crash. The next call of the handler skips as
- * many outputs, as long as it has received no event after the revision `toldAt`.
+ * A workflow's handler runs from its beginning each time that the workflow resumes, and would log
+ * the same lines again. So the outputs are counted. The count (`told`) is stored together with the
+ * revision of the last event, such as a step's result, that the handler had received (`toldAt`).
+ * The next call of the handler skips its first `told` outputs, as long as it has received no later
+ * event.
+ *
+ * The count is stored in the task's state with the attempt's outcome, and also with each write of
+ * the log, so that it survives a crash.
  */
 
 import { publish } from "../../base/events/events.ts";
@@ -28,37 +34,39 @@ type OutputDeps = Pick<LogDeps, "store" | "coder" | "runtime" | "giveUp">;
 interface OutputRun extends HeldAttempt {
   readonly spec: SpecRecord | undefined;
   readonly workflow: Workflow | undefined;
+  /** Called when the store has refused a write, because the attempt no longer holds its task. */
   lose(what: string): void;
 }
 
 /** The outputs of a handler in one attempt. */
 export class HandlerOutput {
   readonly progress: ProgressReporter;
-  /** Stored with each write of the log. */
+  /** For each call to an agent, how many of its lines the log has. Stored with the log. */
   relayed: LogRecord["relayed"];
   readonly #deps: OutputDeps;
   readonly #run: OutputRun;
   #log: LogWriter | undefined;
   #isClosed = false;
-  #relays = false;
+  #isRelaying = false;
   /** What earlier calls have written. */
-  #before: OutputCount;
-  /** Outputs in this call, and the same when the handler last received an event. */
+  #earlierCalls: OutputCount;
+  /** The number of outputs in this call of the handler. */
   #count = 0;
+  /** That number when the handler last received an event. */
   #countAtEvent = 0;
 
   constructor(deps: OutputDeps, run: OutputRun) {
     const { told = 0, toldAt = 0 } = run.attempt.state;
     this.#deps = deps;
     this.#run = run;
-    this.#before = { told, toldAt };
+    this.#earlierCalls = { told, toldAt };
     this.progress = new ProgressReporter(deps.store, deps.runtime, run, () => run.lose("progress"));
   }
 
   /** See `TaskContext.log`. */
   log(text: string): void {
     requireLogText(text);
-    if (this.#isClosed || this.#repeats()) return;
+    if (this.#isClosed || this.#countAndCheckRepeat()) return;
     const counts = () => ({ told: this.#outputCountInLog(), relayed: this.relayed });
     const events = { stale: () => this.#run.lose("log"), counts };
     this.#log ??= new LogWriter({ ...this.#deps, ...events }, this.#run);
@@ -66,32 +74,35 @@ export class HandlerOutput {
     if (isStoryFollowed()) tell(this.#run.attempt, { is: "log", text });
   }
 
-  /** Calls `log` for lines of an agent, which are counted by `relayed` instead. */
+  /**
+   * Calls `log`, which adds an agent's lines. These are counted in `relayed`, and never skipped.
+   */
   relay(log: () => void, relayed: LogRecord["relayed"]): void {
     if (this.#isClosed) return;
     this.relayed = relayed;
-    this.#relays = true;
+    this.#isRelaying = true;
     try {
       log();
     } finally {
-      this.#relays = false;
+      this.#isRelaying = false;
     }
   }
 
   /** See `TaskContext.progress`. */
   report(percent: number | undefined, detail: unknown): void {
-    this.progress.set(percent, detail, this.#repeatsProgress());
+    this.progress.set(percent, detail, this.#countAndCheckProgressRepeat());
   }
 
   /** See `TaskContext.advance`. */
   advance(delta: number, detail: unknown): void {
-    this.progress.advance(delta, detail, this.#repeatsProgress());
+    this.progress.advance(delta, detail, this.#countAndCheckProgressRepeat());
   }
 
   /** See `TaskContext.setCost`. */
   setCost({ cost, limit }: RealCost): void {
-    if (this.#isClosed || this.#repeatsProgress()) return;
+    if (this.#isClosed || this.#countAndCheckProgressRepeat()) return;
     const { id, costs } = this.#run.attempt;
+    // `set` returns false if the task has no such budget. Warn if the caller has named one.
     if (costs?.set(cost, limit) !== false || limit === undefined) return;
     publish("etask:limit:unknown", { id, limit, option: "setCost" });
   }
@@ -100,12 +111,15 @@ export class HandlerOutput {
   async recall(): Promise<void> {
     const { id, state } = this.#run.attempt;
     const last = (await readLogRecords(this.#deps.store, id)).at(-1)?.told;
-    if (last?.generation !== generationOf(state) || last.told <= this.#before.told) return;
+    // Ignore a count from before a manual retry (`generation`) or before `again()` (`round`).
+    if (last?.generation !== generationOf(state) || last.told <= this.#earlierCalls.told) return;
     if (roundOf(last) !== roundOf(this.#run.spec)) return;
-    this.#before = { told: last.told, toldAt: last.toldAt };
+    this.#earlierCalls = { told: last.told, toldAt: last.toldAt };
   }
 
-  /** Called when the handler first uses a step. From then on, its log has the count. */
+  /**
+   * Called when the handler first uses a step. Rewrites the log, which now has to store the count.
+   */
   usesSteps(): void {
     this.#log?.touch();
   }
@@ -115,9 +129,11 @@ export class HandlerOutput {
     this.#countAtEvent = this.#count;
   }
 
-  /** Called before the handler is called again in the same attempt. */
+  /**
+   * Called before the handler is called again in this attempt. `revision`: that of its last event.
+   */
   again(revision: Revision): void {
-    this.#before = this.#outputCountUpTo(revision);
+    this.#earlierCalls = this.#outputCountUpTo(revision);
     this.#count = 0;
     this.#countAtEvent = 0;
     this.progress.again();
@@ -129,7 +145,7 @@ export class HandlerOutput {
     return this.progress.close();
   }
 
-  /** The writes of the last lines; `undefined` if there is no log. */
+  /** Closes the log. Resolves to the writes of its last lines; `undefined` if there is no log. */
   closeLog(hasFailed: boolean): Promise<readonly Write[]> | undefined {
     // After a failure, what the handler did since its last event is done again, and logged again.
     if (hasFailed && this.#run.workflow) {
@@ -139,7 +155,9 @@ export class HandlerOutput {
     return this.#log?.close();
   }
 
-  /** What the task's state notes with the outcome; `undefined`: nothing. */
+  /**
+   * The fields that the outcome adds to the task's state: the count, and whether there is a log.
+   */
   get facts(): Partial<SharedFields> | undefined {
     const { workflow } = this.#run;
     const told = workflow && this.#count > 0 && this.#outputCountUpTo(workflow.history.revision);
@@ -147,27 +165,34 @@ export class HandlerOutput {
   }
 
   /** Counts an output, and returns whether an earlier call has written it. */
-  #repeats(): boolean {
+  #countAndCheckRepeat(): boolean {
     const { workflow, spec } = this.#run;
-    // Neither a step's function nor an input of a chunk is replayed, so their output is new.
-    if (workflow?.call || spec?.chunk || this.#relays) return false;
+    // Neither the code of a `ctx.step` nor a chunk of a map is replayed, so their output is new.
+    if (workflow?.call || spec?.chunk || this.#isRelaying) return false;
     this.#count += 1;
-    const { told, toldAt } = this.#before;
+    const { told, toldAt } = this.#earlierCalls;
     return this.#count <= told && (workflow?.history.revision ?? 0) <= toldAt;
   }
 
-  /** A crash loses the count of reports, but not how far the handler had got. */
-  #repeatsProgress(): boolean {
+  /**
+   * Also treats a report as a repeat while the handler replays recorded events. Reports do not
+   * store the count, so after a crash only the history shows how far the handler had got.
+   */
+  #countAndCheckProgressRepeat(): boolean {
     const { workflow } = this.#run;
-    return this.#repeats() || (workflow?.history.isReplaying === true && !workflow.call);
+    return (
+      this.#countAndCheckRepeat() || (workflow?.history.isReplaying === true && !workflow.call)
+    );
   }
 
+  /** The count to store if the handler's last event has this revision. It covers earlier calls. */
   #outputCountUpTo(revision: Revision): OutputCount {
-    const { told, toldAt } = this.#before;
+    const { told, toldAt } = this.#earlierCalls;
     const count = revision <= toldAt ? Math.max(told, this.#count) : this.#count;
     return { told: count, toldAt: Math.max(toldAt, revision) };
   }
 
+  /** The count for a write of the log, with the run that it belongs to. Only workflows have one. */
   #outputCountInLog(): LogRecord["told"] {
     const { history, journal } = this.#run.workflow ?? {};
     const run = journal && { generation: journal.generation, round: this.#run.spec?.round };

@@ -1,7 +1,11 @@
 /**
- * Reports attempts that cannot end because the codec keeps failing for their data, as when an
- * encryption key is missing. Nothing can be stored with such a task, so the worker's record names
- * it.
+ * Reports running tasks that are stuck because the app's codec keeps failing for their data, as
+ * when an encryption key is missing. Nothing can be stored with such a task, so the worker's own
+ * record lists it instead.
+ *
+ * The worker calls `failed` for each failure of the codec. A task is reported once it has been
+ * failing for {@link REPORT_AFTER_MS}. It is dropped when its attempt ends, or when no failure has
+ * come for {@link RECOVERED_MS}.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyWaitsRecord } from "../../task/records/member-records.ts";
@@ -10,17 +14,22 @@ import type { KeyWaitsRecord } from "../../task/records/member-records.ts";
 const REPORT_AFTER_MS = 10_000;
 /** Longer than a call of the codec that times out, and the pause before it. */
 const RECOVERED_MS = 15_000;
+/** The most task ids in a report. */
 const NAMED_MAX = 10;
 
 interface Wait {
+  /** When the codec first failed for the task. */
   readonly at: number;
   readonly isReported: boolean;
+  /** Cancels the timer that drops the task. */
   readonly cancel: CancelTimer;
 }
 
 /** Keeps count of the attempts of one worker that wait for a key. */
 export class KeyWaits {
-  /** Called whenever they change; with `undefined` if there are none. */
+  /**
+   * Set by the worker. Called when the reported tasks change; with `undefined` if there are none.
+   */
   report: (waits: KeyWaitsRecord | undefined) => void = () => {};
   readonly #clock: Clock;
   /** By task, in the order in which they began. */

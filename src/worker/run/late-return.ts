@@ -11,27 +11,36 @@ import { tasksAbove } from "../../task/steps/above.ts";
 import type { Engine } from "../steps/engine/step.ts";
 
 /**
- * A child workflow with undos that returns after a cancel is cancelled all the same (rule 8).
- * Returns that outcome; `undefined` if the result counts. It asks the store, because a cancel takes
- * time to reach the child's worker.
+ * Called when a workflow's handler has returned. Normally its result counts, even if a cancel is on
+ * its way, and this returns `undefined`.
+ *
+ * The exception is a child workflow with undos. If it was cancelled, or an ancestor was cancelled
+ * or has ended, it must undo its steps although it has returned (rule 8 in
+ * `worker/steps/engine/README.md`). This then returns the outcome `cancelled`. It asks the store,
+ * because a cancel takes time to reach the child's worker.
  */
 export async function lateReturn(
   { host, journal }: Engine,
   result: unknown,
 ): Promise<Outcome | undefined> {
   const { store, runtime, spec, attempt } = host;
+  // `state.undo` is set once a step with an undo has begun.
   if (!spec.parent || !attempt.state.undo) return undefined;
-  const above = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), overKey(id)]);
-  const [own, ...others] = await mapConcurrent([taskKey(spec.id, "cancel"), ...above], (key) =>
-    journal.withRetry(() => store.get(key)),
+  // `overKey` exists while a workflow has ended and some of its tasks may not have.
+  const ancestorKeys = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), overKey(id)]);
+  const [ownCancel, ...ancestorEntries] = await mapConcurrent(
+    [taskKey(spec.id, "cancel"), ...ancestorKeys],
+    (key) => journal.withRetry(() => store.get(key)),
   );
-  if (!own && !others.some(Boolean)) return undefined;
-  const cancelRequest = own && readOr(own, decodeCancel);
+  if (!ownCancel && !ancestorEntries.some(Boolean)) return undefined;
+  const cancelRequest = ownCancel && readOr(ownCancel, decodeCancel);
+  // Without a request of its own, the child is cancelled because of its parent.
   const cancel = cancelRequest
     ? cancelFacts(cancelRequest)
     : orphaned(spec.parent.id, runtime.clock.now());
   return {
     kind: "cancelled",
+    // `returned` notes that the handler had a result, as opposed to a directive such as `snooze()`.
     cancel: isDirective(result) ? cancel : { ...cancel, returned: true },
   };
 }

@@ -1,17 +1,17 @@
 /**
- * Writes the log of one attempt without delaying its handler.
+ * Writes the `ctx.log` lines of one attempt to the store without delaying its handler.
  *
- * Lines are collected in pieces, each for one slot of the task's ring of {@link LOG_SLOTS}. A piece
- * keeps growing after it was written, until it is full and the next one starts. At most every
- * {@link PERIOD_MS}, all changed pieces are written in one part, guarded by the attempt's fence;
- * the rest is written with the outcome. Memory holds no more pieces than the ring has slots,
- * however much a handler logs: lines dropped before they were written would have been overwritten
- * anyway.
+ * A task's log is a ring of {@link LOG_SLOTS} keys, so the newest lines overwrite the oldest. Lines
+ * are collected in memory in *pieces*, one for each key. A piece keeps growing after it was
+ * written, until it is full and the next one starts. At most every {@link PERIOD_MS}, all changed
+ * pieces are written in one transaction, on the condition that the attempt still holds its task.
+ * What is left at the end is written with the attempt's outcome. Memory holds no more pieces than
+ * the ring has keys, because older ones would be overwritten anyway.
  *
  * If the task has a log already, the attempt reads it before its first write and continues it.
- * While the store is away, the pieces wait for the next period. If the store refuses a write, the
- * attempt has lost its task, and nothing more is written. If the process dies, the lines of the
- * last period are lost.
+ * While the store is unreachable, the pieces wait for the next period. If the store refuses a
+ * write, the attempt has lost its task, and nothing more is written. If the process dies, the lines
+ * of the last period are lost.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -36,11 +36,13 @@ const PERIOD_MS = 500;
 const LINES_MAX = Math.ceil((LOG_SLOTS * LOG_CHUNK_BYTES_MAX) / LOG_LINE_BYTES) + LOG_SLOTS;
 
 interface Piece {
+  /** The number of the piece, from 0 in this attempt. */
   readonly chunk: number;
+  /** The number of its first line, from 0 in this attempt. */
   first: number;
   readonly lines: (readonly [at: number, attempt: number, text: string])[];
   bytes: number;
-  /** Number of lines that are known to be in the store. */
+  /** Number of lines that are known to be in the store; -1 forces another write. */
   written: number;
 }
 
@@ -53,44 +55,49 @@ export interface LogDeps {
   readonly giveUp: AbortSignal;
   /** Called when the store refused a write because the attempt has lost its task. */
   stale(): void;
-  /** What a replay or an agent's next caller need not log again, given all lines so far. */
+  /**
+   * Counts that are stored with each piece, so that nothing is logged twice: the outputs that a
+   * replay skips (`told`), and the lines that were copied from each call to an agent (`relayed`).
+   */
   counts(): { readonly told: LogRecord["told"]; readonly relayed: LogRecord["relayed"] };
 }
 
 /** Writes the log of one attempt. */
 export class LogWriter {
   readonly #deps: LogDeps;
-  readonly #held: HeldAttempt;
+  readonly #owner: HeldAttempt;
   #pieces: Piece[] = [];
-  /** The read, in flight, of earlier attempts' log; until it ends, lines are numbered from 0. */
+  /** The read of the earlier attempts' log, while it is under way. */
   #reading: Promise<void> | undefined;
-  #before: { readonly chunk: number; readonly line: number } | undefined;
+  /** What earlier attempts add to the numbers of pieces and lines; `undefined` until it is read. */
+  #offset: { readonly chunk: number; readonly line: number } | undefined;
   #writing = false;
   #cancelTimer: CancelTimer | undefined;
   #closed = false;
 
   constructor(deps: LogDeps, held: HeldAttempt) {
     this.#deps = deps;
-    this.#held = held;
-    if (!held.attempt.state.logged) this.#before = { chunk: 0, line: 0 };
+    this.#owner = held;
+    if (!held.attempt.state.logged) this.#offset = { chunk: 0, line: 0 };
   }
 
   /** Adds text of one or more lines; see `TaskContext.log`. */
   add(text: string): void {
     if (this.#closed) return;
     const at = this.#deps.runtime.clock.now();
+    // Keep only the last lines of a huge text. `before` is the number of those left out.
     const { before, lines } = lastLogLines(text, LINES_MAX);
-    if (before > 0) this.#begin(before);
+    if (before > 0) this.#startPiece(before);
     for (const line of lines) this.#append(at, line);
-    this.#arm();
+    this.#scheduleFlush();
   }
 
-  /** Writes the last piece again, because `told` has changed. */
+  /** Writes the last piece again, because the counts that are stored with it have changed. */
   touch(): void {
     const last = this.#pieces.at(-1);
     if (!last) return;
     last.written = -1;
-    this.#arm();
+    this.#scheduleFlush();
   }
 
   /** Stops writing. Returns the writes that the outcome must include. */
@@ -99,19 +106,19 @@ export class LogWriter {
     this.#cancelTimer?.();
     if (this.#pieces.every(isWritten)) return [];
     await this.#findEnd();
-    return this.#pieces.filter((piece) => !isWritten(piece)).map((piece) => this.#write(piece));
+    return this.#pieces.filter((piece) => !isWritten(piece)).map((piece) => this.#toWrite(piece));
   }
 
   #append(at: number, text: string): void {
     const bytes = bytesOf(text);
     let piece = this.#pieces.at(-1);
-    if (!piece || piece.bytes + bytes > LOG_CHUNK_BYTES_MAX) piece = this.#begin();
-    piece.lines.push([at, this.#held.attempt.state.attempt, text]);
+    if (!piece || piece.bytes + bytes > LOG_CHUNK_BYTES_MAX) piece = this.#startPiece();
+    piece.lines.push([at, this.#owner.attempt.state.attempt, text]);
     piece.bytes += bytes;
   }
 
   /** Starts a piece, after `skipped` lines that do not fit into the ring. */
-  #begin(skipped = 0): Piece {
+  #startPiece(skipped = 0): Piece {
     const last = this.#pieces.at(-1);
     const piece: Piece = {
       chunk: last ? last.chunk + 1 : 0,
@@ -125,7 +132,7 @@ export class LogWriter {
     return piece;
   }
 
-  #arm(): void {
+  #scheduleFlush(): void {
     if (this.#writing || this.#closed || this.#cancelTimer) return;
     this.#cancelTimer = this.#deps.runtime.clock.after(PERIOD_MS, () => {
       this.#cancelTimer = undefined;
@@ -142,26 +149,27 @@ export class LogWriter {
       // The store is away: the pieces are kept and written after the next period.
     }
     this.#writing = false;
-    if (!this.#pieces.every(isWritten)) this.#arm();
+    if (!this.#pieces.every(isWritten)) this.#scheduleFlush();
   }
 
   async #commit(): Promise<void> {
     const changed = this.#pieces.filter((piece) => !isWritten(piece));
     const lengths = changed.map(({ lines }) => lines.length);
-    const writes = changed.map((piece) => this.#write(piece));
-    const { attempt } = this.#held;
+    const writes = changed.map((piece) => this.#toWrite(piece));
+    const { attempt } = this.#owner;
     const part = { guards: [attemptHolds(attempt)], writes };
     const [result] = await this.#deps.store.commit([part]);
     if (result?.applied) {
       for (const [index, piece] of changed.entries()) piece.written = lengths[index] ?? 0;
-    } else if (!this.#closed && (await this.#held.lostBy(attempt))) {
+      // `lostBy` is false if the guard failed only because the attempt had rewritten its own state.
+    } else if (!this.#closed && (await this.#owner.lostBy(attempt))) {
       this.#closed = true;
       this.#deps.stale();
     }
   }
 
-  #write({ chunk, first, lines }: Piece): Write {
-    const before = this.#before ?? { chunk: 0, line: 0 };
+  #toWrite({ chunk, first, lines }: Piece): Write {
+    const before = this.#offset ?? { chunk: 0, line: 0 };
     const { told, relayed } = this.#deps.counts();
     const position = { chunk: before.chunk + chunk, first: before.line + first };
     const record: LogRecord = {
@@ -170,27 +178,34 @@ export class LogWriter {
       ...(told && { told }),
       ...(relayed && { relayed }),
     };
-    return put(logKey(this.#held.attempt.id, record.chunk), encodeRecord(record));
+    return put(logKey(this.#owner.attempt.id, record.chunk), encodeRecord(record));
   }
 
   /** Finds out where the log of earlier attempts ends. */
   #findEnd(): Promise<void> {
-    if (this.#before) return Promise.resolve();
-    this.#reading ??= this.#read().finally(() => {
+    if (this.#offset) return Promise.resolve();
+    this.#reading ??= this.#readEnd().finally(() => {
       this.#reading = undefined;
     });
     return this.#reading;
   }
 
-  async #read(): Promise<void> {
+  async #readEnd(): Promise<void> {
     const { store, coder, runtime, giveUp } = this.#deps;
-    const read = () => readLogRecords(decodingStore(store, coder), this.#held.attempt.id);
+    const read = () => readLogRecords(decodingStore(store, coder), this.#owner.attempt.id);
     const last = (await untilAnswered(read, runtime, giveUp)).at(-1);
-    this.#before = last ? this.#continue(last) : { chunk: 0, line: 0 };
+    this.#offset = last ? this.#continueAfter(last) : { chunk: 0, line: 0 };
   }
 
-  /** Merges the last piece of earlier attempts into the first one here, if it fits. */
-  #continue({ chunk, first, lines, texts: undecoded }: LogRecord): { chunk: number; line: number } {
+  /**
+   * Returns the offset for continuing after the last stored piece. If there is space, that piece's
+   * lines are merged into the first piece here, which then overwrites it. A piece that the codec
+   * could not decode is left alone.
+   */
+  #continueAfter({ chunk, first, lines, texts: undecoded }: LogRecord): {
+    chunk: number;
+    line: number;
+  } {
     const line = first + lines.length;
     const piece = this.#pieces[0];
     const bytes = lines.reduce((sum, [, , text]) => sum + bytesOf(text), 0);

@@ -1,6 +1,7 @@
 /**
- * Collects statistics on the attempts of a worker. Each minute with any attempts gets one record,
- * written when it is over. A worker that dies loses only the statistics of its last minute.
+ * Collects statistics on the attempts of a worker, such as their outcomes and durations. They are
+ * summed up in memory by minute. Each minute with any attempts gets one record in the store,
+ * written shortly after the minute is over. A worker that dies loses only its last minute.
  */
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
@@ -15,7 +16,9 @@ import {
   Statistics,
 } from "../../task/records/statistics.ts";
 
-/** Spreads the writes of all workers over this time. */
+/**
+ * Each write is delayed by a random time up to this, so that the workers do not all write at once.
+ */
 const SPREAD_MS = 10_000;
 /** Most minutes kept while the store is away; older ones are dropped. */
 const MINUTES_MAX = 10;
@@ -25,6 +28,7 @@ export class MinuteStatistics {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #worker: string;
+  /** The version of the user's code, which is stored with each record. */
   readonly #release: string | undefined;
   /** Keyed by the start of the minute. */
   readonly #minutes = new Map<number, Statistics>();
@@ -38,7 +42,7 @@ export class MinuteStatistics {
 
   /** Counts an attempt that ends now. */
   note(attempt: EndedAttempt, ending: AttemptEnding): void {
-    const minute = this.#minute();
+    const minute = this.#currentMinute();
     let statistics = this.#minutes.get(minute);
     if (!statistics) {
       statistics = new Statistics();
@@ -53,31 +57,37 @@ export class MinuteStatistics {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#runtime;
     while (!signal.aborted) {
-      const left = this.#minute() + MINUTE_MS - clock.now();
-      await pause(this.#runtime, left + SPREAD_MS * random.next(), signal);
-      if (!signal.aborted) await this.#write(this.#minute());
+      const untilNextMinuteMs = this.#currentMinute() + MINUTE_MS - clock.now();
+      await pause(this.#runtime, untilNextMinuteMs + SPREAD_MS * random.next(), signal);
+      if (!signal.aborted) await this.#writeAllExcept(this.#currentMinute());
     }
   }
 
   /** Writes all remaining minutes, including the current one. */
   async close(): Promise<void> {
-    await this.#write(Number.POSITIVE_INFINITY);
+    await this.#writeAllExcept(Number.POSITIVE_INFINITY);
   }
 
-  /** Writes all minutes but this one: later ones are from before the clock was set back. */
-  async #write(current: number): Promise<void> {
+  /**
+   * Writes and drops all minutes except `current`. That includes later ones, which exist if the
+   * clock was set back.
+   */
+  async #writeAllExcept(current: number): Promise<void> {
     const past = [...this.#minutes].filter(([minute]) => minute !== current);
     if (past.length === 0) return;
-    await this.#store.commit(past.map(([minute, { kinds }]) => this.#part(minute, { kinds })));
+    // `kinds` holds the figures for each task type.
+    await this.#store.commit(
+      past.map(([minute, { kinds }]) => this.#writeOfMinute(minute, { kinds })),
+    );
     for (const [minute] of past) this.#minutes.delete(minute);
   }
 
-  #part(minute: number, record: object): Part {
+  #writeOfMinute(minute: number, record: object): Part {
     const key = minuteStatKey(minute, this.#worker);
     return { guards: [], writes: [put(key, encodeRecord({ ...record, release: this.#release }))] };
   }
 
-  #minute(): number {
+  #currentMinute(): number {
     return minuteOf(this.#runtime.clock.now());
   }
 }

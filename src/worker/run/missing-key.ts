@@ -1,9 +1,10 @@
 /**
- * If the codec cannot decode a task's data, the task is paused, and the attempt does not count.
+ * Handles data that the app's codec cannot decode, as when an encryption key is missing. The task
+ * is paused for a growing delay, and the attempt does not count.
  *
  * The worker cannot tell a missing key from a key service that is down, or know what other workers
- * can decode. So the task is tried again, by another worker if there is one, for as long as it
- * takes.
+ * can decode. So the task never fails for this reason. It is tried again, by another worker if
+ * there is one, for as long as it takes.
  */
 
 import { pause } from "../../base/async/loop.ts";
@@ -22,10 +23,14 @@ const DECODE_AGAIN_MS = 500;
 /** The members of an attempt that pausing it needs. */
 export interface DecodingRun extends Pick<StepsRun, "attempt" | "signal" | "aborted" | "leave"> {
   readonly workflow: Workflow | undefined;
+  /** The task has `atMostOnce` and has begun, so it must not begin again. */
   readonly isSpent: boolean;
 }
 
-/** Ends the attempt and then throws the error, so that no handler can catch it and carry on. */
+/**
+ * Pauses the task because of the codec's `error`. It ends the attempt before it throws the error,
+ * so that a handler which catches it cannot carry on.
+ */
 export function waitForKey(run: DecodingRun, { runtime }: AttemptRunDeps, error: unknown): never {
   const { name, code, message } = error as DecodeFailedError;
   const delayMs = pauseDelayMs(run.attempt.state, runtime, BACKOFF_MS_MAX);
@@ -34,7 +39,11 @@ export function waitForKey(run: DecodingRun, { runtime }: AttemptRunDeps, error:
   throw error;
 }
 
-/** The store of a workflow, whose reads never return encoded data. */
+/**
+ * The view of the store that a workflow reads, which decodes every record. If decoding fails, the
+ * task is normally paused. But if that would interrupt a running step, the read is repeated after a
+ * short wait instead, and `waits` reports the task if that goes on.
+ */
 export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps, waits: KeyWaits): PlainStore {
   return decodingStore(deps.store, deps.coder, async (error) => {
     if (run.aborted || !wouldRepeatStep(run)) waitForKey(run, deps, error);
@@ -43,12 +52,11 @@ export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps, waits: Key
   });
 }
 
-/**
- * Whether a step still runs, and would run twice if the attempt ended now. A step that itself waits
- * for the read has to be cut off, unless its task has `atMostOnce`.
- */
+/** Whether a `ctx.step` is running that should not be interrupted, because it would run twice. */
 function wouldRepeatStep({ workflow, isSpent }: DecodingRun): boolean {
   if (!workflow || workflow.isClosed) return false;
+  // The read comes from inside a step, which waits for it. Interrupt that step, unless its task has
+  // `atMostOnce`.
   if (workflow.call) return isSpent;
   const open = [...workflow.open];
   return open.some(({ kind, state }) => kind === "function" && state.is === "working");

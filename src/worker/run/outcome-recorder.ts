@@ -1,10 +1,20 @@
 /**
- * Records the outcomes of attempts, each in one part guarded by the attempt's fence. Writes are
- * repeated until the store answers, because the outcome exists only here.
+ * Stores how an attempt has ended, and cleans up after it. The executor calls `record` with the
+ * attempt's *outcome*, such as `succeeded`, `retry`, `asleep` (a workflow waits for steps) or
+ * `released` (the task is requeued, and the attempt does not count). `record` then:
  *
- * A cancel request may arrive while an outcome is in flight. The store then refuses an outcome that
- * lets the task wait again; one that ended the task stands, and the request is acknowledged
- * afterwards.
+ * - closes the attempt, and collects its last log lines, progress and steps;
+ * - commits these and the outcome in one *part*, a conditional transaction that applies only if the
+ *   attempt still holds its task;
+ * - publishes events and statistics, tells the parent workflow, and frees what the attempt held.
+ *
+ * The commit is repeated until the store answers, because the outcome exists only in this process.
+ * If a cancel request arrives meanwhile, the store refuses an outcome that lets the task wait
+ * again. An outcome that ends the task stands, and the request is deleted afterwards.
+ *
+ * A *permit* is a key that lets one task run under a limit. The *in-flight list* (`hand/`) names
+ * the tasks that a worker has taken together, so that a *rescuer* finds them if the worker dies;
+ * `state.hand` is its number. The list must stay until these tasks and their permits are settled.
  */
 
 import { hasListeners, publish } from "../../base/events/events.ts";
@@ -79,7 +89,9 @@ export interface OutcomeRecorderDeps extends StartOverDeps {
   /** `undefined`: no statistics are kept. */
   readonly statistics: MinuteStatistics | undefined;
   readonly recent: RecentOutcomes | undefined;
+  /** Wakes the workflows in this worker that wait in memory for a child task. */
   readonly notifier: StepNotifier;
+  /** Leaves the retry of a task that has failed here to other workers. */
   readonly retries: Pick<RetryHandoff, "ending">;
   /** Commits the ends of tasks, and takes the tasks that become ready as a result. */
   next(): Pick<NextTaker, "commit" | "passPermit">;
@@ -87,10 +99,12 @@ export interface OutcomeRecorderDeps extends StartOverDeps {
 
 /** Records the outcomes of one worker's attempts. */
 export class OutcomeRecorder {
+  /** A cache of the states of parent workflows. */
   readonly parents: Parents;
   readonly #deps: OutcomeRecorderDeps;
   readonly #writer: OutcomeWriter;
   readonly #nextSequence: IdSource;
+  /** Updates the progress of sleeping parents. */
   readonly #stepsEnded: StepsEnded;
 
   constructor(deps: OutcomeRecorderDeps) {
@@ -105,27 +119,35 @@ export class OutcomeRecorder {
   }
 
   /**
-   * Records an outcome, or a failure if the store refuses the result. Returns whether the attempt
-   * still held its task; or the attempt, if the task stays running because a node has it.
-   * `isEnding`: the worker is stopping.
+   * Records an outcome, or a failure if its result is too large for the store. Returns whether the
+   * attempt still held its task. If an agent has the task's call, the task may stay running
+   * instead; this then returns the attempt, to be continued.
    *
    * @throws the store's error when that is final, or when `giveUp` has aborted.
    */
-  async record(run: AttemptRun, given: Outcome, isEnding: boolean): Promise<boolean | Attempt> {
+  async record(
+    run: AttemptRun,
+    given: Outcome,
+    isWorkerStopping: boolean,
+  ): Promise<boolean | Attempt> {
     const endedAt = this.#deps.runtime.clock.now();
     run.agentCalls?.decided();
-    // The ready entry of a large task lacks its retention and unique key.
+    // A large spec does not come with the queue entry, and the retention and unique key are in it.
     if (!run.spec) await readSpec(run, this.#deps).catch(() => {});
-    const stays = isEnding && given.kind === "released" && run.agentCalls?.isAtNode === true;
-    const decided = stays ? given : withProgramExit(run, onlyOnce(run, asBegun(run, given)));
+    const staysAtAgent =
+      isWorkerStopping && given.kind === "released" && run.agentCalls?.isAtNode === true;
+    const decided = staysAtAgent
+      ? given
+      : withProgramExit(run, onlyOnce(run, withoutUnbegunIfAccepted(run, given)));
     const closing = run.close(decided);
     const writes = Array.isArray(closing) ? closing : await closing;
     if (run.stateWritten) await run.stateWritten;
-    if (stays) return this.#handOver(run, writes, []);
+    if (staysAtAgent) return this.#handOver(run, writes, []);
+    // Settle what the attempt pays to its budgets. The state records the payments.
     const paying = run.reservation?.settle(decided);
     const paid = paying && (await paying);
     const ending = run.ending();
-    let facts = this.#facts(run, writes);
+    let facts = this.#finishFacts(run, writes);
     const charged = paid && { paid: paysAgain(run, decided) ? {} : paid };
     const attempt = charged ? attemptWith(ending, charged) : ending;
     this.#deps.retries.ending(attempt, decided);
@@ -134,10 +156,12 @@ export class OutcomeRecorder {
       try {
         ended = await this.#end(run, attempt, outcome, facts);
       } catch (error) {
+        // An agent has accepted the call just now.
         if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
-        const isCrowded = outcome.kind !== "succeeded" && facts.spec?.onFailed;
+        const startsHook = outcome.kind !== "succeeded" && facts.spec?.onFailed;
         const hasWritesLeft = writes[0] !== undefined && facts.also[0] === writes[0];
-        if (isCrowded && hasWritesLeft && error instanceof InvalidCommitError) {
+        // The commit may be too large with an `onFailed` hook in it. Store the other writes first.
+        if (startsHook && hasWritesLeft && error instanceof InvalidCommitError) {
           facts = await this.#writeAhead(attempt, facts, writes);
           continue;
         }
@@ -147,18 +171,20 @@ export class OutcomeRecorder {
         outcome = { kind: "failed", error: failure, reason: "invalid" };
         continue;
       }
-      if (ended) this.#publishOutcome(run, recorded(outcome, ended.kind), endedAt);
-      this.#release(run, outcome, facts, ended);
+      if (ended) this.#publishOutcome(run, asRecorded(outcome, ended.kind), endedAt);
+      this.#freeResources(run, outcome, facts, ended);
       if (ended && (run.workflow || run.spec?.signalsRead !== undefined)) {
         void reportUnread(this.#deps, run, ended);
       }
-      const unkept = ended && workflowToSweep(attempt, ended, facts);
-      if (unkept) await this.#sweep(unkept);
+      const workflowId = ended && workflowToSweep(attempt, ended, facts);
+      if (workflowId) await this.#sweep(workflowId);
       return ended !== undefined;
     }
   }
 
-  /** Commits the last log, progress and steps first, so that a hook fits the outcome's commit. */
+  /**
+   * Commits the last log, progress and steps on their own. Returns `facts` without these writes.
+   */
   async #writeAhead(attempt: Attempt, facts: FinishFacts, writes: readonly Write[]) {
     const { store, runtime, giveUp } = this.#deps;
     const part = { guards: [attemptHolds(attempt)], writes };
@@ -166,7 +192,10 @@ export class OutcomeRecorder {
     return { ...facts, also: facts.also.slice(writes.length) };
   }
 
-  /** Awaited, so that a worker that stops finishes it. After a failure it is left to the Beat. */
+  /**
+   * Removes an ended workflow whose retention is 0. This is awaited, so that a worker that stops
+   * finishes it. After a failure it is left to the Beat.
+   */
   #sweep(id: string): Promise<void> {
     const { store, runtime, giveUp } = this.#deps;
     return sweepUnkept(store, runtime, id, giveUp).catch(() => {});
@@ -185,6 +214,7 @@ export class OutcomeRecorder {
     const end = () => endAttempt(commit, attempt, outcome, facts);
     const { parent } = attempt.ready;
     if (!parent || outcome.kind !== "succeeded") return end();
+    // Siblings that a next step waits for end one at a time, as each is guarded by the others.
     const ended = this.parents.exclusively(parent.id, attempt.id, end);
     this.#deps.notifier.succeeds(taskKey(attempt.id, "state"), ended);
     return ended;
@@ -202,6 +232,9 @@ export class OutcomeRecorder {
       agentCalls.commit(outcome, ending.part, (part) => commit({ ...ending, part }));
   }
 
+  /**
+   * Leaves the task running at its agent. Returns the attempt, or false if it has lost the task.
+   */
   async #handOver(run: AttemptRun, writes: readonly Write[], accepted: readonly Acceptance[]) {
     const attempt = await handOver(run, writes, this.#deps);
     if (attempt) {
@@ -214,25 +247,35 @@ export class OutcomeRecorder {
   }
 
   /** Frees the attempt's resources. `ended` is `undefined` if its outcome was refused. */
-  #release(run: AttemptRun, outcome: Outcome, facts: FinishFacts, ended: Ended | undefined): void {
+  #freeResources(
+    run: AttemptRun,
+    outcome: Outcome,
+    facts: FinishFacts,
+    ended: Ended | undefined,
+  ): void {
     const [{ takenBatches }, { attempt }] = [this.#deps, run];
     if (ended && run.spec?.hookOf) this.#noteHooked(run.spec.hookOf.id);
     if (ended?.parent) this.#noteParent(run, outcome, ended.parent);
+    // The commit has freed the permits, unless it was refused or the handler still runs.
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
-    const mayHaveMarker = (facts.leavesPermits || !ended) && markerOf(run) !== undefined;
-    // If the task may still run under this worker, a rescuer must find it under `hand/`.
+    const mayHaveMarker = (facts.leavesPermits || !ended) && zombieMarkerOf(run) !== undefined;
+    // After a state write without an answer, the task may still be running under this worker
+    // although its outcome was refused. Keep it in the in-flight list then, for a rescuer.
     if (ended || !run.isWriteInDoubt) {
       const hand = attempt.state.hand as number;
       if (left.length > 0 || mayHaveMarker) this.#freeLater(run, left);
-      else this.#tidy(takenBatches.ended(hand, attempt.id, ended !== undefined));
+      else this.#commitCleanup(takenBatches.ended(hand, attempt.id, ended !== undefined));
     }
     releaseReservation(run, ended && outcome);
-    if (ended) this.#tidyAfter(run, ended, facts);
+    if (ended) this.#cleanUpAfter(run, ended, facts);
     const isDeferral = outcome.kind === "released" && outcome.defers !== undefined;
     if (ended && isDeferral) this.#deps.deferredRuns.note(attempt.id);
   }
 
-  /** After an `onFailed` hook, a retry of its task or of a workflow above may be able to start. */
+  /**
+   * Called when the `onFailed` hook of task `id` has ended. A retry of that task or of an ancestor
+   * may have waited for it. The ids of the ancestors are the prefixes of `id` up to each `/`.
+   */
   #noteHooked(id: string): void {
     const names = id.split("/");
     for (const index of names.keys())
@@ -244,9 +287,11 @@ export class OutcomeRecorder {
     this.#stepsEnded.note(id, parent, kind === "succeeded");
     if (isDeferred(parent.state)) this.#deps.deferredRuns.note(parent.id);
     this.#deps.notifier.wrote(taskKey(id, "state"));
+    // The commit has also written the parent's *bell* key, which tells it to read its steps again.
     if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.notifier.wrote(bellKey(parent.id));
   }
 
+  /** Reports a stored outcome to the statistics, the middleware and the listeners of events. */
   #publishOutcome(run: AttemptRun, outcome: RecordedOutcome, endedAt: number): void {
     const { attempt, spec, ended } = run;
     const { worker, statistics } = this.#deps;
@@ -256,12 +301,12 @@ export class OutcomeRecorder {
     // The waiting time is unknown for a task that was tried, moved or edited before.
     const isFirst = ready.attempt === undefined && spec !== undefined;
     const waited = isFirst ? { waitedMs: Math.max(0, takenAt - readyAt(spec)) } : undefined;
-    const ending = endingOf(outcome);
+    const ending = endingForStatistics(outcome);
     const [{ name }, { queue }] = [ready, position];
     const failure = "error" in outcome ? outcome.error : undefined;
     const times = { ranMs, lastedMs: lastedMs(run, ending, endedAt), ...waited };
     statistics?.note({ name, queue, failure, ...times }, ending);
-    const routine = isRoutine(outcome, endedAt - (state.pausedAt ?? endedAt));
+    const routine = isDeployPause(outcome, endedAt - (state.pausedAt ?? endedAt));
     const end = routine ? undefined : successOrFailure(outcome);
     if (end) this.#deps.recent?.note(spec ?? ready, run.agentCalls?.facts?.agent, end, endedAt);
     ended?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
@@ -277,34 +322,43 @@ export class OutcomeRecorder {
     publish("etask:task:finished", Object.assign(event, waited, late, failure && { failure }));
   }
 
-  /** The success of an ordinary task may pass its permit to the next task. */
+  /**
+   * Commits the end of an attempt with permits. An ordinary success passes one to the next task.
+   */
   #commitWithPermit(attempt: Attempt, ending: Ending) {
     if (!ending.expiry) return this.#commit(ending);
     const commit = (part: Part) => this.#commit({ ...ending, part });
     return this.#deps.next().passPermit(attempt, ending.part, commit);
   }
 
+  /**
+   * Sends the part to the store. `ending.expiry` is set for the success of an ordinary task: it is
+   * the entry by which the task is removed after its retention, which several tasks can share.
+   */
   readonly #commit = (ending: Ending) => {
     const queue = ending.expiry?.record.queue;
     // A queue that limits its ended tasks (`keep`) needs an entry for each of them.
-    const counted = queue !== undefined && this.#deps.settings.of(queue).record.keep !== undefined;
-    if (counted) return this.#writer.commit({ part: withOwnExpiry(ending) });
+    const keepsCount =
+      queue !== undefined && this.#deps.settings.of(queue).record.keep !== undefined;
+    if (keepsCount) return this.#writer.commit({ part: withOwnExpiry(ending) });
     // An ordinary task has succeeded, which makes no other task ready.
     if (ending.expiry) return this.#writer.commit(ending);
     return this.#deps.next().commit(ending.part, (part) => this.#writer.commit({ part }));
   };
 
-  #tidyAfter(run: AttemptRun, { sweep }: Ended, { acknowledge }: FinishFacts): void {
+  /** Deletes a cancel request that came during the commit, and a task whose retention is 0. */
+  #cleanUpAfter(run: AttemptRun, { sweep }: Ended, { acknowledge }: FinishFacts): void {
     if (run.cancelRequest && !acknowledge) {
       const writes = acknowledgeWrites(run.attempt.id, this.#deps.worker);
-      this.#tidy([{ guards: [], writes }]);
+      this.#commitCleanup([{ guards: [], writes }]);
     }
-    if (sweep) this.#tidy([sweep]);
+    if (sweep) this.#commitCleanup([sweep]);
   }
 
   /**
-   * Frees the permits and the zombie marker of a handler that outlasts its attempt, once it ends.
-   * Until then its batch stays under `hand/`, so that a rescuer finds them if this worker dies.
+   * Once the handler has ended, frees the permits that the outcome's commit has left, and deletes
+   * the zombie marker. Until then the task stays in its in-flight list, so that a rescuer finds
+   * both if this worker dies.
    */
   async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {
     const { attempt, handlerDone } = run;
@@ -312,17 +366,19 @@ export class OutcomeRecorder {
     const holder = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
     const isIdle = givesBack({ position: attempt.position, record: attempt.ready });
     try {
+      // This idle task can no longer be preempted for its permits, so waiting tasks must ask
+      // others.
       if (isIdle && !run.handlerEnded) {
         await untilAnswered(() => endPreemption(store, holder, left), runtime, giveUp);
       }
       await handlerDone;
-      const marker = markerOf(run);
+      const marker = zombieMarkerOf(run);
       if (marker !== undefined) {
         const part = { guards: [], writes: [del(marker)] };
         await untilAnswered(() => store.commit([part]), runtime, giveUp);
       }
       await untilAnswered(() => freePermits(store, holder, left), runtime, giveUp, isTransient);
-      this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, false));
+      this.#commitCleanup(takenBatches.ended(attempt.state.hand as number, attempt.id, false));
       if (mayHoldPermits(run)) await releaseAfterCalls(run, this.#deps, attempt.fence);
     } catch {
       // A rescuer frees them when this worker is gone.
@@ -330,20 +386,22 @@ export class OutcomeRecorder {
   }
 
   /** Commits a clean-up that may fail: the next rescuer or sweeper deletes what remains. */
-  #tidy(parts: readonly Part[]): void {
+  #commitCleanup(parts: readonly Part[]): void {
     if (parts.length > 0) this.#deps.store.commit(parts).catch(() => {});
   }
 
-  #facts(run: AttemptRun, also: readonly Write[]): FinishFacts {
+  /** Collects what the commit needs besides the outcome. `also` are further writes for it. */
+  #finishFacts(run: AttemptRun, also: readonly Write[]): FinishFacts {
     const { spec, task, specBytes, cancelRequest, attempt } = run;
     const marker = run.handlerEnded ? [] : zombieWrites(spec ?? attempt.ready, attempt.state);
     const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length + marker.length > 0;
+    // The last task of an in-flight list deletes the list in its own commit.
     const hand = leavesPermits ? [] : this.#deps.takenBatches.ending(attempt.state.hand as number);
     return {
       at: this.#deps.runtime.clock.now(),
       nextSequence: this.#nextSequence,
       retention: this.#retention(run),
-      // Its producer may not have known the hook.
+      // Mark the `onFailed` hook in the spec: a producer without the definition did not know of it.
       spec: spec && task?.onFailed && !spec.onFailed ? { ...spec, onFailed: 1 } : spec,
       specBytes,
       seeds: usesSeeds(this.#deps.store),
@@ -362,7 +420,7 @@ export class OutcomeRecorder {
   }
 }
 
-/** `outcome` is `undefined` if the attempt has lost its task. */
+/** Frees what the worker reserved for the task. `outcome` is `undefined` if the task was lost. */
 function releaseReservation(run: AttemptRun, outcome: Outcome | undefined): void {
   const handlerDone = run.handlerEnded ? undefined : run.handlerDone;
   run.reservation?.release({ outcome, handlerDone });
@@ -377,14 +435,20 @@ function workflowToSweep(attempt: Attempt, { kind, parent }: Ended, { retention 
   return keepMs === 0 ? attempt.id : undefined;
 }
 
-/** Whether the next attempt pays its budgets anew: it has a new input, and has run no step. */
+/**
+ * Whether the next attempt pays its budgets anew: a person has given the task a new input
+ * (`firstRound`), and it has run no step with that.
+ */
 function paysAgain({ spec, journal }: AttemptRun, outcome: Outcome): boolean {
   if (spec?.firstRound === undefined || loopRound(spec) > 1) return false;
   return journal?.isEmpty === true && outcome.kind !== "asleep" && !("step" in outcome);
 }
 
-/** A task has begun if any call of its attempt was accepted, even if the last one was not. */
-function asBegun({ agentCalls }: AttemptRun, outcome: Outcome): Outcome {
+/**
+ * A snooze is `unbegun` if no agent accepted the last call. But the task has begun if any call of
+ * the attempt was accepted, so this removes the flag then.
+ */
+function withoutUnbegunIfAccepted({ agentCalls }: AttemptRun, outcome: Outcome): Outcome {
   if (outcome.kind !== "snoozed" || !agentCalls?.facts) return outcome;
   const { unbegun: _lastCall, ...begun } = outcome;
   return begun;
@@ -395,27 +459,28 @@ function isTransient(error: unknown): boolean {
 }
 
 /** The outcome as it was recorded; a cancel may have replaced the decided one. */
-function recorded(outcome: Outcome, kind: Outcome["kind"]): RecordedOutcome {
+function asRecorded(outcome: Outcome, kind: Outcome["kind"]): RecordedOutcome {
   if (kind === outcome.kind) return outcome;
   // The run has succeeded, and the task starts again for a signal.
   if (kind === "snoozed") return { kind, delayMs: 0 };
   return kind === "released" ? { kind } : { kind: "cancelled" };
 }
 
-/** When a task could start for the first time. */
+/** The time from which a task was first allowed to start. */
 function readyAt({ dueAt, createdAt }: SpecRecord): number {
   return dueAt ?? createdAt;
 }
 
 /** Whether a rolling deploy explains the outcome, so that it does not count against a release. */
-function isRoutine(outcome: RecordedOutcome, pausedMs: number): boolean {
+function isDeployPause(outcome: RecordedOutcome, pausedMs: number): boolean {
   if (outcome.kind !== "snoozed") return false;
   return outcome.pause === "release" || isRoutinePause(outcome.pausedBy, pausedMs);
 }
 
 /**
- * A failed try of a step and a replay that throws are failures, although they use no attempt. A
- * routine error is neither.
+ * How an outcome counts among the worker's recent successes and failures; `undefined` if not at
+ * all. A failed try of a step and a paused task count as failures, although they use no attempt. An
+ * error with `noAlert` does not count.
  */
 function successOrFailure(outcome: RecordedOutcome) {
   if (outcome.kind === "succeeded") return "succeeded";
@@ -424,7 +489,7 @@ function successOrFailure(outcome: RecordedOutcome) {
   return failing && "error" in failing && !failing.error?.noAlert ? "failed" : undefined;
 }
 
-function endingOf(outcome: RecordedOutcome): AttemptEnding {
+function endingForStatistics(outcome: RecordedOutcome): AttemptEnding {
   if (outcome.kind === "asleep") return "snoozed";
   return outcome.kind === "retry" && outcome.outcome === "timeout" ? "timeout" : outcome.kind;
 }
@@ -453,8 +518,10 @@ async function handOver(
 ): Promise<Attempt | undefined> {
   const attempt = run.ending();
   const task = indexedTask(attempt, run.spec);
-  // A first step would have to move the task to another batch. The replay finds it again.
+  // The first step changes the task's record format, which would have to move it to another
+  // in-flight list. Store nothing then: the replay finds the step again.
   if (formatOf(task, attempt.state) !== formatOf(task, run.attempt.state)) return run.attempt;
+  // If the store's answer is lost, the *witness* key shows whether the part was applied.
   const witness = taskKey(attempt.id, "state");
   const state = toRunning(attempt.state, runtime.clock.now());
   const part = {
@@ -471,6 +538,10 @@ function hasPayload(outcome: Outcome): boolean {
   return outcome.kind === "succeeded" || (outcome.kind === "snoozed" && !!outcome.again);
 }
 
-function markerOf({ spec, attempt }: AttemptRun): string | undefined {
+/**
+ * The key that tells a replacing task (`unique.replace`) that this handler has outlived its
+ * attempt; `undefined` if no task would wait for it.
+ */
+function zombieMarkerOf({ spec, attempt }: AttemptRun): string | undefined {
   return zombieKey(spec ?? attempt.ready, attempt.state);
 }

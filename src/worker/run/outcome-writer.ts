@@ -1,24 +1,21 @@
 /**
- * Writes the outcomes of attempts in few calls.
+ * Batches the commits that end attempts, because one call to the store for many of them costs the
+ * store and this thread far less than one call each. Each attempt brings a *part*: a conditional
+ * transaction of guards and writes, which succeeds or fails by itself within the call. The call
+ * also writes an *expiry entry*, by which the tasks are removed after their retention, and which
+ * they share.
  *
- * Outcomes of attempts that end at about the same time go to the store in one call, which costs the
- * store and this thread far less than one call each. Each part still succeeds or fails alone. The
- * call also contains the sweeper's entry for these tasks, which they share.
+ * Parts from one run of microtasks are sent together. A store writes one commit after the other. So
+ * while {@link CALLS_BUSY} calls are in flight, further parts are collected until one of these
+ * calls is answered or a new one is full. Sent at once, they would only wait in the store, and
+ * fewer would share an entry. This brings 3 % more tasks per second (`npm run bench`) and saves a
+ * warm worker 8 % of its processor time.
  *
- * Outcomes from one run of microtasks are sent together. A store writes one commit after the other.
- * So while {@link CALLS_BUSY} calls are in flight, further outcomes are collected until one of
- * these is answered or they fill a call. Sent at once, they would only wait in the store, and fewer
- * would share an entry. This brings 3 % more tasks per second (`npm run bench`) and saves a warm
- * worker 8 % of its processor time.
- *
- * The end of a step goes alone if it checks other steps to see whether it is the last one: those
- * may end at the same moment, and no part may read what another part of the same call writes.
- *
- * If a call fails, for whatever reason, each of its outcomes is retried alone until the store
- * answers, so that a refused one does not delay the others. The same `Part` objects are passed
- * again, so that lost answers are resolved by their witnesses. Each outcome then gets an entry of
- * its own, because the shared one may not have been written. A superfluous entry does no harm; see
- * `broker/moves/expiry.ts`.
+ * If a call fails, for whatever reason, each of its parts is retried alone until the store answers,
+ * so that a bad one does not delay the others. The same `Part` objects are passed again, by which
+ * the store's client recognizes them and finds out whether the first call was applied. Each task
+ * then gets an expiry entry of its own, because the shared one may not have been written. A
+ * superfluous entry does no harm; see `broker/moves/expiry.ts`.
  */
 
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
@@ -31,7 +28,9 @@ import { partBytes } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 
-/** This many outcomes and their shared entry fill a third of the smallest commit. */
+/**
+ * The most outcomes in a call. With their shared entry, they fill a third of the smallest commit.
+ */
 const OUTCOMES_MAX = 31;
 
 /** Number of calls that keep a store busy. */
@@ -44,6 +43,7 @@ const GUARDS_MAX = 2;
 const BYTES_MAX = 65_536;
 
 interface Waiting {
+  /** The part that ends the attempt, and the data for its expiry entry. */
   readonly ending: Ending;
   readonly answered: Deferred<PartResult>;
 }
@@ -53,17 +53,17 @@ export class OutcomeWriter {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #giveUp: AbortSignal;
-  readonly #nextName: IdSource;
+  readonly #nextEntryName: IdSource;
   #waiting: Waiting[] = [];
-  #bytes = 0;
-  #underWay = 0;
+  #waitingBytes = 0;
+  #callsInFlight = 0;
 
   /** `giveUp` aborts when outcomes need no more retries. */
   constructor(store: Store, runtime: Runtime, giveUp: AbortSignal) {
     this.#store = store;
     this.#runtime = runtime;
     this.#giveUp = giveUp;
-    this.#nextName = createIdSource(runtime.clock, runtime.random);
+    this.#nextEntryName = createIdSource(runtime.clock, runtime.random);
   }
 
   /**
@@ -73,31 +73,36 @@ export class OutcomeWriter {
    */
   commit(ending: Ending): Promise<PartResult> {
     const answered = createDeferred<PartResult>();
+    // More guards mean that a workflow's step checks its siblings, to see whether it is the last.
+    // They may end at the same moment, and no part may read what another part of the same call
+    // writes. So send it alone.
     if (ending.part.guards.length > GUARDS_MAX) {
       this.#send([{ ending, answered }]);
       return answered.promise;
     }
     const bytes = partBytes(ending.part);
-    if (this.#waiting.length === OUTCOMES_MAX || this.#bytes + bytes > BYTES_MAX) this.#flush();
-    this.#bytes += bytes;
-    if (this.#waiting.push({ ending, answered }) === 1) inMicrotask(this.#next);
+    if (this.#waiting.length === OUTCOMES_MAX || this.#waitingBytes + bytes > BYTES_MAX)
+      this.#flush();
+    this.#waitingBytes += bytes;
+    // The first outcome of a batch schedules its flush.
+    if (this.#waiting.push({ ending, answered }) === 1) inMicrotask(this.#flushUnlessBusy);
     return answered.promise;
   }
 
-  readonly #next = (): void => {
-    if (this.#underWay < CALLS_BUSY) this.#flush();
+  readonly #flushUnlessBusy = (): void => {
+    if (this.#callsInFlight < CALLS_BUSY) this.#flush();
   };
 
   #flush(): void {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = [];
-    this.#bytes = 0;
+    this.#waitingBytes = 0;
     this.#send(waiting);
   }
 
   async #send(waiting: readonly Waiting[]): Promise<void> {
-    this.#underWay += 1;
+    this.#callsInFlight += 1;
     try {
       const parts = this.#partsOf(waiting);
       const results = await this.#store.commit(parts);
@@ -107,8 +112,8 @@ export class OutcomeWriter {
     } catch {
       for (const each of waiting) this.#sendAlone(each);
     }
-    this.#underWay -= 1;
-    this.#next();
+    this.#callsInFlight -= 1;
+    this.#flushUnlessBusy();
   }
 
   async #sendAlone(waiting: Waiting): Promise<void> {
@@ -122,10 +127,10 @@ export class OutcomeWriter {
     }
   }
 
-  /** The parts that end the tasks, in order, followed by the entries for the sweeper. */
+  /** The parts that end the tasks, in order, followed by those that write the expiry entries. */
   #partsOf(waiting: readonly Waiting[]): Part[] {
     const endings = waiting.map(({ ending }) => ending);
-    const entries = sharedExpiryParts(endings, this.#nextName);
+    const entries = sharedExpiryParts(endings, this.#nextEntryName);
     return [...endings.map(({ part }) => part), ...entries];
   }
 }

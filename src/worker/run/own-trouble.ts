@@ -1,7 +1,8 @@
 /**
- * If a fault of the worker keeps a handler from starting, the task is paused, and the attempt does
- * not count. Otherwise one broken worker would fail a whole queue. The task is tried again, by
- * another worker if there is one, for as long as it takes.
+ * Keeps one broken worker from failing a whole queue. A worker may be unable to start a task's
+ * program, or to load an isolated task, through no fault of the task. It marks such an error as
+ * *worker trouble*. The task is then paused for a growing delay, and the attempt does not count. It
+ * is tried again, by another worker if there is one, for as long as it takes.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -14,14 +15,15 @@ import type { AttemptRun } from "./attempt-run.ts";
 
 const BACKOFF_MS_MAX = 30_000;
 
-/** The snooze that leaves the task to a working worker; `undefined` if the error is the task's. */
+/** The outcome that pauses the task; `undefined` if the error counts as an ordinary failure. */
 export function snoozeOwnTrouble(
   { attempt, task }: AttemptRun,
   runtime: Runtime,
   thrown: unknown,
 ): Outcome | undefined {
   if (!isWorkerTrouble(thrown)) return undefined;
-  // A user's handler may have had effects before it called the handler of a command.
+  // Only a plain command task or an isolated task is known to have done nothing yet. A user's
+  // handler that wraps a command may have had effects before it got the error.
   if (!task?.onlyRunsProgram && !resolveIsolate(task?.isolate)) return undefined;
   const delayMs = pauseDelayMs(attempt.state, runtime, BACKOFF_MS_MAX);
   return { kind: "snoozed", delayMs, pause: "worker", pausedBy: failureOf(thrown) };

@@ -1,6 +1,11 @@
 /**
- * A command task runs a program, which may take a while to exit when it is told to stop
- * (`task/stopped-program.ts`). This file records that exit: with the attempt's outcome, or later.
+ * Records how the program of a command task has ended after it was told to stop, as by a timeout or
+ * a cancel (`task/stopped-program.ts`).
+ *
+ * If the program exits in time, the handler throws its *exit*, and `withProgramExit` adds that to
+ * the attempt's outcome. But the outcome may be stored while the program is still running.
+ * `keepLateEnd` then adds the exit to the task afterwards, or the result if the program has
+ * succeeded after all.
  */
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { lateExitPart } from "../../broker/moves/late-exit.ts";
@@ -12,7 +17,7 @@ import { failureOf, type TaskFailure } from "../../task/failure.ts";
 import { attemptKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import type { StateRecord } from "../../task/records/state-record.ts";
+import type { StateRecord } from "../../task/records/state-attemptRecord.ts";
 import { attemptWithExit, exitIn, withExit } from "../../task/stopped-program.ts";
 import { keepLateResult, requireAttemptOver } from "./at-most-once.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -34,20 +39,23 @@ export function withProgramExit({ exit }: AttemptRun, outcome: Outcome): Outcome
   return "error" in outcome ? { ...outcome, error: withExit(outcome.error, exit) } : outcome;
 }
 
-/** Keeps the exit or the result of a program whose attempt was recorded without it. */
+/**
+ * Called when a handler has ended after its attempt. Stores its program's exit or result, if any.
+ */
 export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promise<void> {
   const { exit, handlerOutcome: outcome, task } = run;
-  // An agent stores the result of its method itself.
+  // Only a local program's result is stored here. An agent stores the result of its method itself.
   const hasResult = outcome?.kind === "succeeded" && task?.programStop !== undefined;
   if (!exit && !hasResult) return;
-  // The worker may have stopped meanwhile, so neither its store nor its `giveUp` will do.
+  // The worker may have stopped meanwhile, which ends `deps.store` and aborts `deps.giveUp`. So use
+  // the store that outlasts it, and a timeout of our own.
   const store = encodingStore(deps.lastingStore ?? deps.store, deps.coder);
   const giveUp = new AbortController();
   const cancel = deps.runtime.clock.after(TIMEOUT_MS, () => giveUp.abort());
-  const lasting = { ...deps, store, giveUp: giveUp.signal };
+  const lateDeps = { ...deps, store, giveUp: giveUp.signal };
   try {
-    if (hasResult) await keepLateResult(run, outcome.result, lasting);
-    else if (exit) await keepLateExit(run, exit, lasting);
+    if (hasResult) await keepLateResult(run, outcome.result, lateDeps);
+    else if (exit) await keepLateExit(run, exit, lateDeps);
   } finally {
     cancel();
   }
@@ -55,16 +63,23 @@ export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promis
 
 async function keepLateExit(run: AttemptRun, exit: TaskFailure, deps: AttemptRunDeps) {
   const { store, runtime, giveUp } = deps;
-  const { id, state: own } = run.attempt;
+  const { id, state: ownState } = run.attempt;
+  // `changeTask` reads the task, and commits the `part` (guards and writes) that this returns.
   const decide = (task: StoredTask) => {
+    // Throws until the attempt's outcome is stored, so that `untilAnswered` tries again.
     requireAttemptOver(run.attempt, task);
-    const part = exitPart(task, own, exit, runtime.clock.now());
+    const part = exitPart(task, ownState, exit, runtime.clock.now());
     if (!part) return { answer: undefined };
     return { part: { ...part, guards: [...taskAsRead(task), ...part.guards] }, answer: undefined };
   };
   await untilAnswered(() => changeTask(store, id, decide), runtime, giveUp);
 }
 
+/**
+ * The write that adds the exit (`error`) to the task. An attempt after which the task went on has a
+ * record of its own, which is amended. If the attempt has ended the task, the exit goes into the
+ * progress record. `undefined` if the task has no trace of the attempt any more.
+ */
 function exitPart(
   task: StoredTask,
   { attempt, worker, attemptAt, takenAt }: StateRecord,
@@ -72,15 +87,16 @@ function exitPart(
   now: number,
 ): Part | undefined {
   const startedAt = attemptAt || takenAt;
-  const record = task.attempts.find(
+  const attemptRecord = task.attempts.find(
     (each) => each.attempt === attempt && each.worker === worker && each.startedAt === startedAt,
   );
-  if (record) {
-    const amended = encodeRecord(attemptWithExit(record, { attempt, error }));
+  if (attemptRecord) {
+    const amended = encodeRecord(attemptWithExit(attemptRecord, { attempt, error }));
     return { guards: [], writes: [put(attemptKey(task.id, attempt), amended)] };
   }
   const { state } = task;
   const hasEnded = state?.state === "failed" || state?.state === "cancelled";
-  const isOwn = state?.attempt === attempt && state.worker === worker && state.takenAt === takenAt;
-  return hasEnded && isOwn ? lateExitPart(task, error, now) : undefined;
+  const endedWithThisAttempt =
+    state?.attempt === attempt && state.worker === worker && state.takenAt === takenAt;
+  return hasEnded && endedWithThisAttempt ? lateExitPart(task, error, now) : undefined;
 }

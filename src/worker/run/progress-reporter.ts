@@ -1,15 +1,19 @@
 /**
- * Writes the progress of one attempt, at most once per {@link PERIOD_MS}.
+ * Writes the progress record of one attempt, at most once per {@link PERIOD_MS}.
  *
- * A handler may report as often as it likes, because only the latest report is kept. The first one
- * is written at once, later ones when the period is over, one write at a time. All writes are
- * guarded by the attempt's fence, and the outcome includes the last report if it is not confirmed
- * by then. So the last report is always stored, and none is written after the outcome. Until the
- * handler reports progress, the progress may come from its steps (`steps/step-progress.ts`).
+ * A handler may call `ctx.progress` as often as it likes, because only the latest *report* is kept.
+ * The first one is written at once, later ones when the period is over, one write at a time. Each
+ * write applies only while the attempt holds its task. If the last report is not confirmed when the
+ * attempt ends, the outcome's commit includes it. So the last report is always stored, and none is
+ * written after the outcome.
  *
- * An answer to a signal does not wait for the period: it flushes the reports before it.
+ * The record has three other sources:
  *
- * The record also says what a workflow waits for while it is awake. No outcome includes that.
+ * - Until the handler reports a percentage, that of its ended steps is used, flagged as `bySteps`
+ *   (`steps/step-progress.ts`).
+ * - It names the agent that runs the task's call.
+ * - Its field `awake` says what a workflow waits for while its handler stays in memory. The
+ *   outcome's commit does not include that.
  *
  * While the store is unavailable, a report is kept and retried after the next period. If the store
  * refuses one, the attempt has lost its task, and `onStale` is called.
@@ -35,7 +39,7 @@ import type { ProgressRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 250;
 /** An agent call that is shorter than this gets no extra write to name its agent. */
-const CALL_MS = 1_000;
+const NAME_AGENT_AFTER_MS = 1_000;
 
 /** Commits a record, and resolves to whether it was stored. */
 type Commit = (record: ProgressRecord) => Promise<boolean>;
@@ -44,18 +48,21 @@ type Commit = (record: ProgressRecord) => Promise<boolean>;
 export class ProgressReporter {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #held: HeldAttempt;
+  readonly #owner: HeldAttempt;
   readonly #onStale: () => void;
   #latest: ProgressRecord | undefined;
-  #hasOwnReport = false;
+  /** Whether the handler has reported a percentage itself. */
+  #hasOwnPercent = false;
+  /** Set from the start of a replay until its first percentage: `advance` then starts at 0. */
   #countsFromZero = false;
   /** The report that has yet to be stored. */
   #pending: ProgressRecord | undefined;
-  /** How many new reports the handler has made, and how many of them the stored one covers. */
+  /** How many reports the handler has made, without repeats, and how many of them are stored. */
   #reports = 0;
   #storedReports = 0;
+  /** What the workflow waits for now. */
   #awake: AwakeRecord | undefined;
-  /** The wait that the store has; `null` while that is unknown. */
+  /** The `awake` that the store has; `null` while that is unknown. */
   #storedAwake: AwakeRecord | undefined | null;
   /** The report in the last confirmed write. */
   #stored: ProgressRecord | undefined;
@@ -63,28 +70,32 @@ export class ProgressReporter {
   #cancelTimer: CancelTimer | undefined;
   #closed = false;
   #agent: string | undefined;
-  #cancelCall: CancelTimer | undefined;
+  #cancelNameAgent: CancelTimer | undefined;
 
   constructor(store: Store, runtime: Runtime, held: HeldAttempt, onStale: () => void) {
     this.#store = store;
     this.#runtime = runtime;
-    this.#held = held;
+    this.#owner = held;
     this.#onStale = onStale;
   }
 
-  /** Takes a report; see `TaskContext.progress`. `isRepeat`: an earlier call has written it. */
-  set(percent: number | undefined, given: unknown, isRepeat = false): void {
-    const detail = detailOf(given);
+  /**
+   * Notes a report; see `TaskContext.progress`. With `isRepeat`, a replay is repeating a report
+   * that an earlier call of the handler has written, so it is remembered but not written.
+   */
+  set(percent: number | undefined, givenDetail: unknown, isRepeat = false): void {
+    const detail = detailOf(givenDetail);
     if (this.#closed) return;
-    this.#hasOwnReport ||= percent !== undefined;
+    this.#hasOwnPercent ||= percent !== undefined;
     this.#countsFromZero &&= percent === undefined;
     const unstored = this.#storedReports < this.#reports ? this.#pending : undefined;
-    this.#note({
+    this.#setLatest({
       percent: clampPercent(percent ?? this.#latest?.percent ?? 0),
-      ...(!this.#hasOwnReport && { bySteps: 1 }),
+      ...(!this.#hasOwnPercent && { bySteps: 1 }),
       ...(detail !== undefined && { detail }),
     });
     if (isRepeat) {
+      // A repeat must not be written, but a new report before it that is still unstored must be.
       this.#pending = unstored;
       return;
     }
@@ -97,46 +108,50 @@ export class ProgressReporter {
    * it is written now, otherwise with the outcome. Returns whether the value was used.
    */
   setBySteps(percent: number, goesOn: boolean): boolean {
-    if (this.#hasOwnReport || this.#closed) return false;
+    if (this.#hasOwnPercent || this.#closed) return false;
     if (this.#latest?.bySteps && this.#latest.percent === clampPercent(percent)) return true;
     const { detail } = this.#latest ?? {};
     const report = { percent: clampPercent(percent), bySteps: 1 } as const;
-    this.#note(detail === undefined ? report : { ...report, detail });
+    this.#setLatest(detail === undefined ? report : { ...report, detail });
     if (goesOn) this.#writeSoon();
     return true;
   }
 
   /**
    * Notes which agent has the task. The name is written with the next report, or after
-   * {@link CALL_MS} if no report comes first.
+   * {@link NAME_AGENT_AFTER_MS} if no report comes first.
    */
   calledAt(agent: string): void {
     if (this.#closed) return;
     this.#agent = agent;
-    this.#cancelCall ??= this.#runtime.clock.after(CALL_MS, () => void this.#nameAgent());
+    this.#cancelNameAgent ??= this.#runtime.clock.after(
+      NAME_AGENT_AFTER_MS,
+      () => void this.#nameAgent(),
+    );
   }
 
-  /** Notes what the workflow waits for; `undefined`: it goes on. */
+  /** Notes what the workflow waits for; `undefined` when it continues. */
   waits(wait: Omit<AwakeRecord, "takenAt"> | undefined): void {
-    this.#awake = wait && { ...wait, takenAt: this.#held.attempt.state.takenAt ?? 0 };
+    this.#awake = wait && { ...wait, takenAt: this.#owner.attempt.state.takenAt ?? 0 };
     this.#writeSoon();
   }
 
+  /** Writes the agent's name. Without any progress so far, the record is flagged as `silent`. */
   async #nameAgent(): Promise<void> {
-    const { id } = this.#held.attempt;
+    const { id } = this.#owner.attempt;
     const entry = this.#latest
       ? undefined
       : await this.#store.get(taskKey(id, "progress")).catch(() => undefined);
     if (this.#closed || this.#latest?.agent === this.#agent) return;
     // Keep the progress of an earlier attempt until this attempt reports its own.
     const before = this.#latest ?? (entry && readOr(entry, decodeProgress));
-    this.#note(before ?? { percent: 0, silent: 1 });
+    this.#setLatest(before ?? { percent: 0, silent: 1 });
     this.#writeSoon();
   }
 
-  /** Takes a report relative to the last one; see `TaskContext.advance`. */
+  /** Adds `delta` to the handler's last percentage; see `TaskContext.advance`. */
   advance(delta: number, detail: unknown, isRepeat = false): void {
-    const own = this.#hasOwnReport && !this.#countsFromZero ? this.#latest : undefined;
+    const own = this.#hasOwnPercent && !this.#countsFromZero ? this.#latest : undefined;
     const percent = (own?.percent ?? 0) + (percentIn(delta) ?? 0);
     this.set(percent, detail ?? own?.detail, isRepeat);
   }
@@ -147,18 +162,19 @@ export class ProgressReporter {
   }
 
   /**
-   * Stores the handler's reports so far, even if the attempt ends meanwhile; `undefined` if they
-   * are stored. `commit` must add the fence, and retry while the store is unavailable.
+   * Stores the handler's reports now, as a workflow must before it answers a signal. This goes on
+   * even if the attempt ends meanwhile. Returns `undefined` if all are stored already. `commit`
+   * must check that the attempt holds its task, and retry while the store is unavailable.
    */
   flush(commit: (write: Write) => Promise<unknown>): Promise<void> | undefined {
-    const wanted = this.#reports;
-    const isStored = () => this.#storedReports >= wanted;
+    const reportsToStore = this.#reports;
+    const isStored = () => this.#storedReports >= reportsToStore;
     const flush = async () => {
       // A write that is under way could otherwise overwrite the newer report.
       while (this.#writing && !isStored()) await this.#writing;
       if (isStored()) return;
       await this.#write(async (record) => {
-        await commit(progressWrite(this.#held.attempt.id, record));
+        await commit(progressWrite(this.#owner.attempt.id, record));
         return true;
       });
     };
@@ -169,19 +185,22 @@ export class ProgressReporter {
   close(): readonly Write[] {
     this.#closed = true;
     this.#cancelTimer?.();
-    this.#cancelCall?.();
+    this.#cancelNameAgent?.();
     const pending = this.#pending;
     if (pending === undefined || pending.silent) return [];
-    return [progressWrite(this.#held.attempt.id, pending)];
+    return [progressWrite(this.#owner.attempt.id, pending)];
   }
 
-  #note(report: Omit<ProgressRecord, "attempt" | "at" | "agent">): void {
-    const { attempt } = this.#held.attempt.state;
+  #setLatest(report: Omit<ProgressRecord, "attempt" | "at" | "agent">): void {
+    const { attempt } = this.#owner.attempt.state;
     const agent = this.#agent === undefined ? undefined : { agent: this.#agent };
     this.#latest = { ...report, ...agent, attempt, at: this.#runtime.clock.now() };
     this.#pending = this.#latest;
   }
 
+  /**
+   * Writes any change now, unless a write or its period is under way. Their end calls this again.
+   */
   #writeSoon(): void {
     if (this.#closed || this.#writing || this.#cancelTimer) return;
     if (!this.#pending && this.#awake === this.#storedAwake) return;
@@ -209,9 +228,11 @@ export class ProgressReporter {
     return this.#writing;
   }
 
+  /** Commits the pending report together with `awake`, and notes what the store has now. */
   async #save(commit: Commit): Promise<void> {
     const [pending, awake, reports] = [this.#pending, this.#awake, this.#reports];
     if (awake !== this.#storedAwake) this.#storedAwake = null;
+    // If only `awake` has changed, write it with the progress that is stored already.
     const report = pending ?? this.#stored ?? (await this.#readStored());
     const { awake: _earlier, ...own } = report;
     if (!(await commit(awake ? { ...own, awake } : own))) return;
@@ -222,16 +243,16 @@ export class ProgressReporter {
   }
 
   async #commitOnce(record: ProgressRecord): Promise<boolean> {
-    const { attempt } = this.#held;
+    const { attempt } = this.#owner;
     const [result] = await this.#store.commit([progressPart(attempt, record)]);
     if (result?.applied) return true;
-    if (!this.#closed && (await this.#held.lostBy(attempt))) this.#lose();
+    if (!this.#closed && (await this.#owner.lostBy(attempt))) this.#lose();
     return false;
   }
 
-  /** The progress of earlier attempts, which a wait must not hide. */
+  /** Reads the progress of earlier attempts, so that a write of `awake` does not erase it. */
   async #readStored(): Promise<ProgressRecord> {
-    const { id, state } = this.#held.attempt;
+    const { id, state } = this.#owner.attempt;
     const entry = await this.#store.get(taskKey(id, "progress"));
     const none = { percent: 0, silent: 1, bySteps: 1, at: this.#runtime.clock.now() } as const;
     const before: Omit<ProgressRecord, "attempt"> =

@@ -4,12 +4,15 @@ import type { Coder } from "../../task/codec/coder.ts";
 
 /** What a running attempt needs of its worker. */
 export interface AttemptRunDeps {
-  /** Encodes what is written. Reads return what is stored. */
+  /** Applies the app's codec to what is written. Reads return the data as stored, still encoded. */
   readonly store: Store;
-  /** The worker's store, if `store` ends with an epoch. */
+  /** `store` stops working if the database loses writes, as in a restore. This one goes on. */
   readonly lastingStore?: Store;
+  /** Applies the app's codec, such as encryption, to the data of tasks. */
   readonly coder: Coder;
+  /** The clock and the source of randomness, which tests replace. */
   readonly runtime: Runtime;
+  /** Aborts when requests that the store does not answer should no longer be retried. */
   readonly giveUp: AbortSignal;
   /** The lease time of the worker. */
   readonly leaseTtlMs?: number;

@@ -1,6 +1,11 @@
 /**
- * The engine without a worker, for `runHandler` and for tests. The handler is called once and stays
- * in memory. Whenever it waits for nothing but steps, the clock jumps to the next timer.
+ * Runs a workflow's handler without a worker, for the test helper `runHandler` and for our own
+ * tests. The workflow engine normally gets its store, clock and retry policy from a worker's
+ * attempt, its *host*. This file builds a minimal host instead.
+ *
+ * The handler is called once and stays in memory. Whenever it waits for nothing but steps, the
+ * clock jumps to the next timer, so sleeps and retries take no real time. Child tasks cannot be
+ * started.
  */
 
 import { createDeferred } from "../../base/async/deferred.ts";
@@ -22,8 +27,9 @@ import type { ObservedCall } from "../steps/rehearsal.ts";
 import { witnessStrays } from "./strays.ts";
 import { stepVerdict } from "./verdict.ts";
 
-/** More jumps than this mean a function that returns `snooze` for ever. */
+/** More jumps of the clock than this mean a step that returns `snooze` for ever. */
 const JUMPS_MAX = 100_000;
+/** How often to check whether the handler's own I/O has ended. */
 const IO_CHECK_MS = 5;
 const DAY_MS = 86_400_000;
 
@@ -31,52 +37,59 @@ const DAY_MS = 86_400_000;
 export interface Standalone {
   readonly task: RegisteredTask;
   readonly spec: SpecRecord;
+  /** Observes whether the handler is waiting for I/O of its own, outside of steps. */
   readonly io: ObservedCall;
   /** Opens an empty store for the history. */
   openStore(clock: Clock): Store;
-  /** Called when the handler waits, and no timer is left. It must end a step, or throw. */
+  /**
+   * Called when the handler waits and no timer is left, as for a signal. Must end a step, or throw.
+   */
   stuck(): void;
 }
 
 /** Runs `call` with a new workflow, and returns what it returns. */
 export async function runStandalone<Out>(
-  alone: Standalone,
+  standalone: Standalone,
   call: (workflow: Workflow) => Promise<Out>,
 ): Promise<Out> {
   const failed = createDeferred<never>();
   const state = { isCalling: true, skippedMs: 0, jumps: 0 };
   // As in a test app, time moves only to the next timer.
-  const clock: Clock = { ...unfakedClock, now: () => alone.spec.createdAt + state.skippedMs };
+  const clock: Clock = { ...unfakedClock, now: () => standalone.spec.createdAt + state.skippedMs };
+  // The engine calls this to wait up to `ms`. `rests`: the handler waits for steps, and none runs.
   const wait = async ({ ms, rests, wakeup }: Pause) => {
-    if (!rests || alone.io.doesIo) {
+    if (!rests || standalone.io.doesIo) {
+      // A step or the handler's own I/O is running, so wait in real time.
       const realMs = rests ? IO_CHECK_MS : Math.min(ms, DAY_MS);
-      // This timer is no I/O of the handler.
+      // Start the timer outside of the handler's async context, or it would count as its I/O.
       const cancel = outside(() =>
         clock.after(realMs, () => {
-          // A function that runs for longer than a sleep may be waiting for that sleep's end.
+          // A step that runs for longer than a sleep may be waiting for that sleep, so let it end.
           if (!rests) state.skippedMs += realMs;
           wakeup.wake();
         }),
       );
       await wakeup.wait();
       cancel();
-    } else if (!Number.isFinite(ms)) alone.stuck();
+    } else if (!Number.isFinite(ms)) standalone.stuck();
     else if (state.jumps++ < JUMPS_MAX) state.skippedMs += ms;
     else throw new WaitTimeoutError(`The handler did not finish after ${JUMPS_MAX} timers fired.`);
+    // The steps need no new read, because nobody else writes to this store.
     return false;
   };
-  const store = withoutCodec(alone.openStore(clock));
-  const host = hostOf(alone, { store, clock, wait, fail: failed.reject }, state);
+  const store = withoutCodec(standalone.openStore(clock));
+  const host = createHost(standalone, { store, clock, wait, fail: failed.reject }, state);
   const workflow = new Workflow(host, new Journal(host));
-  const forgetStrays = witnessStrays(() => []);
+  // As in a worker, a step's failure that the handler has yet to await must not end the process.
+  const stopWatchingErrors = witnessStrays(() => []);
   try {
-    const ended = alone.io.around(() => call(workflow));
+    const ended = standalone.io.around(() => call(workflow));
     state.isCalling = false;
     return await Promise.race([ended, failed.promise]);
   } finally {
     workflow.close(false);
-    alone.io.end();
-    forgetStrays();
+    standalone.io.end();
+    stopWatchingErrors();
   }
 }
 
@@ -84,7 +97,8 @@ interface StandaloneHostDeps extends Pick<StepsHost, "store" | "fail">, Pick<Hos
   readonly clock: Clock;
 }
 
-function hostOf(
+/** A host with a made-up first attempt, which never loses its task and has no slot or limits. */
+function createHost(
   { task, spec }: Standalone,
   { store, clock, wait, fail }: StandaloneHostDeps,
   state: { readonly isCalling: boolean },
@@ -99,7 +113,7 @@ function hostOf(
     state: toRunning(NEVER_TAKEN, at, { attempt: 1, takenAt: at }),
   };
   const nothing = () => {};
-  const unused = () => {
+  const unsupported = () => {
     throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
   };
   return {
@@ -114,8 +128,8 @@ function hostOf(
     isStrict: false,
     fail,
     delivers: nothing,
-    nextSequence: unused,
-    leave: unused,
+    nextSequence: unsupported,
+    leave: unsupported,
     runtime: { clock, random: systemRandom },
     giveUp: new AbortController().signal,
     calledAt: clock.monotonic(),
@@ -125,7 +139,7 @@ function hostOf(
     commits: {
       guardsMax: 25,
       commit: async (part) => (await store.commit([part]))[0]?.revision ?? 0,
-      start: unused,
+      start: unsupported,
       declaresUndo: nothing,
       lostBy: async () => true,
     },
@@ -134,7 +148,7 @@ function hostOf(
       rest: nothing,
       restMs: () => Number.POSITIVE_INFINITY,
       resume: () => undefined,
-      beforeSleep: unused,
+      beforeSleep: unsupported,
       onLateActivity: nothing,
     },
     policy: {

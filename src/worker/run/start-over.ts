@@ -1,6 +1,9 @@
 /**
- * A task starts over when its handler returns `again()`, or a signal restarts it. It keeps its id
- * and begins a new *round*, without the steps of the last one.
+ * A task *starts over* when its handler returns `again()`, or when an unread signal restarts it. It
+ * keeps its id and begins a new *round*, without the steps of the last one.
+ *
+ * `startOver` turns `again()` into an outcome. `endWithNextRun` commits such an outcome: one
+ * transaction ends the attempt and requeues the task for its next round.
  */
 import { nextTurn } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
@@ -24,19 +27,28 @@ import { refuseAsks } from "../../task/steps/open-asks.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
-/** A fast loop waits for callers that hold it in every n-th round: well within their 200 tries. */
-const HOLD_ROUNDS = 16;
+/**
+ * A fast loop rewrites its task so often that a caller who wants to change it may never succeed.
+ * Such a caller writes a *hold* key, which the worker checks in every n-th round, and waits until
+ * it is gone. That is well within the caller's 200 tries.
+ */
+const ROUNDS_PER_HOLD_CHECK = 16;
 
-/** The outcome when a handler returns `again`. @throws like `delay` for a bad input. */
+/**
+ * The outcome when a handler returns `again`.
+ *
+ * @throws like `delay` for a bad input.
+ */
 export async function startOver(
   task: RegisteredTask,
   run: AttemptRun,
   { input }: Again,
   { store, runtime, resultBytesMax }: AttemptRunDeps & { readonly resultBytesMax: BytesMax },
 ): Promise<Outcome> {
-  const taken = takeInput(task, input, bytesMaxOf(run.spec ?? {}, resultBytesMax));
-  const again = typeof taken === "function" ? await taken() : taken;
-  if (roundOf(run.spec) % HOLD_ROUNDS === 0) {
+  const copied = takeInput(task, input, bytesMaxOf(run.spec ?? {}, resultBytesMax));
+  // If the task has a schema, `takeInput` returns a function that validates the input.
+  const again = typeof copied === "function" ? await copied() : copied;
+  if (roundOf(run.spec) % ROUNDS_PER_HOLD_CHECK === 0) {
     // The handler has returned, so the wait does not count against its time limits.
     run.stopTimers();
     // With a store in memory, nothing else would let the event loop turn.
@@ -49,6 +61,7 @@ export async function startOver(
 
 /** What a worker needs to begin a new run. */
 export interface StartOverDeps extends AttemptRunDeps {
+  /** Is told of a task whose next run has to wait until the children of the last one have ended. */
   readonly deferredRuns: { note(id: string): void };
 }
 
@@ -56,10 +69,15 @@ export interface StartOverDeps extends AttemptRunDeps {
 export interface EndingAttempt {
   readonly run: AttemptRun;
   readonly attempt: Attempt;
+  /** What the commit needs besides the outcome, such as the time and the task's spec. */
   readonly facts: FinishFacts;
 }
 
-/** Ends an attempt with the next run of its task. Returns and throws like `endAttempt`. */
+/**
+ * Commits the end of an attempt together with the next run of its task. `way` says why it starts
+ * over. Like `endAttempt`, returns `undefined` if the attempt no longer holds its task, and throws
+ * the store's errors.
+ */
 export async function endWithNextRun(
   { store, runtime, giveUp, deferredRuns }: StartOverDeps,
   commit: EndingCommit,
@@ -67,21 +85,24 @@ export async function endWithNextRun(
   way: Way,
 ): Promise<Ended | undefined> {
   const { id, state, heldAt, fence } = attempt;
-  // The journal knows the direct children, also those whose start is still in flight. Deeper tasks
-  // are found by the search for hooks, because the next run has forgotten every step.
+  // The next run waits for the tasks of this one. The journal, the record of the steps, knows the
+  // direct children, also those that are still being started. If there may be deeper tasks or
+  // `onFailed` hooks (`mayLeaveWork`), `nextRunAfterHooks` searches the store for them.
   const hasOpenSteps = hasSteps(state) && !facts.stepsEnded;
-  const last = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
+  const previousRun = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
   const sequence = requeueSequence(attempt, facts.nextSequence());
   const known = { at: facts.at, sequence, hasOpenSteps };
   const next = run.journal?.mayLeaveWork
-    ? await untilAnswered(() => nextRunAfterHooks(store, last, way, known), runtime, giveUp)
-    : nextRun(last, way, known);
-  const startOver = { ...next, writes: nextRunWrites(last, way, next) };
+    ? await untilAnswered(() => nextRunAfterHooks(store, previousRun, way, known), runtime, giveUp)
+    : nextRun(previousRun, way, known);
+  const startOver = { ...next, writes: nextRunWrites(previousRun, way, next) };
   const outcome = { kind: "snoozed", delayMs: 0 } as const;
   const ended = await endAttempt(commit, attempt, outcome, { ...facts, startOver });
+  // The task was lost, or a cancel has replaced the outcome.
   if (ended?.kind !== "snoozed") return ended;
   if (isDeferred(next.state)) deferredRuns.note(id);
-  // After a failure, the next attempt refuses them.
+  // Senders that still wait for an answer to a signal of the last round get an error. If this write
+  // fails, the next attempt repeats it.
   await refuseAsks({ store, runtime }, attempt, run.journal?.openAsks ?? []).catch(() => {});
   return ended;
 }

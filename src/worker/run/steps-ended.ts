@@ -1,13 +1,15 @@
 /**
- * Updates the progress of sleeping tasks whose steps end on this worker (`steps/step-progress.ts`).
+ * Advances the progress of a sleeping workflow when its child tasks end on this worker. The
+ * workflow has no handler in memory that could do so. When it went to sleep, it stored the
+ * percentage that each child is worth, its `share` (`steps/step-progress.ts`).
  *
- * Ended steps are counted and added to the progress of their tasks once per {@link PERIOD_MS}. In a
- * long list only every n-th step counts, for its neighbours as well, so that each write adds about
- * one percent or more. A list of any length causes about a hundred writes, however many workers it
- * has.
+ * Ended children are counted, and their shares are added to the parent's progress once per
+ * {@link PERIOD_MS}. In a large map only every n-th child counts, for n children at once, so that
+ * each write adds about one percent or more. A map of any size thus causes about a hundred writes,
+ * however many workers run it.
  *
- * Nothing relies on these counts. They are dropped when the task has woken up, because it then
- * knows its progress itself, and when the store is away or this worker stops.
+ * Nothing relies on these counts. They are dropped when the parent has woken up, because it then
+ * computes its progress itself, and when the store is unreachable or this worker stops.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -27,6 +29,7 @@ interface Counted {
   readonly revision: Revision;
   /** Percentage of the task that each step stands for. */
   readonly share: number;
+  /** The number of ended steps that have yet to be added to the progress. */
   readonly ended: number;
 }
 
@@ -34,8 +37,8 @@ interface Counted {
 export class StepsEnded {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  #counted = new Map<string, Counted>();
-  #isArmed = false;
+  #countedByParent = new Map<string, Counted>();
+  #isReportScheduled = false;
 
   constructor(store: Store, runtime: Runtime) {
     this.#store = store;
@@ -46,27 +49,27 @@ export class StepsEnded {
   note(id: string, { id: parent, state, revision }: ParentSeen, hasSucceeded: boolean): void {
     const { share, on = [], failures, stopping } = state?.asleep ?? {};
     if (share === undefined) return;
-    // Only the parent knows whether this failure stops it.
+    // With `failures` or `stopping`, a failure may stop the parent. Only the parent can tell.
     if (!hasSucceeded && (failures || stopping)) return;
-    // This end wakes the parent.
-    if (on.includes(id)) this.#counted.delete(parent);
-    else this.#add(parent, { revision, share, ended: standsFor(id, share) });
+    // `on` lists the children whose end wakes the parent, which then reports its own progress.
+    if (on.includes(id)) this.#countedByParent.delete(parent);
+    else this.#add(parent, { revision, share, ended: weightOf(id, share) });
   }
 
   #add(id: string, { revision, share, ended }: Counted): void {
     if (ended === 0) return;
-    const before = this.#counted.get(id);
+    const before = this.#countedByParent.get(id);
     const sum = before?.revision === revision ? before.ended + ended : ended;
-    this.#counted.set(id, { revision, share, ended: sum });
-    if (this.#isArmed) return;
-    this.#isArmed = true;
+    this.#countedByParent.set(id, { revision, share, ended: sum });
+    if (this.#isReportScheduled) return;
+    this.#isReportScheduled = true;
     this.#runtime.clock.after(PERIOD_MS, () => this.#report());
   }
 
   async #report(): Promise<void> {
-    const counted = [...this.#counted];
-    this.#counted = new Map();
-    this.#isArmed = false;
+    const counted = [...this.#countedByParent];
+    this.#countedByParent = new Map();
+    this.#isReportScheduled = false;
     await mapConcurrent(counted, ([id, each]) => this.#advanceProgress(id, each).catch(() => {}));
   }
 
@@ -78,6 +81,7 @@ export class StepsEnded {
     if (state?.modRevision !== revision) return;
     const entry = await this.#store.get(key);
     const before = entry && readOr(entry, decodeProgress);
+    // Leave the progress alone unless it was computed from steps. The handler may have set its own.
     if (!entry || !before?.bySteps) return;
     const progress = {
       ...before,
@@ -87,14 +91,18 @@ export class StepsEnded {
     const guards = [keyUnchanged(stateKey, revision), keyUnchanged(key, entry.modRevision)];
     const part = { guards, writes: [progressWrite(id, progress)], witness: key };
     const [result] = await this.#store.commit([part]);
-    // Another worker was faster.
+    // Another worker has changed the progress meanwhile. Try again in the next period.
     if (!result?.applied) this.#add(id, counted);
   }
 }
 
-/** Number of steps that the end of one counts for: in a long list, all of its stretch or none. */
-function standsFor(id: string, share: number): number {
+/**
+ * How many steps the end of task `id` counts for. The ids of a map's tasks end in an index such as
+ * `.00042`. With a share of 0.1 %, every tenth of them counts for 10, and the others for 0. Any
+ * other task counts for 1.
+ */
+function weightOf(id: string, share: number): number {
   const index = /\.(\d{5})$/.exec(id)?.[1];
-  const stretch = index === undefined ? 1 : Math.ceil(1 / share);
-  return (Number(index ?? 0) + 1) % stretch === 0 ? stretch : 0;
+  const groupSize = index === undefined ? 1 : Math.ceil(1 / share);
+  return (Number(index ?? 0) + 1) % groupSize === 0 ? groupSize : 0;
 }

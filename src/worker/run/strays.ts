@@ -1,28 +1,28 @@
 /**
- * Names the task that caused an unhandled error while workers run in this process.
+ * Finds out which task caused a *stray* error, an unhandled rejection or uncaught exception, while
+ * workers run in this process. The task is named in the log. If the process ends, it is also
+ * recorded in the store, so that the crash does not count against the other running tasks. A task
+ * that calls `process.exit` is recorded in the same way.
  *
- * A step's error is recognized by its identity. It belongs to its task and ends no process
- * (`loose-failures.ts`). Any other unhandled error leaves the process in an unknown state,
- * and the program decides what happens: by its own listeners, by `--unhandled-rejections`, or by
- * Node's default, which ends the process. BullMQ does the same, and Temporal ends its thread unless
- * it knows the task. So nothing here keeps a process alive: other rejections are raised again
- * without our listener, and the output and the exit code are the same as without etask.
+ * Nothing here keeps a process alive. A stray error leaves it in an unknown state, and the program
+ * decides what happens: by its own listeners, by `--unhandled-rejections`, or by Node's default,
+ * which ends the process. BullMQ does the same, and Temporal ends its thread unless it knows the
+ * task. Our listener would turn Node's default off, so it raises the rejection again with the
+ * listener removed. The output and the exit code are then the same as without etask. The one
+ * exception is the error of a workflow's step. It is recognized by its identity, belongs to its
+ * task, and ends no process (`loose-failures.ts`).
  *
- * The task that caused the error is named in the log. If the process ends, it is also recorded in
- * the store, so that no other task is blamed for the loss. An `AsyncLocalStorage` identifies the
- * task. If tasks share a promise, a timer or a connection, that is the task that created it. Before
- * Node 24 such a storage makes every promise of the process slower, and a short task allocates a
- * third more. On those versions it is enabled only while a task runs that needs it: a hook, or one
- * that has tags or a `unique` key, or has lost a worker before. Other tasks use it meanwhile, but
- * do not keep it enabled, or a busy worker would never be rid of it. Without it, the log names all
- * possible tasks, and the loss counts against each running one. That is harmless: the next time,
- * the storage is in use.
- *
- * A task that calls `process.exit` is recorded in the same way.
+ * The `AsyncLocalStorage` named `handlers` identifies the task. If tasks share a promise, a timer
+ * or a connection, that is the task that created it. Before Node 24 such a storage makes every
+ * promise of the process slower, and a short task allocates a third more. On those versions it is
+ * enabled only while a task runs that needs it: a hook, or one that has tags or a `unique` key, or
+ * has lost a worker before. Other tasks use it meanwhile, but do not keep it enabled, or a busy
+ * worker would never be rid of it. Without it, the log names all possible tasks, and the crash
+ * counts against each running one. That is harmless: they have then lost a worker, so the storage
+ * is in use the next time.
  *
  * The thread that renews the lease writes the record, because the main thread runs no more
- * callbacks. All workers of a process die together, so each of them writes one. Other copies of
- * etask in this process have listeners of their own, which recognize each other by {@link OURS}.
+ * callbacks. All workers of a process die together, so each of them writes one.
  */
 
 import { LinkedList } from "../../base/collections/linked-list.ts";
@@ -35,31 +35,40 @@ import { handlers } from "../../task/attempts/attempt-here.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
-/** Longest time from such an error to the exit if the program handles the error itself. */
+/** An exit within this time after a stray error is blamed on it. The program may clean up first. */
 const ENDS_WITHIN_MS = 10_000;
 
-/** Records, for one worker of this process, which task caused the error that ends the process. */
+/**
+ * Records in the store, for one worker of this process, that `source` has ended the process.
+ * Returns the waits for that write, which the exit hook performs.
+ */
 export type Witness = (source: Attempt) => readonly LastWait[];
 
-const OURS = Symbol.for("etask.strayListener");
-/** In these modes Node has acted already, whoever listens. */
-const DECIDED = /--unhandled[-_]rejections[= ](strict|warn|none)(?!\S)/;
-const IS_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
+/**
+ * Marks the listener of each copy of etask in this process, so that the copies can tell each other
+ * from the program's listeners. The property is a function that recognizes that copy's step errors.
+ */
+const IS_OWN_ERROR = Symbol.for("etask.strayListener");
+/** In these modes Node acts on a rejection whoever listens, so it need not be raised again. */
+const MODES_IGNORING_LISTENERS = /--unhandled[-_]rejections[= ](strict|warn|none)(?!\S)/;
+const IS_STORAGE_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 
 const ENDED_MAX = 10;
 
 const running = new LinkedList<Attempt>();
-/** The last attempts that have ended. */
-const ended: Attempt[] = [];
+/**
+ * The last attempts that have ended. They are suspects too, if the source of an error is unknown.
+ */
+const recentlyEnded: Attempt[] = [];
 /** How many running attempts need the storage. */
-let needing = 0;
+let attemptsNeedingStorage = 0;
 const witnesses = new Set<Witness>();
 /** The attempt whose error may end the process, and when that came. */
-let named: { readonly source: Attempt; readonly at: number } | undefined;
+let lastBlamed: { readonly source: Attempt; readonly at: number } | undefined;
 /** Whether an error is being raised again that was reported already. */
-let raising = false;
-let forgetRejections = () => {};
-let forgetExit = () => {};
+let isRaisingAgain = false;
+let removeRejectionListener = () => {};
+let removeExitHook = () => {};
 
 /**
  * Tracks a running handler, so that its unhandled errors are attributed to its attempt. If the
@@ -77,12 +86,12 @@ export class Suspicion {
     this.#attempt = attempt;
     this.#mayIdentify = !isShared;
     this.#remove = running.add(attempt);
-    if (IS_CHEAP || lossesOf(attempt.state) > 0) this.#needStorage();
+    if (IS_STORAGE_CHEAP || lossesOf(attempt.state) > 0) this.#needStorage();
   }
 
-  /** Calls the handler. */
+  /** Calls the handler, in the async context of its attempt if the storage is enabled. */
   around<Out>(handler: () => Out): Out {
-    if (needing === 0) return handler();
+    if (attemptsNeedingStorage === 0) return handler();
     return handlers.run(this.#mayIdentify ? this.#attempt : undefined, handler);
   }
 
@@ -96,62 +105,74 @@ export class Suspicion {
   end(): void {
     this.#mayIdentify = false;
     if (this.#needsStorage) {
-      needing -= 1;
-      if (needing === 0 && !IS_CHEAP) handlers.disable();
+      attemptsNeedingStorage -= 1;
+      if (attemptsNeedingStorage === 0 && !IS_STORAGE_CHEAP) handlers.disable();
     }
     this.#remove();
-    ended.push(this.#attempt);
-    if (ended.length > ENDED_MAX) ended.shift();
+    recentlyEnded.push(this.#attempt);
+    if (recentlyEnded.length > ENDED_MAX) recentlyEnded.shift();
   }
 
   #needStorage(): void {
     if (!this.#mayIdentify || this.#needsStorage) return;
     this.#needsStorage = true;
-    needing += 1;
+    attemptsNeedingStorage += 1;
   }
 }
 
-/** Calls `witness` when such an error ends the process, until the returned function is called. */
+/**
+ * Listens for stray errors, and calls `witness` if a task ends the process. The returned function
+ * unregisters it. The listeners are installed for the first witness, and removed with the last.
+ */
 export function witnessStrays(witness: Witness): () => void {
   if (witnesses.size === 0) {
-    forgetRejections = listenFirst("unhandledRejection", onRejection);
+    removeRejectionListener = listenFirst("unhandledRejection", onRejection);
     process.on("uncaughtExceptionMonitor", onException);
-    forgetExit = beforeProcessEnds(onExit);
+    removeExitHook = beforeProcessEnds(onExit);
   }
   witnesses.add(witness);
   return () => {
     if (!witnesses.delete(witness) || witnesses.size > 0) return;
-    forgetRejections();
+    removeRejectionListener();
     process.off("uncaughtExceptionMonitor", onException);
-    forgetExit();
+    removeExitHook();
   };
 }
 
-const isOurs = (error: unknown): boolean => givenTo(error) !== undefined;
+/** Whether this copy of etask has given the error to a handler, as the failure of a step. */
+const isStepError = (error: unknown): boolean => givenTo(error) !== undefined;
+/** The listener for `unhandledRejection`, marked with {@link IS_OWN_ERROR}. */
 const onRejection = Object.defineProperty(
   (error: unknown, promise: Promise<unknown>) => {
     const owner = givenTo(error);
-    const others = process.listeners("unhandledRejection").map(judgeOf);
+    // One entry for each listener of the process; `undefined` for those of the program.
+    const recognizers = process.listeners("unhandledRejection").map(recognizerOf);
     if (owner) {
-      const hasListeners = owner.forgotten(promise, error);
+      // A step's error. Its handler may still await the promise, and gets the error then.
+      const mayBeAwaited = owner.forgotten(promise, error);
       // The program's own listener may end the process because of it.
-      if (others.includes(undefined)) name(error, owner.attempt);
-      else if (!hasListeners) report(error, owner.attempt);
+      if (recognizers.includes(undefined)) blame(error, owner.attempt);
+      else if (!mayBeAwaited) report(error, owner.attempt);
       return;
     }
-    if (others.some((judge) => judge !== isOurs && judge?.(error))) return;
-    name(error);
+    // The error belongs to a step in another copy of etask, which deals with it.
+    if (recognizers.some((recognizes) => recognizes !== isStepError && recognizes?.(error))) return;
+    blame(error);
     const flags = `${process.env.NODE_OPTIONS ?? ""} ${process.execArgv.join(" ")}`;
-    const isFirst = others.find((judge) => judge !== undefined) === isOurs;
-    if (isFirst && !others.includes(undefined) && !DECIDED.test(flags)) raiseAgain(error);
+    const isFirst = recognizers.find((recognizes) => recognizes !== undefined) === isStepError;
+    // Restore Node's default if the program has no listener. Only the first copy of etask does so.
+    if (isFirst && !recognizers.includes(undefined) && !MODES_IGNORING_LISTENERS.test(flags))
+      raiseAgain(error);
   },
-  OURS,
-  { value: isOurs },
+  IS_OWN_ERROR,
+  { value: isStepError },
 );
 
-/** How a listener of etask recognizes its own errors; `undefined`: it is the program's listener. */
-function judgeOf(listener: object): ((error: unknown) => boolean) | undefined {
-  return (listener as { readonly [OURS]?: (error: unknown) => boolean })[OURS];
+/**
+ * The function by which an etask listener knows its step errors; `undefined` for other listeners.
+ */
+function recognizerOf(listener: object): ((error: unknown) => boolean) | undefined {
+  return (listener as { readonly [IS_OWN_ERROR]?: (error: unknown) => boolean })[IS_OWN_ERROR];
 }
 
 /**
@@ -161,39 +182,41 @@ function judgeOf(listener: object): ((error: unknown) => boolean) | undefined {
 function raiseAgain(error: unknown): void {
   let removed: NodeJS.UnhandledRejectionListener[] = [];
   systemClock.nextTurn(() => {
-    raising = true;
-    removed = process.listeners("unhandledRejection").filter(judgeOf);
+    isRaisingAgain = true;
+    removed = process.listeners("unhandledRejection").filter(recognizerOf);
     for (const listener of removed) process.off("unhandledRejection", listener);
     Promise.reject(error);
   });
   systemClock.nextTurn(() => {
-    raising = false;
+    isRaisingAgain = false;
     for (const listener of removed) process.prependListener("unhandledRejection", listener);
   });
 }
 
-/** Called even if the program survives the error. */
+/** Called for every uncaught exception, even if the program survives it. */
 function onException(error: unknown): void {
-  if (!raising) name(error);
+  if (!isRaisingAgain) blame(error);
 }
 
-/** Reports the task whose error may end the process. */
-function name(error: unknown, source = handlers.getStore()): void {
+/** Reports the error, and remembers its task as the cause in case the process exits soon. */
+function blame(error: unknown, source = handlers.getStore()): void {
   report(error, source);
-  named = source && { source, at: systemClock.monotonic() };
+  lastBlamed = source && { source, at: systemClock.monotonic() };
 }
 
 /** Publishes the error with its task or, if unknown, with all possible ones, newest first. */
 function report(error: unknown, source: Attempt | undefined): void {
-  const attempts = source ? [source] : [...ended, ...running.items].reverse();
+  const attempts = source ? [source] : [...recentlyEnded, ...running.items].reverse();
   const tasks = attempts.map(({ id, ready }) => ({ id, name: ready.name }));
   if (tasks.length > 0) publish("etask:task:stray", { tasks, error });
 }
 
+/** The exit hook. Has each worker record the task that caused the exit, if that is known. */
 function onExit(code: number | undefined): readonly LastWait[] {
   if (code === undefined) return [];
-  const isNamed = code !== 0 && named && systemClock.monotonic() <= named.at + ENDS_WITHIN_MS;
+  const isBlameRecent =
+    code !== 0 && lastBlamed && systemClock.monotonic() <= lastBlamed.at + ENDS_WITHIN_MS;
   // `process.exit` calls its listeners in the context of its caller.
-  const source = (isNamed && named?.source) || handlers.getStore();
+  const source = (isBlameRecent && lastBlamed?.source) || handlers.getStore();
   return source ? [...witnesses].flatMap((witness) => witness(source)) : [];
 }

@@ -1,6 +1,16 @@
 /**
- * The outcome of an attempt whose handler did not return. The reason for which the handler was told
- * to stop comes first; without one, `verdict.ts` applies the retry policy to the error.
+ * Decides the *outcome* of an attempt whose handler has thrown, or was never called. The first case
+ * that applies wins:
+ *
+ * - The handler was aborted because its worker stopped, lost its lease or needed the slot. The task
+ *   is requeued without counting the attempt (`released`).
+ * - The task was cancelled, or has exceeded its total timeout.
+ * - Another worker may do better with it. The task is postponed (`snoozed`).
+ * - Otherwise `verdict.ts` applies the retry policy to the error.
+ *
+ * Before that, the caller asks `pausedReplay` whether the error came from replaying a workflow's
+ * recorded steps. If the workflow had got past that point before, its code must have changed, and
+ * it is paused instead. The rules cited here are in `worker/steps/engine/README.md`.
  */
 
 import { isEtaskError } from "../../base/errors.ts";
@@ -37,15 +47,19 @@ export function isReplay({ attempt, spec, batch, workflow }: AttemptRun): boolea
  */
 export async function pausedReplay(run: AttemptRun, error: unknown): Promise<Outcome | undefined> {
   const { journal } = run.steps;
-  // The deploy may have changed the schema, which is applied before the history is read.
+  // A deploy may have changed the input's schema. That is checked before the recorded steps are
+  // read, so read them now.
   if (!journal.isLoaded && isEtaskError(error) && error.code === "INVALID_INPUT") {
     await run.recall().catch(() => {});
   }
-  const flow = replayOf(run);
-  return flow && pauseAfter(flow, error);
+  const workflow = replayOf(run);
+  return workflow && pauseAfter(workflow, error);
 }
 
-/** The workflow of a handler with a history, even if it has ended before its first step. */
+/**
+ * The engine's state for a handler with recorded steps; `undefined` without any. It is created here
+ * if the handler has ended before it requested its first step.
+ */
 export function replayOf(run: AttemptRun): Workflow | undefined {
   if (!isReplay(run)) return undefined;
   const { journal } = run.steps;
@@ -54,12 +68,13 @@ export function replayOf(run: AttemptRun): Workflow | undefined {
 }
 
 /** Reasons to stop a handler after which its task is given back as if it had not started. */
-const GIVEN_BACK: ReadonlySet<AbortReason> = new Set(["lease-lost", "shutdown", "preempted"]);
+const REQUEUE_REASONS: ReadonlySet<AbortReason> = new Set(["lease-lost", "shutdown", "preempted"]);
 
 /** The outcome of an attempt whose handler has thrown, or was not called. */
 export function unfinishedOutcome(run: AttemptRun, deps: ThrownDeps, thrown: unknown): Outcome {
-  if (run.aborted !== undefined && GIVEN_BACK.has(run.aborted)) return { kind: "released" };
+  if (run.aborted !== undefined && REQUEUE_REASONS.has(run.aborted)) return { kind: "released" };
   if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
+  // `overall`: the task has exceeded its total timeout.
   if (run.overall) return totalTimeoutVerdict(judgedNow(run, deps));
   const snoozed =
     snoozeRefusedInput(run, deps, thrown) ?? snoozeOwnTrouble(run, deps.runtime, thrown);
@@ -73,11 +88,13 @@ export function thrownOutcome(run: AttemptRun, deps: ThrownDeps, error: unknown)
   run.workflow.failedBy(error);
   const { noAlert, ...alerting } = outcome.error;
   if (!noAlert) return outcome;
-  // Only the failure of their workflow reports those of its steps.
+  // An error with `noAlert` suppresses alerts. But failed steps are reported only through their
+  // workflow's failure, so drop the flag if it would hide one that matters.
   const hidesOthers = hasUnknownOutcome(run.workflow) || hasUnseenFailure(run.workflow);
   return hidesOthers ? { ...outcome, error: alerting } : outcome;
 }
 
+/** Whether a step or child task has failed in a way that leaves open what it has done. */
 function hasUnknownOutcome({ journal }: Workflow): boolean {
   const steps = [...journal.recordsOf("").values()].map(({ record }) => record.error);
   const tasks = [...journal.tasks.values()].map(({ state }) => state?.error);
@@ -85,30 +102,40 @@ function hasUnknownOutcome({ journal }: Workflow): boolean {
 }
 
 /** Whether a step or a branch that the handler has not awaited has failed without `noAlert`. */
-function hasUnseenFailure(flow: Workflow): boolean {
-  const { journal, looseFailures } = flow;
-  const ofSteps = neverAwaited(flow).flatMap(({ key }) => {
+function hasUnseenFailure(workflow: Workflow): boolean {
+  const { journal, looseFailures } = workflow;
+  const stepFailures = neverAwaited(workflow).flatMap(({ key }) => {
     const stored = journal.get(key);
     const { state } = journal.tasks.get(key) ?? {};
+    // A child task has its error in its own state, and any other step in its record.
     if (state) return (state.state === "failed" && state.error) || [];
     return stored?.record.error ?? [];
   });
-  return [...ofSteps, ...looseFailures.unawaited.map(hintsOf)].some(({ noAlert }) => !noAlert);
+  return [...stepFailures, ...looseFailures.unawaited.map(hintsOf)].some(({ noAlert }) => !noAlert);
 }
 
-/** Like {@link unfinishedOutcome}, for the function of a step or for one input of a chunk. */
+/**
+ * Like {@link unfinishedOutcome}, for one try of a `ctx.step` or one input of a map's chunk. The
+ * try has thrown, or has returned `snooze()` or `retryAt()`.
+ */
 export function stepOutcome(
   run: AttemptRun,
   deps: ThrownDeps,
-  end: unknown,
+  thrownOrDirective: unknown,
   step: NonNullable<Judged["step"]>,
 ): Outcome {
   const timedOut = run.aborted === "timeout" && !run.overall;
   // Rule 11: neither a cancel nor `totalTimeout` stops an undo.
-  const goesOn = timedOut || (step.isUndo && !GIVEN_BACK.has(run.aborted as AbortReason));
-  if (run.aborted !== undefined && !goesOn) return unfinishedOutcome(run, deps, end);
-  const snoozed = snoozeRefusedInput(run, deps, end);
+  const usesRetryPolicy =
+    timedOut || (step.isUndo && !REQUEUE_REASONS.has(run.aborted as AbortReason));
+  if (run.aborted !== undefined && !usesRetryPolicy)
+    return unfinishedOutcome(run, deps, thrownOrDirective);
+  const snoozed = snoozeRefusedInput(run, deps, thrownOrDirective);
   if (snoozed) return snoozed;
-  // A function is timed by itself; the inputs of a chunk share the attempt's time.
-  return stepVerdict({ ...judgedNow(run, deps), step }, end, timedOut && run.spec?.chunk === true);
+  // A `ctx.step` has its own timeout. Only the inputs of a chunk share that of the attempt.
+  return stepVerdict(
+    { ...judgedNow(run, deps), step },
+    thrownOrDirective,
+    timedOut && run.spec?.chunk === true,
+  );
 }

@@ -1,8 +1,12 @@
 /**
- * When a turn of a chat is stopped or fails, its handler is replayed to find the undos to run
- * (`steps/kinds/turn-undos.ts`). Unlike other replays, this one never pauses. If it misses an undo,
- * it is repeated for a short time. Then the saving of a partial answer is given up with a warning.
- * Any other undo stays open, and fails the turn with `UNDO_FAILED`.
+ * A *turn* of an AI chat is a workflow. When it is stopped or fails, it runs the undos of its
+ * steps, one of which may save the partial answer. Undos are closures, so the handler is first
+ * replayed until it has passed them all to the engine again.
+ *
+ * Any other workflow pauses until its code is fixed if that replay fails. A turn must not, because
+ * the chat's next turn waits for it (`steps/kinds/turn-undos.ts`). So a replay that misses an undo
+ * is repeated for a short time. After that, saving the answer is given up with a warning. Any other
+ * missed undo fails the turn with `UNDO_FAILED`.
  */
 
 import { within } from "../../base/async/within.ts";
@@ -15,69 +19,87 @@ import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/function.ts";
 import { type OpenUndo, openUndos } from "../steps/kinds/turn-undos.ts";
 
-/** Outlasts a lost connection to a database. The chat's next turn waits meanwhile. */
+/**
+ * How long to keep trying for the undo that saves the answer. This outlasts a lost connection to a
+ * database, and the chat's next turn waits meanwhile.
+ */
 const ANSWER_TIMEOUT_MS = 3_000;
-/** Longer, because the failure of the app's own undo needs a person. */
+/**
+ * How long to keep trying for an undo that the app wrote. Longer, as its failure needs a person.
+ */
 const UNDO_TIMEOUT_MS = 30_000;
-/** A replay that takes longer is abandoned. It may wait a minute for a branch's I/O. */
+/** A replay that takes longer is abandoned. The engine may wait a minute for a branch's I/O. */
 const HANG_MS = 90_000;
 const DELAY_MS_MIN = 1_000;
 
+/** The reason that is recorded if the replay has missed the undo without throwing. */
 const NOT_REACHED: TaskFailure = {
   name: "NotSaved",
   message: "The replay of the handler did not get to runAgent with the option save.",
 };
 
-/** Replays the handler. Returns the attempt's outcome, unless the undos may run now. */
+/**
+ * Replays the handler with `call`. Returns `undefined` if the undos may run now, and otherwise the
+ * outcome that ends this attempt. `judge` gives the outcome for an error of an aborted handler.
+ */
 export async function replayTurn(
   flow: Workflow,
   call: () => Promise<unknown>,
   judge: (error: unknown) => Promise<Outcome>,
 ): Promise<Outcome | undefined> {
   const { host, undos } = flow;
+  // `areGiven`: the engine has all the undos that it needs. `awaits(key)`: it lacks this one.
   if (undos.areGiven) return undefined;
-  const missing = () => openUndos(flow).filter(({ key }) => undos.awaits(key));
-  const needsOwnUndo = () => missing().some(({ savesAnswer }) => !savesAnswer);
+  const missingUndos = () => openUndos(flow).filter(({ key }) => undos.awaits(key));
+  const lacksAppUndo = () => missingUndos().some(({ savesAnswer }) => !savesAnswer);
   const replayed = undos.replayed(call()).then(
     () => ({ thrown: undefined }),
     (error: unknown) => ({ thrown: { error } }),
   );
-  const end = await within(replayed, { ms: HANG_MS, clock: host.runtime.clock });
-  if (!end) undos.endReplay();
-  const thrown = end?.thrown;
+  const replayEnd = await within(replayed, { ms: HANG_MS, clock: host.runtime.clock });
+  if (!replayEnd) undos.endReplay();
+  const thrown = replayEnd?.thrown;
   if (thrown && host.aborted) return judge(thrown.error);
-  // Other branches may go on, but the replay would wait up to a minute for one that has ended.
+  // Let the handler's other branches get their events. The engine would wait up to a minute for one
+  // that has ended, so limit that wait unless an undo of the app depends on it.
   const bound = { ms: ANSWER_TIMEOUT_MS, clock: host.runtime.clock };
-  await (needsOwnUndo() ? undos.finishReplay() : within(undos.finishReplay(), bound));
+  await (lacksAppUndo() ? undos.finishReplay() : within(undos.finishReplay(), bound));
   if (flow.isClosed) return { kind: "released" };
   undos.endReplay();
-  const mayRecover = thrown ? !hintsOf(thrown.error).final : needsOwnUndo();
-  const timeoutMs = needsOwnUndo() ? UNDO_TIMEOUT_MS : ANSWER_TIMEOUT_MS;
-  const later = end && mayRecover && (await replayLater(flow, missing(), timeoutMs));
-  if (later) return later;
+  const mayRecover = thrown ? !hintsOf(thrown.error).final : lacksAppUndo();
+  const timeoutMs = lacksAppUndo() ? UNDO_TIMEOUT_MS : ANSWER_TIMEOUT_MS;
+  const snooze = replayEnd && mayRecover && (await replayLater(flow, missingUndos(), timeoutMs));
+  if (snooze) return snooze;
   const failure = thrown ? failureOf(thrown.error) : NOT_REACHED;
-  for (const undo of missing()) if (undo.savesAnswer) await giveUp(flow, undo, failure);
+  for (const undo of missingUndos()) if (undo.savesAnswer) await giveUpSave(flow, undo, failure);
   return undefined;
 }
 
-/** Gives up the failed undos of a stopped turn if all only save answers. True if it did. */
+/**
+ * Called when undos have failed. If the turn was stopped and all of them only save answers, gives
+ * them up and returns true.
+ */
 export async function giveUpFailedSaves(flow: Workflow): Promise<boolean> {
   const failed = openUndos(flow);
   const areSaves = failed.length > 0 && failed.every(({ savesAnswer }) => savesAnswer);
   if (!areSaves || !flow.host.spec.ending?.cancel) return false;
-  for (const undo of failed) await giveUp(flow, undo, undo.record.error ?? NOT_REACHED);
+  for (const undo of failed) await giveUpSave(flow, undo, undo.record.error ?? NOT_REACHED);
   return true;
 }
 
-/** The snooze before another replay. The first missed undo records when the replays began. */
+/**
+ * The outcome that postpones the task for another replay; `undefined` once `timeoutMs` has passed.
+ * The time of the first replay is stored as `firstAt` in the record of the first missed undo.
+ */
 async function replayLater(
   flow: Workflow,
-  missing: readonly OpenUndo[],
+  missingUndos: readonly OpenUndo[],
   timeoutMs: number,
 ): Promise<Outcome | undefined> {
-  const undo = missing.find(({ record }) => !record.done);
+  const undo = missingUndos.find(({ record }) => !record.done);
   if (!undo) return undefined;
   const now = flow.host.runtime.clock.now();
+  // Keep the fields of the record, except those that each write sets anew.
   const { firstAt = now, at: _at, fence: _fence, generation: _old, ...facts } = undo.record;
   if (now - firstAt >= timeoutMs) return undefined;
   if (undo.record.firstAt === undefined) {
@@ -87,9 +109,11 @@ async function replayLater(
   return { kind: "snoozed", delayMs, waitsFor: "a replay that gets to its undos" };
 }
 
-async function giveUp(flow: Workflow, undo: OpenUndo, failure: TaskFailure): Promise<void> {
+/** Records an undo that saves an answer as done, with the `failure`, and publishes a warning. */
+async function giveUpSave(flow: Workflow, undo: OpenUndo, failure: TaskFailure): Promise<void> {
   const { id, name } = flow.host.spec;
-  // Its step is empty. As an undone step, it runs again in a manual retry, and has its undo again.
+  // The undo's step does nothing itself. Once it counts as undone, a manual retry runs it again,
+  // and so registers the undo again.
   await flow.journal.write(attachedKey(undo.key, "undo"), {
     ...attachedFacts(undo.record),
     name: undo.record.name ?? undo.key,

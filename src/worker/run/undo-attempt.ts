@@ -1,6 +1,12 @@
 /**
- * After a workflow with undos has failed or was cancelled, a further attempt replays its handler to
- * collect the undos, runs them, and then ends the task (`broker/moves/begin-undo.ts`).
+ * When a workflow with undos fails or is cancelled, it does not end at once. Its failure or cancel
+ * is saved in `spec.ending`, and it gets a further attempt (`broker/moves/begin-undo.ts`). This
+ * file runs that attempt:
+ *
+ * - Wait until the workflow's cancelled child tasks have stopped.
+ * - Replay the handler. Undos are closures, so it has to pass them to the engine again.
+ * - Run the undos.
+ * - End the task with the saved failure or cancel, or with the failure of an undo.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -18,13 +24,16 @@ import { checkAgainMs } from "../steps/kinds/function.ts";
 import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
 import { giveUpFailedSaves, replayTurn } from "./turn-replay.ts";
 
-/** Whether the functions that still run should record their results before this outcome. */
+/**
+ * Whether to wait for running steps before this outcome is recorded. Their undos need their
+ * results. A cancel whose grace period is over (`forced`) does not wait.
+ */
 export function needsResults(state: StateRecord, outcome: Outcome): boolean {
   return undoesFirst(state, outcome.kind) && !("cancel" in outcome && outcome.cancel.forced);
 }
 
 /**
- * Undoes the steps, and returns the end that was put off. `call` calls the handler, and `judge`
+ * Undoes the steps, and returns the attempt's outcome. `call` calls the handler, and `judge`
  * applies the task's retry policy to what that throws.
  */
 export async function undoAttempt(
@@ -41,17 +50,18 @@ export async function undoAttempt(
     const delayMs = checkAgainMs(runtime.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
   }
+  // The turn of a chat must end even if its replay fails, so it has a replay that never pauses.
   const replay = endsWithoutPause(flow) ? replayTurn : replayOrPause;
-  const interrupted = await replay(flow, call, judge);
-  if (interrupted) return interrupted;
+  const earlyOutcome = await replay(flow, call, judge);
+  if (earlyOutcome) return earlyOutcome;
   try {
     await undos.all();
   } catch (failed) {
     const isGivenUp = await giveUpFailedSaves(flow);
     if (!isGivenUp) return { kind: "failed", error: failureOf(failed), reason: "error" };
   }
-  const below = await failedBelow(journal);
-  if (below) return { kind: "failed", error: below, reason: "error" };
+  const childFailure = await childUndoFailure(journal);
+  if (childFailure) return { kind: "failed", error: childFailure, reason: "error" };
   if (error) {
     const current = withoutUndoFailure(error, attempt.id, journal);
     return { kind: "failed", error: current, reason, undone: true };
@@ -59,7 +69,10 @@ export async function undoAttempt(
   return { kind: "cancelled", cancel: cancel ?? { at }, undone: true };
 }
 
-/** Replays the handler. Returns the attempt's outcome, unless the undos may run now. */
+/**
+ * Replays the handler. Returns `undefined` if the undos may run now. Otherwise returns the outcome
+ * that ends this attempt, such as a pause because changed code has thrown.
+ */
 async function replayOrPause(
   flow: Workflow,
   call: () => Promise<unknown>,
@@ -67,7 +80,9 @@ async function replayOrPause(
 ): Promise<Outcome | undefined> {
   const { undos } = flow;
   try {
+    // `areGiven`: the engine has all the undos that it needs.
     if (!undos.areGiven) await undos.replayed(call());
+    // Note where the handler has returned, for the check that it has skipped no recorded step.
     if (undos.replay?.hasSettled) flow.returnedAt = flow.history.last;
   } catch (thrown) {
     const paused = await pauseAfter(flow, thrown);
@@ -78,7 +93,10 @@ async function replayOrPause(
   return undefined;
 }
 
-/** Replaces an error about a failed undo of this task or a child, which has now succeeded. */
+/**
+ * The error to end with. Normally that is the saved `error`. But if it reports a failed undo of
+ * this task or a child, it is outdated, because that undo has now succeeded.
+ */
 function withoutUndoFailure(error: TaskFailure, id: string, journal: Journal): TaskFailure {
   let cause: TaskFailure | undefined = error;
   while (cause && cause.code !== "UNDO_FAILED") cause = cause.cause;
@@ -96,7 +114,7 @@ function isUndoFailureOf(task: string, { undoOf, message }: TaskFailure): boolea
 }
 
 /** The error of a child workflow that could not undo its own steps. */
-async function failedBelow(journal: Journal): Promise<TaskFailure | undefined> {
+async function childUndoFailure(journal: Journal): Promise<TaskFailure | undefined> {
   const keys = [...journal.tasks].filter(([, { state }]) => state?.undo).map(([key]) => key);
   const reads = await mapConcurrent(keys, (key) => journal.readTask(key));
   return reads.find(({ state }) => state?.state === "failed" && isUndoing(state))?.state?.error;

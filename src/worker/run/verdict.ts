@@ -1,4 +1,15 @@
-/** Decides what happens to a task after an attempt without success. */
+/**
+ * Applies a task's retry policy: decides what happens after an attempt that has not succeeded. The
+ * *verdict* is an `Outcome`: `retry` after a delay, `failed` for good, or `snoozed` (postponed
+ * without using an attempt). The same functions decide about one try of a workflow's `ctx.step`.
+ *
+ * There is one entry point for each way to end: the handler threw, timed out, or returned
+ * `retryAt()` or `snooze()`. Each gets the facts as a {@link Judged}, and none uses the store.
+ *
+ * A `RetryRecord` is the storable part of a policy, such as its attempts and delays. A
+ * `RetryPolicy` comes from the task's definition, and may add code: `retryIf`, error classes and a
+ * backoff function.
+ */
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { durationMs } from "../../base/time/duration.ts";
@@ -40,22 +51,24 @@ import type { QueueSettingsView } from "../take/queue-settings.ts";
 /** The facts from which the outcome of an attempt is decided. */
 export interface Judged {
   readonly attempt: Attempt;
+  /** What was enqueued; `undefined` if that record could not be read. */
   readonly spec: SpecRecord | undefined;
   readonly task: RegisteredTask | undefined;
+  /** The settings of the task's queue. */
   readonly settings: QueueRecord;
   readonly now: number;
   readonly timeout?: TimeoutRecord | undefined;
-  /** The task has `atMostOnce`, and this attempt has begun it. */
+  /** The task has `atMostOnce` and has begun, so it gets no automatic retry. */
   readonly isSpent?: boolean;
   /** Names the agent that has accepted a call of this attempt. */
   readonly agentCalls?: { readonly facts: { readonly agent: string } | undefined } | undefined;
-  /** A random number in [0, 1). */
+  /** A random number in [0, 1), for the jitter of the delay. */
   readonly chance: number;
-  /** For a step that is a function: its number of failures, and its own retry policy, if any. */
+  /** Set for a try of a `ctx.step`: its number of failures, and its own retry policy, if any. */
   readonly step?: {
     readonly tries: number;
     readonly retry: RetryRecord | undefined;
-    /** `totalTimeout` does not apply to it (rule 11). */
+    /** `totalTimeout` does not apply to an undo (rule 11 in `worker/steps/engine/README.md`). */
     readonly isUndo: boolean;
   };
 }
@@ -66,7 +79,7 @@ export interface JudgingDeps {
   readonly settings: QueueSettingsView;
 }
 
-/** These facts about an attempt, as of now. */
+/** Collects the facts about a running attempt, with the current time and settings. */
 export function judgedNow(
   {
     attempt,
@@ -95,7 +108,7 @@ export function judgedNow(
 export function verdictOf(judged: Judged, thrown: unknown, timedOut: boolean): Outcome {
   const isStep = judged.step !== undefined || judged.spec?.parent !== undefined;
   const hasHook = judged.task?.onFailed !== undefined || judged.spec?.onFailed === 1;
-  // Only a `catch` in a workflow and a hook read the error's own fields.
+  // Store the error's custom fields only if a workflow's `catch` or a hook may read them.
   const error = isStep || hasHook ? failureWithFields(thrown) : failureOf(thrown);
   if (timedOut) {
     const why = error.code === "AGENT_BUSY" ? `: ${error.message}` : ".";
@@ -104,10 +117,15 @@ export function verdictOf(judged: Judged, thrown: unknown, timedOut: boolean): O
     return timeoutVerdict(judged, `The attempt timed out${after}${why}`, thrown);
   }
   warnOfInvalidRetryAfter(thrown, judged.attempt.id);
-  return isFinalFailure(thrown) ? failed(error, "invalid") : judge(judged, thrown, error, false);
+  // An error of etask itself that every attempt would repeat fails the task at once.
+  return isFinalFailure(thrown)
+    ? failed(error, "invalid")
+    : applyRetryPolicy(judged, thrown, error, false);
 }
 
-/** The outcome after a step gave no result: it threw, or returned a directive. */
+/**
+ * The outcome after a step gave no result. `end` is its error, or its `snooze()` or `retryAt()`.
+ */
 export function stepVerdict(judged: Judged, end: unknown, timedOut: boolean): Outcome {
   if (isSnooze(end)) return snoozeVerdict(judged, end);
   return isRetryAt(end) ? retryAtVerdict(judged, end) : verdictOf(judged, end, timedOut);
@@ -119,30 +137,38 @@ export function stepVerdict(judged: Judged, end: unknown, timedOut: boolean): Ou
 export function timeoutVerdict(judged: Judged, message: string, cause?: unknown): Outcome {
   const thrown = new TimeoutError(message, cause === undefined ? {} : { cause });
   const { stack: _ours, ...error } = failureOf(thrown);
-  return judge(judged, thrown, withNode(judged, error), true);
+  return applyRetryPolicy(judged, thrown, withNode(judged, error), true);
 }
 
-/** A time limit ends the attempt without an error of the call, which would name the node. */
+/** Adds the agent's node to a timeout error. An error of the call itself would name it already. */
 function withNode({ agentCalls, step }: Judged, error: TaskFailure): TaskFailure {
   const node = step ? undefined : agentCalls?.facts?.agent;
   return node === undefined ? error : { node, ...error };
 }
 
-function judge(judged: Judged, thrown: unknown, error: TaskFailure, timedOut: boolean): Outcome {
+/** Decides between a retry and a failure. `error` is the storable form of `thrown`. */
+function applyRetryPolicy(
+  judged: Judged,
+  thrown: unknown,
+  error: TaskFailure,
+  timedOut: boolean,
+): Outcome {
   const policy = policyOf(judged.task);
-  const record = recordOf(judged, policy);
+  const record = effectiveRetryRecord(judged, policy);
   try {
-    if (hintsOf(thrown).final || isRefused(policy, record, thrown, error)) {
+    if (hintsOf(thrown).final || rulesOutRetry(policy, record, thrown, error)) {
+      // If the error has its code from a cause, `no-retry` alone would suggest that a wrapper above
+      // that cause was final. `isFinal: false` records that none was.
       return failed(mayHideFinal(error) ? { ...error, isFinal: false } : error, "no-retry");
     }
     if (judged.isSpent && !judged.step?.retry) return failed(error, timedOut ? "timeout" : "error");
     const outcome = retryOrFail(judged, error, timedOut, (failures) =>
-      pauseMs(policy, record, failures, thrown, judged),
+      nextRetryDelayMs(policy, record, failures, thrown, judged),
     );
     return markExhausted(judged, outcome, thrown);
-  } catch (broken) {
+  } catch (policyError) {
     // The definition contains user code, which may throw or return nonsense.
-    return failed({ ...failureOf(broken), cause: error }, "error");
+    return failed({ ...failureOf(policyError), cause: error }, "error");
   }
 }
 
@@ -154,32 +180,37 @@ export function totalTimeoutVerdict(judged: Judged): Outcome {
 
 /** The outcome when a handler itself chose the time of the next attempt. */
 export function retryAtVerdict(judged: Judged, { when, reason }: RetryAt): Outcome {
-  const record = recordOf(judged, policyOf(judged.task));
+  const record = effectiveRetryRecord(judged, policyOf(judged.task));
   const message = reason ?? "The handler requested a retry.";
   const error: TaskFailure = { name: "RetryAt", message };
   const delayMs = "at" in when ? Math.max(0, when.at - judged.now) : when.delayMs;
   const outcome = retryOrFail(judged, error, false, (failures) =>
     failures >= record.attempts ? undefined : delayMs,
   );
+  // `dated`: the handler has given a date, and not a delay.
   if (outcome.kind === "retry" && "at" in when) return { ...outcome, dated: true };
   return markExhausted(judged, outcome, undefined);
 }
 
-/** Marks a failure that is due only to the lack of attempts; see `steps/interrupted.ts`. */
+/**
+ * Marks a failure that would have been a retry if attempts were left. A worker that is stopping for
+ * a signal may requeue such a task instead (`steps/interrupted.ts`).
+ */
 function markExhausted({ isSpent }: Judged, outcome: Outcome, thrown: unknown): Outcome {
   if (outcome.kind !== "failed" || outcome.reason !== "error" || isSpent) return outcome;
-  // The time limit of a step arrives here as an error.
+  // A step's timeout arrives here as an error. No stop signal has caused that.
   return thrown instanceof TimeoutError ? outcome : { ...outcome, exhausted: { thrown } };
 }
 
 /** The outcome when a handler postponed its task: a failure if its time would run out meanwhile. */
 export function snoozeVerdict(judged: Judged, given: Snooze): Outcome {
   const { delayMs, reason, calls, stopped, unbegun } = given;
+  // `stopped` is the error of a call whose agent has stopped. Too many in a row count as a failure.
   if (stopped !== undefined && (judged.attempt.state.stopped ?? 0) >= STOPS_MAX) {
     return verdictOf(judged, stopped, false);
   }
-  // An agent may be available before the pause is over.
-  if (!calls && isOverAfter(judged, delayMs)) return totalTimeoutVerdict(judged);
+  // A task that waits for an agent (`calls`) may resume early, so it may still meet its deadline.
+  if (!calls && missesDeadline(judged, delayMs)) return totalTimeoutVerdict(judged);
   return {
     kind: "snoozed",
     delayMs,
@@ -190,13 +221,17 @@ export function snoozeVerdict(judged: Judged, given: Snooze): Outcome {
   };
 }
 
-/** Most times in a row that an agent may stop while it has a task; then the task may be why. */
+/**
+ * How often in a row an agent may stop while it has a task. After that, the task may be the cause.
+ */
 const STOPS_MAX = 3;
 
-function isOverAfter({ spec, now, step }: Judged, delayMs: number): boolean {
+/** Whether the task's total timeout would be over after `delayMs`. */
+function missesDeadline({ spec, now, step }: Judged, delayMs: number): boolean {
   return !step?.isUndo && spec?.deadlineAt !== undefined && now + delayMs >= spec.deadlineAt;
 }
 
+/** `delayAfter` gives the delay after so many failures, or `undefined` if no attempt is left. */
 function retryOrFail(
   judged: Judged,
   error: TaskFailure,
@@ -206,7 +241,7 @@ function retryOrFail(
   const delayMs = delayAfter(judged.step?.tries ?? countedAttempts(judged.attempt.state));
   if (delayMs === undefined) return failed(error, timedOut ? "timeout" : "error");
   // No further attempt if the task's time would run out before it.
-  if (isOverAfter(judged, delayMs)) return failed(error, "total-timeout");
+  if (missesDeadline(judged, delayMs)) return failed(error, "total-timeout");
   const outcome: AttemptOutcome = timedOut ? "timeout" : "failed";
   return { kind: "retry", error, delayMs, outcome };
 }
@@ -220,24 +255,34 @@ function policyOf(task: RegisteredTask | undefined): RetryPolicy | undefined {
 }
 
 /** The first policy that is set: of the step, the enqueue, the definition or the queue. */
-function recordOf({ spec, settings, step }: Judged, policy: RetryPolicy | undefined): RetryRecord {
+function effectiveRetryRecord(
+  { spec, settings, step }: Judged,
+  policy: RetryPolicy | undefined,
+): RetryRecord {
   return step?.retry ?? spec?.retry ?? policy?.record ?? settings.retry ?? NO_RETRY;
 }
 
-/** Whether the policy rules out a retry. A `record` without names has the definition's. */
-function isRefused(
+/**
+ * Whether `noRetry` or `retryIf` rules out a retry. If `record` lists no error names in `noRetry`,
+ * those of the definition apply.
+ */
+function rulesOutRetry(
   policy: RetryPolicy | undefined,
   record: RetryRecord,
   thrown: unknown,
   { name, code }: TaskFailure,
 ): boolean {
   const noRetry = record.noRetry ?? policy?.record.noRetry ?? [];
-  // Errors from a runner have none of the definition's classes here; they were judged there.
+  // An isolated handler's error has lost its class, so its thread or process has made this check.
   if (policy && !wasJudgedThere(thrown) && refusesRetry(policy, thrown)) return true;
   return noRetry.includes(name) || (code !== undefined && noRetry.includes(code));
 }
 
-function pauseMs(
+/**
+ * The delay before the next attempt; `undefined` if none is left. The definition's backoff function
+ * applies unless the enqueue has set a policy. The error's `retryAfterMs` is a minimum.
+ */
+function nextRetryDelayMs(
   policy: RetryPolicy | undefined,
   record: RetryRecord,
   failures: number,
@@ -247,7 +292,7 @@ function pauseMs(
   const usual = retryDelayMs(record, failures, chance);
   if (usual === undefined) return undefined;
   const { retryAfterMs = 0 } = hintsOf(thrown);
-  const own = policy?.backoff && !spec?.retry ? policy.backoff(failures, thrown) : usual;
-  const pause = durationMs("retry.backoff", own, 0, PAUSE_MS_MAX);
+  const chosen = policy?.backoff && !spec?.retry ? policy.backoff(failures, thrown) : usual;
+  const pause = durationMs("retry.backoff", chosen, 0, PAUSE_MS_MAX);
   return Math.min(Math.max(pause, Math.ceil(retryAfterMs)), PAUSE_MS_MAX);
 }

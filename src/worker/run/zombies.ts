@@ -1,13 +1,15 @@
 /**
- * Handlers that do not stop in time, reported as `etask:task:zombie`.
+ * Deals with *zombies*: handlers that keep running after their attempt has ended, because they have
+ * ignored their abort signal. Each is reported as `etask:task:zombie`.
  *
- * The outcome is recorded without such a handler, and its late result is ignored, except that of a
- * program (`program-end.ts`). It leaves its slot to the next task, unless there are as many zombies
- * as slots already. If its task is given back because the worker stops, it keeps its slot until it
- * ends.
+ * The attempt's outcome is recorded without the handler, and its late result is ignored, except
+ * that of a command task's program (`program-end.ts`). A zombie frees its slot for the next task,
+ * unless there are as many zombies as slots already. If its task is requeued because the worker
+ * stops, it keeps its slot until it ends.
  *
- * An isolated handler (`isolation/`) is killed instead, which frees its slot. If the worker stops,
- * its task is given back after that. It is a zombie only if it survives the kill.
+ * An isolated handler runs in a thread or process of its own, so it is killed instead (`run.kill`),
+ * which frees its slot. If the worker stops, its task is requeued after that. It is a zombie only
+ * if it survives the kill.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -42,15 +44,19 @@ export function outlive(run: AttemptRun, slot: SlotHandle, deps: ZombieDeps): vo
   });
 }
 
-/** Gives an isolated handler a moment to stop, then kills it and waits a limited time. */
+/** Called when the worker stops. Gives an isolated handler a moment to stop, then kills it. */
 export async function endIsolated(run: AttemptRun, clock: Clock): Promise<void> {
   if (run.kill) await within(run.handlerDone, { ms: STOP_MS_MAX, clock });
+  // `kill` is unset if the handler is not isolated, or has ended during the wait.
   if (!run.kill) return;
   run.kill();
   await within(run.handlerDone, { ms: KILL_MS_MAX, clock });
 }
 
-/** How long a stopped program may still yield a result. Its task is not given back before. */
+/**
+ * How long to wait for a command task's program after telling it to stop, before its task is
+ * requeued. That is 0 unless exit code 0 still means that the work is done.
+ */
 export function resultWaitMs({ task }: AttemptRun): number {
   return task?.programStop?.zeroMeansDone ? task.programStop.stopsWithinMs : 0;
 }
@@ -64,10 +70,11 @@ function becomeZombie(run: AttemptRun, slot: SlotHandle, { worker, slots }: Zomb
   const { id, state, ready } = run.attempt;
   const about = { id, attempt: state.attempt, worker };
   run.handlerDone.then(() => publish("etask:task:stale", { ...about, what: "late result" }));
-  // It still works for the rest of its batch.
+  // A handler that several tasks of a batch share still works for the others, so it is no zombie.
   const isShared = run.batch && run.batch.size > 1;
   const [why, origin] = [run.aborted ?? "timeout", run.task?.origin ?? ""];
   if (!isShared) publish("etask:task:zombie", { ...about, name: ready.name, why, origin });
+  // `hang` keeps the slot occupied until the handler ends.
   if (isShared || slots.admitZombie(run.handlerDone)) slot.leave();
   else slot.hang();
 }

@@ -1,13 +1,13 @@
 /**
- * Chooses how many tasks a worker runs at once, between two bounds.
+ * Adjusts the number of a worker's slots to its load, between two bounds.
  *
- * After each sample of the host (`headroom-watch.ts`), it compares the slots that are wanted with
- * those in use, and resizes them ({@link nextCapacity}). After growth, the next take can be larger
- * at once. Shrinking stops no handler: nothing is taken until fewer handlers run than there are
- * slots.
+ * The worker calls `step` after each measurement of its host (`headroom-watch.ts`), and
+ * {@link nextCapacity} decides: more slots while tasks wait and the host has spare resources, fewer
+ * if slots are unused or the host is overloaded. New slots are usable at once. Shrinking stops no
+ * handler: the worker takes no task until fewer handlers run than there are slots.
  *
- * It starts at the lower bound. After a lost lease, the worker continues with the slots that it
- * has. If samples are late because the event loop is blocked, so are changes.
+ * A worker starts at the lower bound, and keeps its number of slots after a lost lease. If a
+ * blocked event loop delays the measurements, it delays the changes too.
  */
 
 import { publish } from "../../base/events/events.ts";
@@ -30,10 +30,11 @@ export class Autoscaler {
     this.#capacity = { slots: slots.capacity, peak: 0, peakSince: clock.monotonic() };
   }
 
-  /** Decides once more; `wanted`: tasks wait that could run if there were more slots. */
+  /** Resizes the slots if needed. `wanted`: tasks wait that could run if there were more slots. */
   step(sample: HostSample, wanted: boolean, worker: string): void {
     const from = this.#capacity.slots;
     const host = hostAllows(sample);
+    // `takePeak` returns the most slots that were in use since the previous step.
     const load = { now: this.#clock.monotonic(), used: this.#slots.takePeak(), wanted, host };
     this.#capacity = nextCapacity(this.#capacity, load, this.#bounds);
     const to = this.#capacity.slots;

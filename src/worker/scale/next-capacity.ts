@@ -1,3 +1,8 @@
+/**
+ * The rule by which a worker with autoscaling chooses its number of slots. `autoscaler.ts` applies
+ * these pure functions after each measurement of the host.
+ */
+
 import type { HostSample } from "../../host/meter/host-meter.ts";
 
 /** The least and the most tasks that a worker runs at once. */
@@ -26,25 +31,26 @@ export interface Capacity {
   /** Most slots in use since `peakSince`. */
   readonly peak: number;
   readonly peakSince: number;
-  /** Since when the host has been too full, or when it last cost slots. */
+  /** While the host is overloaded: since when, or when slots were last removed for that reason. */
   readonly fullSince?: number;
 }
 
 /** Slots that are unused for this long are removed. */
 export const UNUSED_MS = 30_000;
-/** A host that is too full for this long costs slots. */
+/** If the host is overloaded for this long, slots are removed. */
 export const FULL_MS = 5_000;
 
+// Beyond a threshold `more`, no slots are added. Beyond `fewer`, the host is overloaded.
 const CPU = { more: 0.8, fewer: 0.95 };
 const MEMORY_FREE = { more: 0.15, fewer: 0.1 };
 const DELAY_MS = { more: 50, fewer: 200 };
 
 /** Judges a host by its total load, including that of other programs. */
 export function hostAllows({ cpuUsed, memoryFree, eventLoopDelayMs }: HostSample): HostAllows {
-  const beyond = (which: "more" | "fewer") =>
+  const exceeds = (which: "more" | "fewer") =>
     cpuUsed > CPU[which] || memoryFree < MEMORY_FREE[which] || eventLoopDelayMs > DELAY_MS[which];
-  if (beyond("fewer")) return "fewer";
-  return beyond("more") ? "same" : "more";
+  if (exceeds("fewer")) return "fewer";
+  return exceeds("more") ? "same" : "more";
 }
 
 /**
@@ -59,6 +65,7 @@ export function nextCapacity(
   { min, max }: ScaleBounds,
 ): Capacity {
   const { slots } = before;
+  // While tasks wait, all slots count as used.
   const peak = wanted ? slots : Math.max(before.peak, used);
   if (wanted && host === "more" && slots < max) {
     const more = Math.min(max, slots + Math.ceil(slots / 2));
@@ -72,5 +79,6 @@ export function nextCapacity(
   if (now - before.peakSince < UNUSED_MS) {
     return { slots, peak, peakSince: before.peakSince, ...full };
   }
+  // The period is over. Shrink towards its peak use, and begin a new one.
   return { slots: Math.max(fewer, Math.min(slots, peak)), peak: used, peakSince: now, ...full };
 }

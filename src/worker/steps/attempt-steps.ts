@@ -1,4 +1,14 @@
-/** The steps of one attempt: connects the engine to the worker that runs it. */
+/**
+ * Connects the workflow engine to the worker that runs an attempt. The engine knows no worker, only
+ * the interface `StepsHost`, which this class implements. Most members forward to the running
+ * attempt or to one of four helpers: `journal` (the recorded steps), `commits` (writes to the
+ * store), `slot` (waiting for steps) and `policy` (retries and timeouts).
+ *
+ * Each call of the handler gets its own `Workflow`, from `begin`, and `close` ends the attempt.
+ * Usually there is one call. A *chunk* of `ctx.map` calls the handler once for each of its inputs.
+ * And in a test app, a *rehearsal* replays the handler between steps and compares the calls, to
+ * check that it is deterministic.
+ */
 
 import { onAbort } from "../../base/async/aborted.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
@@ -43,8 +53,12 @@ export class AttemptSteps implements StepsHost {
   readonly #deps: StepsWorker;
   /** In tests: what each call of the handler has requested. */
   #traces: WeakMap<object, CallTrace> | undefined;
+  /** In tests: a replay has requested other steps than the call before it. */
   #hasDiffered = false;
-  #replayed: { readonly revision: Revision; readonly steps: number };
+  /**
+   * In tests: the event before which the handler was last replayed, and its number of steps then.
+   */
+  #lastReplay: { readonly revision: Revision; readonly steps: number };
 
   constructor(worker: StepsWorker, run: StepsRun, options: StepsOptions) {
     this.store = options.store;
@@ -60,9 +74,9 @@ export class AttemptSteps implements StepsHost {
     this.policy = new AttemptPolicy(worker, run, options);
     this.journal = new Journal(this);
     this.slot = new AttemptSlot(worker, run, this);
-    this.#replayed = { revision: run.attempt.fence, steps: 0 };
+    this.#lastReplay = { revision: run.attempt.fence, steps: 0 };
     onAbort(run.signal, () => {
-      // A function has a time limit of its own.
+      // The attempt's timeout does not abort a running `ctx.step`, which has a timeout of its own.
       if (run.aborted !== "timeout") this.workflow?.abort(run.aborted ?? "cancelled");
       this.workflow?.loop.wake();
     });
@@ -84,11 +98,12 @@ export class AttemptSteps implements StepsHost {
     return this.run.streams;
   }
 
+  /** Lets each try of a step pay the task's budgets; `undefined` if the task has none. */
   get budgets(): StepsHost["budgets"] {
     const { permits, store, leaseLost } = this.#deps;
     const budgets = permits.budgetsOf(this.attempt);
     if (budgets.length === 0) return undefined;
-    // The worker's view may lack a pause or a lower number that was confirmed a moment ago.
+    // Read the limit afresh: the worker's cache may lack a pause or a change made a moment ago.
     const refresh = async ({ name }: { readonly name: string }) => {
       const entry = await this.journal.withRetry(() => store.get(limitKey(name)));
       if (entry) permits.note(new Map([[entry.key, entry]]), entry.modRevision);
@@ -111,10 +126,12 @@ export class AttemptSteps implements StepsHost {
     return this.run.handlerCalledAt;
   }
 
+  /** Whether the handler has just been called, so that no timer or I/O can have run since. */
   get isBeforeIo(): boolean {
     return this.run.calledIn?.isOver === false;
   }
 
+  /** Whether the handler has been called and has yet to reach its first `await`. */
   get isCalling(): boolean {
     return this.run.isCalling;
   }
@@ -123,6 +140,9 @@ export class AttemptSteps implements StepsHost {
     return this.run.cancelRequest?.undo === false;
   }
 
+  /**
+   * `own`: the worker has got a cancel request. `found`: a write has met one, maybe an ancestor's.
+   */
   get cancel(): StepsHost["cancel"] {
     if (this.run.cancelRequest) return "own";
     return this.commits.foundCancel ? "found" : undefined;
@@ -140,10 +160,12 @@ export class AttemptSteps implements StepsHost {
     return this.#deps.coder;
   }
 
+  /** The store without the decoding of the app's codec. */
   get encodedStore(): StepsWorker["store"] {
     return this.#deps.store;
   }
 
+  /** Aborts when the store has lost writes, as in a restore. */
   get epochEnded(): AbortSignal {
     return this.#deps.epoch.ended;
   }
@@ -156,7 +178,10 @@ export class AttemptSteps implements StepsHost {
     return this.#deps.leaseLost.aborted;
   }
 
-  /** Begins the steps of one call of the handler; `isOver`: that call has ended already. */
+  /**
+   * Creates the engine's state for one call of the handler. `prefix` begins the keys of its steps
+   * in a chunk, and is otherwise empty. `isOver`: that call has ended already.
+   */
   begin(prefix: string, isOver: boolean): Workflow {
     const workflow = new Workflow(this, this.journal, prefix);
     if (this.rehearsed && this.#deps.rehearsal?.traces) {
@@ -166,12 +191,13 @@ export class AttemptSteps implements StepsHost {
       workflow.onRequest = (step, input) => trace.add(step, input);
     }
     if (!isOver) this.workflow = workflow;
+    // Warns if the task's schema gives each replay another input, as with a random default.
     if (!isOver) this.#deps.inputCheck.begin(this.run.task, this.spec);
     if (isOver || this.isClosed) workflow.close(false);
     return workflow;
   }
 
-  /** Ends the current call of the handler. Returns its steps, if it had any. */
+  /** Ends the current call, and returns its workflow, if any. `continues`: a replay will follow. */
   endCall(continues = false): Workflow | undefined {
     const { workflow } = this;
     this.workflow = undefined;
@@ -193,7 +219,9 @@ export class AttemptSteps implements StepsHost {
     this.slot.close();
     this.rehearsed?.call.end();
     const { journal } = this;
-    // Rule 2: the deadlines hold for the next attempt, too.
+    // The journal may have queued records, such as the deadlines of sleeps, which the next attempt
+    // must keep (rule 2 in `worker/steps/engine/README.md`). Drop them if the task ends here, or is
+    // lost.
     if (kind === "succeeded" || kind === "cancelled" || this.aborted === "lease-lost") {
       journal.takeNotes();
     }
@@ -201,21 +229,29 @@ export class AttemptSteps implements StepsHost {
     return [...(this.chunk?.writes() ?? []), ...journal.lastWrites];
   }
 
+  /**
+   * The success of a child task that this worker has just stored under `key`, which saves a read.
+   */
   ownSuccess(key: string): StateSeen | undefined {
     return this.#deps.notifier.successAt(key);
   }
 
+  /** Called before the handler receives an event, such as the result of a step. */
   delivers(): void {
     this.run.delivers();
   }
 
+  /**
+   * Called before the event with this revision is delivered. In a test, it may replay the handler
+   * instead, and then returns true. In production it always returns false.
+   */
   replays(revision: Revision, isSafe: () => boolean): boolean {
     const { rehearsed, workflow } = this;
-    if (!rehearsed || !workflow || revision <= this.#replayed.revision) return false;
+    if (!rehearsed || !workflow || revision <= this.#lastReplay.revision) return false;
     if (rehearsed.call.doesIo || !isSafe()) return false;
     const steps = workflow.steps.size;
-    if (!this.#deps.rehearsal?.replays(steps, this.#replayed.steps)) return false;
-    this.#replayed = { revision, steps };
+    if (!this.#deps.rehearsal?.replays(steps, this.#lastReplay.steps)) return false;
+    this.#lastReplay = { revision, steps };
     this.#checkReplay();
     // The test has failed. Each further replay would run the steps that differ once more.
     if (this.#hasDiffered) return false;
@@ -223,18 +259,22 @@ export class AttemptSteps implements StepsHost {
     return true;
   }
 
+  /** Shows the streams of the child task of step `key` among those of this task. */
   shows(key: string, name: string, prefix: string): void {
     this.run.usesStreams(prefix).shows(key, name);
   }
 
+  /** Retracts the stream output of steps that are to run again, before their tasks are removed. */
   forgets(steps: ReadonlyMap<string, unknown>): Promise<void> {
     return this.run.forgetShown((step) => steps.has(step));
   }
 
+  /** Whether a cancel without undos has ended this task or one of its ancestors. */
   isTerminated(): Promise<boolean> {
     return isTerminated(this.#deps, this.attempt, this.spec);
   }
 
+  /** Called when an error pauses the workflow. In a test app, that fails the test. */
   pauses(error: unknown): void {
     this.#deps.rehearsal?.fail(error);
   }
@@ -255,10 +295,12 @@ export class AttemptSteps implements StepsHost {
     rehearsal.fail(error);
   }
 
+  /** Ends the attempt with this outcome, and abandons the handler where it waits. */
   leave(outcome: Outcome): void {
     this.run.leave(outcome);
   }
 
+  /** Ends the attempt as if the handler had thrown `error`. */
   fail(error: unknown): void {
     this.run.leave(this.options.verdict(error, 1, undefined));
   }

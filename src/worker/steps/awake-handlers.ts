@@ -1,8 +1,10 @@
 /**
- * Limits the handlers that stay in a worker's memory ("awake") while they wait for steps.
+ * Limits how many workflow handlers stay *awake*: in a worker's memory while they wait for steps.
+ * An awake handler continues without a replay, but uses memory. To *evict* it is to put its task to
+ * sleep now, so that a later attempt replays it.
  *
- * If there are too many, the task of the one that has waited longest goes to sleep. If memory is
- * short, so does the newest, which may hold much more than the oldest has freed.
+ * If too many are awake, the one that has waited longest is evicted. If memory is short, the newest
+ * is evicted too, because it may hold much more than the oldest has freed.
  */
 import { getHeapStatistics } from "node:v8";
 
@@ -21,7 +23,9 @@ export interface AwakeHandler {
 
 /** Keeps count of the handlers that are awake. */
 export class AwakeHandlers {
-  /** Called when the number of handlers per queue changes; `undefined` if there are none. */
+  /**
+   * Set by the worker. Called with the number of handlers per queue; `undefined` if there are none.
+   */
   report: (awake: Readonly<Record<string, number>> | undefined) => void = () => {};
   readonly #slots: { readonly capacity: number };
   /** In the order in which they began to wait. */
@@ -33,7 +37,7 @@ export class AwakeHandlers {
     this.#slots = slots;
   }
 
-  /** Whether the worker stops: then tasks are given back between two steps. */
+  /** Whether the worker is stopping. Workflows are then requeued between two steps. */
   get isEnding(): boolean {
     return this.#isEnding;
   }
@@ -42,12 +46,12 @@ export class AwakeHandlers {
   begin(waiting: AwakeHandler): () => void {
     this.#waiting.add(waiting);
     this.#count(waiting.queue, 1);
-    const isShort = isMemoryShort();
-    if (isShort || this.#waiting.size > PER_SLOT * this.#slots.capacity) {
+    const lacksMemory = isMemoryShort();
+    if (lacksMemory || this.#waiting.size > PER_SLOT * this.#slots.capacity) {
       const [longest = waiting] = this.#waiting;
       this.#evict(longest);
     }
-    if (isShort) this.#evict(waiting);
+    if (lacksMemory) this.#evict(waiting);
     return () => {
       this.#waiting.delete(waiting);
       this.#count(waiting.queue, -1);
@@ -72,7 +76,7 @@ export class AwakeHandlers {
   }
 }
 
-/** The bytes of Buffers are outside the heap, but handlers hold them just the same. */
+/** Also counts Buffers. Their bytes are outside the heap, but handlers hold them just the same. */
 function isMemoryShort(): boolean {
   const { heap_size_limit, used_heap_size, external_memory } = getHeapStatistics();
   return used_heap_size + external_memory > heap_size_limit * HEAP_SHARE_MAX;
