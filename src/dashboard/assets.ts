@@ -1,4 +1,6 @@
-/** The files of the page, which the build puts beside this module. */
+/**
+ * Serves the static files of the dashboard's web page, which the build puts in `dashboard/page/`.
+ */
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -47,17 +49,23 @@ function policyWith(script: string): string {
 /** A file of the page, compressed if the request allows it; `undefined` if it does not exist. */
 export async function assetAnswer(
   name: string,
-  asked: Headers,
-  more: Readonly<Record<string, string>>,
+  requestHeaders: Headers,
+  extraHeaders: Readonly<Record<string, string>>,
 ): Promise<Response | undefined> {
   const type = TYPES[/^[\w-]+\.(js|css|svg)$/.exec(name)?.[1] ?? ""];
   if (type === undefined || !existsSync(fileOf(name))) return undefined;
   const file = new Uint8Array(await readFile(fileOf(name)));
   const tag = `"${createHash("sha256").update(file).digest("base64url")}"`;
-  const headers = { ...more, "content-type": type, vary: "accept-encoding", etag: `W/${tag}` };
-  if (asked.get("if-none-match")?.includes(tag))
+  const headers = {
+    ...extraHeaders,
+    "content-type": type,
+    vary: "accept-encoding",
+    etag: `W/${tag}`,
+  };
+  if (requestHeaders.get("if-none-match")?.includes(tag))
     return new Response(null, { status: 304, headers });
-  if (!acceptsGzip(asked.get("accept-encoding") ?? "")) return new Response(file, { headers });
+  if (!acceptsGzip(requestHeaders.get("accept-encoding") ?? ""))
+    return new Response(file, { headers });
   const body = new Uint8Array(await promisify(gzip)(file));
   return new Response(body, { headers: { ...headers, "content-encoding": "gzip" } });
 }

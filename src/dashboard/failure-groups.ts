@@ -1,8 +1,9 @@
 /**
- * Groups similar failures, using their index.
+ * Groups failed tasks by task type and error, for the dashboard's list of errors and for retrying a
+ * whole group. It works on dead letters (`letters`), the small index entries of failed tasks.
  *
- * Users who may see only a part of an error get groups based on that part, and keys that reveal no
- * more.
+ * If errors are redacted for the user, the groups are formed again from the redacted errors, so
+ * that neither the groups nor their keys reveal hidden text.
  */
 import { commonMessage } from "../base/text/common-message.ts";
 import type { DeadLetter, Store } from "../index.ts";
@@ -16,7 +17,9 @@ export const GROUPS_SHOWN_MAX = 200;
 
 /** A group of similar failures, as far as the user may see them. */
 export interface FailureGroup {
-  /** The task, the error, and its message without the parts that differ. */
+  /**
+   * Identifies the group: task type, error code or class, and the message without variable parts.
+   */
   readonly key: string;
   /** The newest one, as shown to the user. */
   readonly last: DeadLetter;
@@ -28,7 +31,10 @@ export interface FailureSearch extends RangeMs {
   readonly text: string;
 }
 
-/** A search as a predicate. Also test each group's `last`, or redacted text could be found. */
+/**
+ * Turns a search into a predicate. Callers must also apply it to each group's redacted `last`, or a
+ * search could be used to probe for hidden text.
+ */
 export function failureTest(search: FailureSearch): (letter: DeadLetter) => boolean {
   const text = search.text.toLowerCase();
   return ({ name, error, failedAt }) =>

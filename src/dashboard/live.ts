@@ -1,11 +1,12 @@
 /**
- * Streams of answers as server-sent events: `data` is the full new answer, sent whenever it has
- * changed. A client that reconnects gets the current answer immediately, so nothing is stored for
- * it.
+ * Sends live updates as server-sent events, for the dashboard and the task feed. For a dashboard
+ * view, each event holds the complete new response. A client that reconnects simply gets the
+ * current one, so no state is kept for it.
  *
- * A server that closes waits for its responses, so no stream may outlast it for long. The Node
- * adapter watches its server and cuts the stream. A `fetch` handler cannot see its server, so its
- * streams are short, and the client reconnects for as long as the server accepts connections.
+ * A closing HTTP server waits for its open responses, so streams must not stay open for long after
+ * that. With Node's server, the adapter notices the closing and cuts the streams (`isWatched` is
+ * true). A `fetch` handler cannot see its server, so its streams end after a few seconds, and the
+ * client reconnects for as long as the server accepts connections.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
@@ -16,14 +17,16 @@ import type { Clock } from "../base/time/clock.ts";
 import { refusedWith } from "./refusal.ts";
 import type { Viewed } from "./viewer.ts";
 
-/** How often the `Viewer` is polled. It decides how often an answer is recomputed. */
+/** How often the cache of views is polled. The cache decides how often a view is recomputed. */
 const TICK_MS = 300;
-const LIFE_MS = 300_000;
-/** The life of a stream whose server is not watched: half of the 10 s that Docker waits. */
-const SHORT_LIFE_MS = 5_000;
+const WATCHED_STREAM_MS = 300_000;
+/** Half of the 10 s that Docker waits for a container to stop. */
+const UNWATCHED_STREAM_MS = 5_000;
 /** Refused requests are repeated less often, because finding the reason may be expensive. */
 const TICKS_REFUSED = 10;
-/** Proxies close silent connections. */
+/**
+ * After this long without an event, a comment is sent, because proxies close silent connections.
+ */
 const SILENCE_MS_MAX = 15_000;
 
 /** Response headers of a stream. Compression would delay events. */
@@ -45,13 +48,13 @@ export type SentEvent = string | { readonly id: string; readonly data: string };
 
 function linesOf(event: SentEvent): string {
   if (typeof event !== "string") return `id: ${event.id}\n${linesOf(event.data)}`;
-  // Some clients take characters for a line break that JSON allows in a text.
+  // Escape characters that JSON allows in a string, but that some clients treat as line breaks.
   return `data: ${printableJson(event)}`;
 }
 
 /** How long a stream lasts before its client must reconnect, and is authorized again. */
 export function lifeMs(isWatched: boolean): number {
-  return isWatched ? LIFE_MS : SHORT_LIFE_MS;
+  return isWatched ? WATCHED_STREAM_MS : UNWATCHED_STREAM_MS;
 }
 
 /** Answers with streams of events, up to `max` at once, and beyond that with `refuse`. */
@@ -66,7 +69,10 @@ export class EventConnections {
     this.#refuse = refuse;
   }
 
-  /** Rejects if `open` does. */
+  /**
+   * Opens a source and streams it, holding one connection slot until it ends. Rejects if `open`
+   * does.
+   */
   async serve(open: () => Promise<LiveSource<SentEvent>>, isWatched: boolean): Promise<Response> {
     if (this.#free === 0) return this.#refuse();
     this.#free -= 1;
@@ -130,29 +136,29 @@ function eventStream(
 export function shortLived<Value>(
   source: LiveSource<Value>,
   clock: Clock,
-  ms: number = SHORT_LIFE_MS,
+  ms: number = UNWATCHED_STREAM_MS,
 ): LiveSource<Value> {
   return async function* (signal) {
-    const over = new AbortController();
+    const expired = new AbortController();
     let cancel: (() => void) | undefined;
-    const forget = onAbort(signal, () => cancel?.());
+    const removeListener = onAbort(signal, () => cancel?.());
     try {
-      for await (const event of source(AbortSignal.any([signal, over.signal]))) {
-        cancel ??= clock.after(ms, () => over.abort());
+      for await (const event of source(AbortSignal.any([signal, expired.signal]))) {
+        cancel ??= clock.after(ms, () => expired.abort());
         yield event;
       }
     } finally {
-      forget();
+      removeListener();
       cancel?.();
     }
   };
 }
 
 /**
- * Polls `looks`, the views that a client follows, and yields each change: `{ look, answer }` with
- * the index of the look, or `{ look, refused }`. Even a watched stream ends after some minutes, so
- * that rights are checked again when the client reconnects. With an `ms` of 0, each is answered
- * once.
+ * Polls the views that a client follows (`looks`, one reading function each), and yields each
+ * change as `{ look, answer }` or `{ look, refused }`, where `look` is the view's index. It ends
+ * after `ms`, so that the client reconnects and its rights are checked again. With an `ms` of 0,
+ * each view is read once.
  */
 export async function* liveAnswers(
   looks: readonly ((signal: AbortSignal) => Promise<Viewed>)[],
@@ -160,7 +166,7 @@ export async function* liveAnswers(
   signal: AbortSignal,
   ms: number,
 ): AsyncGenerator<string, void> {
-  const lastTexts: string[] = [];
+  const lastRawTexts: string[] = [];
   const sent: string[] = [];
   const ticksToSkip = looks.map(() => 0);
   const endsAt = clock.monotonic() + ms;
@@ -175,10 +181,10 @@ export async function* liveAnswers(
       if (!each) continue;
       const { as, text, fault } = await each;
       if (as === "refused") ticksToSkip[look] = TICKS_REFUSED;
-      // Usually the very same string, which others have received as well.
-      if (lastTexts[look] === text) continue;
-      lastTexts[look] = text;
-      const content = text.replace(MOMENT, "");
+      // A cheap check first: an unchanged view usually returns the same cached string.
+      if (lastRawTexts[look] === text) continue;
+      lastRawTexts[look] = text;
+      const content = text.replace(REVISION_AND_TIME, "");
       if (sent[look] === content) continue;
       sent[look] = content;
       if (fault) publish("etask:loop:failed", { loop: "dashboard", error: fault });
@@ -196,8 +202,8 @@ interface LiveEvent {
   readonly fault?: unknown;
 }
 
-/** The end of each answer; the passing of time alone is no change. */
-const MOMENT = /"revision":\d+,"now":"[^"]+"\}$/;
+/** Matches the last fields of a response, which change even if its content has not. */
+const REVISION_AND_TIME = /"revision":\d+,"now":"[^"]+"\}$/;
 
 function refusalOf(error: unknown): LiveEvent {
   const { status, body } = refusedWith(error);

@@ -1,4 +1,11 @@
-/** Connects servers that use Node's requests and responses with a `fetch` handler. */
+/**
+ * Lets a `fetch`-style handler serve Node's `http` and `http2` servers, and frameworks built on
+ * them, such as Express and Fastify. `serveNode` converts the request into a web `Request`, calls
+ * the handler, and writes its `Response`.
+ *
+ * It also handles bodies that a framework has already parsed, drains bodies that the handler did
+ * not read, and cuts event streams when the server closes.
+ */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Server } from "node:net";
@@ -48,26 +55,26 @@ export async function serveNode(
   const message = innerMessage(own);
   const chunks = chunksOf(message);
   let request: Request;
-  const gone = new AbortController();
-  reply.once("close", () => gone.abort());
+  const disconnected = new AbortController();
+  reply.once("close", () => disconnected.abort());
   try {
     // Express passes its `next` in this place.
     const isBody = parsed !== undefined && typeof parsed !== "function";
     const body = isBody ? parsed : (own as Additions).body;
-    request = webRequestOf(own, body, chunks, gone.signal);
+    request = webRequestOf(own, body, chunks, disconnected.signal);
   } catch (error) {
     // `fetch` does not accept the method or the host.
     const body = { code: "INVALID_OPTIONS", message: (error as Error).message };
     await send(Response.json(body, { status: 400 }), reply, discardRest(message, chunks));
     return;
   }
-  // A server that is handed its connections, or has begun to close, does not listen.
+  // Closing can be detected only on a listening server, not on one that is handed its sockets.
   const { server } = message.socket as { readonly server?: Server };
   const watched = server?.listening ? server : undefined;
   const answered = await answer(request, own, watched !== undefined);
-  const forget = watched && isEventStream(answered) ? cutAtClose(watched, reply) : undefined;
+  const stopWatching = watched && isEventStream(answered) ? cutAtClose(watched, reply) : undefined;
   await send(answered, reply, discardRest(message, chunks));
-  forget?.();
+  stopWatching?.();
 }
 
 /** Touches the message only when the first chunk is asked for. */
@@ -124,6 +131,7 @@ function webRequestOf(
   return new Request(new URL(target, address), { ...init, body, duplex: "half" } as RequestInit);
 }
 
+/** The request's body: a stream if it is still unread, or else rebuilt from the parsed value. */
 function bodyOf(own: NodeRequest, parsed: unknown, chunks: Chunks, headers: Headers): unknown {
   const message = innerMessage(own);
   // A parser that found no bytes has ended the stream, and may have made up `{}`.

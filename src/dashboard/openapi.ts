@@ -1,4 +1,8 @@
-/** Describes the table of operations in OpenAPI 3.1. */
+/**
+ * Generates the OpenAPI 3.1 document of the HTTP API from the table of operations. Each operation,
+ * such as `tasks.retry`, becomes one POST route with its input fields, response and required
+ * rights.
+ */
 import type { Field, FieldType, InputFields } from "../app/operations/fields.ts";
 import { fieldsOf, type Operation, takesLimits } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
@@ -94,6 +98,10 @@ function objectOf(fields: InputFields): object {
   };
 }
 
+/**
+ * The JSON Schema of an input field. A `list` field takes an array or, unless its items are
+ * objects, also a single value.
+ */
 function schemaOf({ type, help, choices, list, itemsMax, nullable, scope, fields }: Field): object {
   const one = fields
     ? objectOf(fields)

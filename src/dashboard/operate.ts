@@ -1,4 +1,10 @@
-/** Performs one of `OPERATIONS` for a user, within that user's rights. */
+/**
+ * Runs one operation of the HTTP API, such as `tasks.retry`, on behalf of a user (the `visitor`).
+ *
+ * `operate` checks the operation's right, validates the input, and checks the further rights that
+ * particular fields need. It then records the user as the author (`by`), bounds the size of bulk
+ * changes, runs the operation, and redacts the result.
+ */
 
 import type { App } from "../app/app.ts";
 import type { InputFields } from "../app/operations/fields.ts";
@@ -56,11 +62,13 @@ export async function operate<Result>(
   const known = knownInput(name, operation, given);
   const input = { ...withAuthor(name, operation, known, (by) => authorOf(visitor.user, by)) };
   requireFieldRights(visitor, fields, input);
+  // An enqueue that replaces a task cancels that task.
   if (operation.right === "enqueue" && mayReplace(app, input)) requireRight(visitor, "cancel");
   if (takesLimits(operation) && !visitor.rights.has("configure")) {
     await requireStoredLimits(app, input);
   }
   if ("by" in fields && visitor.user !== undefined) input.by = authorOf(visitor.user, input.by);
+  // Only bulk changes have both of these fields.
   if ("dryRun" in fields && "limit" in fields) {
     input.limit = requireInteger("limit", input.limit ?? CHANGED_MAX, 1, CHANGED_MAX);
   }
@@ -108,7 +116,10 @@ function mayReplace({ registry }: App, input: OperationInput): boolean {
   });
 }
 
-/** Who is recorded as the author of a request. */
+/**
+ * The author to record: the authenticated user if there is one, or else the request's `by`. A `by`
+ * that names somebody other than the authenticated user is refused.
+ */
 export function authorOf(user: string | undefined, by?: unknown): string {
   if (user === undefined) return (by as string | undefined) ?? "anonymous";
   const name = user.slice(0, AUTHOR_LENGTH_MAX) || "anonymous";
@@ -116,7 +127,12 @@ export function authorOf(user: string | undefined, by?: unknown): string {
   throw new InvalidOptionsError(`by is recorded as ${user}, who sent the request. Omit it.`);
 }
 
-/** @throws InvalidOptionsError if a new input would replace one that `redact` partly hides. */
+/**
+ * Refuses to overwrite an input that is partly hidden from the user. For a bulk change, a dry run
+ * finds the affected tasks.
+ *
+ * @throws InvalidOptionsError if `redact` alters the input of one of them.
+ */
 async function requireWholeInputs(
   { app, altersInput }: Requester,
   input: OperationInput,

@@ -1,4 +1,9 @@
-/** Restores a request's body that a framework has already read. */
+/**
+ * Rebuilds a request's body after middleware such as `express.json()` has consumed it, so that our
+ * handlers can read it as usual. Bytes and strings are passed on; other values are serialized as
+ * JSON again. Parsing may have rounded large integers, so such a body is refused unless the
+ * framework has kept its raw bytes.
+ */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { CHARSET } from "../base/text/body.ts";
 
@@ -16,7 +21,7 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
     );
   }
   if (parsed instanceof Uint8Array) {
-    // Express decompresses the bytes, and Fastify does not.
+    // Express decompresses the bytes, and Fastify does not. A changed length shows which happened.
     const sent = Number(headers.get("content-length") ?? parsed.length);
     if (sent !== parsed.length) headers.delete("content-encoding");
     return parsed;
@@ -43,7 +48,10 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
   return typeof parsed === "string" ? parsed : json;
 }
 
-/** A huge number with few digits, such as 6.022e23, is a measurement and no id. */
+/**
+ * Whether parsing may have lost digits that matter. A huge number with few significant digits, such
+ * as 6.022e23, is taken for a measurement rather than an id, and is accepted.
+ */
 function mayBeRounded(value: number): boolean {
   const size = Math.abs(value);
   const isMeasure = size >= 1e21 && Number.isFinite(size) && Number(size.toPrecision(10)) === size;

@@ -1,6 +1,11 @@
 /**
- * Limits what leaves the server to what the user may see. Everything that a view shows of a task,
- * including explanations, is based on the result.
+ * Removes what a dashboard user must not see from tasks, before anything is derived from them or
+ * sent. Two things apply: the application's optional `redact` function, and the right `payloads`,
+ * without which a task's data is removed.
+ *
+ * A `redact` function usually handles only a task's input, result and error. To cover earlier
+ * errors, late results, nodes and stream chunks too, this file calls it again on copies of the task
+ * with such a value substituted, and looks at what it changes.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -22,7 +27,8 @@ export type Redact = (task: TaskView, user: string | undefined) => TaskView;
 export interface Redaction {
   readonly redact: (task: TaskView) => TaskView;
   /**
-   * Whether something may be removed. Then errors from an index must be redacted with their tasks.
+   * Whether `redact` may remove anything. If so, an error read from an index must be redacted
+   * together with its task before it is shown.
    */
   readonly redacts: boolean;
   /**
@@ -34,20 +40,22 @@ export interface Redaction {
 
 /** Combines the server's `redact` with the user's rights. */
 export function redactionFor({ rights, user }: Visitor, redact: Redact | undefined): Redaction {
-  const cut = redact
+  const redacted = redact
     ? (task: TaskView) => applyRedact(redact, task, user)
     : (task: TaskView) => task;
   const altersInput =
     redact &&
     ((task: TaskView) =>
-      !isDeepStrictEqual(cut({ ...task, input: copyJson(task.input) }).input, task.input));
-  if (rights.has("payloads")) return { redact: cut, redacts: redact !== undefined, altersInput };
-  return { redact: (task) => withoutPayloads(cut(task)), redacts: true, altersInput };
+      !isDeepStrictEqual(redacted({ ...task, input: copyJson(task.input) }).input, task.input));
+  if (rights.has("payloads"))
+    return { redact: redacted, redacts: redact !== undefined, altersInput };
+  return { redact: (task) => withoutPayloads(redacted(task)), redacts: true, altersInput };
 }
 
 /**
- * {@link requireUnredacted} for a task and the children that it shows. What is hidden in a child's
- * own stream is also hidden in its parent's.
+ * Returns a check for each chunk of a task's stream; see {@link requireUnredacted}. A parent's
+ * stream can include chunks written by its children. Such a chunk must pass the check of its
+ * `writer` too.
  */
 export function chunkCheck(
   redaction: Redaction,
@@ -69,11 +77,13 @@ export function chunkCheck(
 }
 
 /**
- * Returns a check for a task's chunks. A secret may span several chunks, so a stream cannot be
- * redacted piece by piece: it is hidden if `redact` changes the task's input or result, or a chunk
- * in the place of the result.
+ * Throws if a task's streams must be hidden, and otherwise returns a check to call for each chunk.
  *
- * @throws Forbidden if it is hidden; so does the check.
+ * A secret may span several chunks, so a stream cannot be redacted piece by piece. It is hidden
+ * entirely if `redact` changes the task's input or result, or changes a chunk that is passed to it
+ * as if it were the result.
+ *
+ * @throws Forbidden if the stream is hidden; so does the check.
  */
 export function requireUnredacted(
   { redact, altersInput }: Redaction,
@@ -100,36 +110,36 @@ function applyRedact(redact: Redact, task: TaskView, user: string | undefined): 
   // Works on a copy, because some functions modify their argument.
   const redactWith = (error: TaskFailure | undefined) =>
     redact({ ...task, error: error && withoutFields(error) }, user);
-  const cut = redactWith(task.error);
-  if (typeof cut?.id !== "string" || !Array.isArray(cut.attempts)) {
+  const redacted = redactWith(task.error);
+  if (typeof redacted?.id !== "string" || !Array.isArray(redacted.attempts)) {
     throw new TypeError(
-      `redact must return the task without the removed parts; got ${shown(cut)}.`,
+      `redact must return the task without the removed parts; got ${shown(redacted)}.`,
     );
   }
-  const hides = (node: string | undefined) =>
+  const hidesNodeName = (node: string | undefined) =>
     node !== undefined && redact({ ...task, agent: node }, user).agent !== node;
-  const shownOf = (whole: TaskFailure | undefined, part: TaskFailure | undefined) => {
-    const left = withoutLeaks(whole && withoutFields(whole), part);
-    return left && hides(left.node) ? withoutNode(left) : left;
+  const visibleError = (original: TaskFailure | undefined, part: TaskFailure | undefined) => {
+    const left = withoutLeaks(original && withoutFields(original), part);
+    return left && hidesNodeName(left.node) ? withoutNode(left) : left;
   };
-  const error = shownOf(task.error, cut.error);
-  const attempts = cut.attempts.map((attempt) =>
+  const error = visibleError(task.error, redacted.error);
+  const attempts = redacted.attempts.map((attempt) =>
     attempt.error
-      ? { ...attempt, error: shownOf(attempt.error, redactWith(attempt.error).error) }
+      ? { ...attempt, error: visibleError(attempt.error, redactWith(attempt.error).error) }
       : attempt,
   );
-  const late = cut.lateResult && {
+  const late = redacted.lateResult && {
     lateResult: {
-      ...cut.lateResult,
-      result: redact({ ...task, result: cut.lateResult.result }, user).result,
+      ...redacted.lateResult,
+      result: redact({ ...task, result: redacted.lateResult.result }, user).result,
     },
   };
   // A `redact` that hides the agent of a task, or what it waits for, also hides that node.
   const hidesNode =
-    (task.waitsForNode !== undefined && cut.waitsFor !== task.waitsFor) ||
-    hides(cut.node ?? awaitedNodeText(cut));
+    (task.waitsForNode !== undefined && redacted.waitsFor !== task.waitsFor) ||
+    hidesNodeName(redacted.node ?? awaitedNodeText(redacted));
   const hidden = hidesNode && { node: undefined, waitsForNode: undefined };
-  return { ...cut, error, attempts, ...late, ...hidden };
+  return { ...redacted, error, attempts, ...late, ...hidden };
 }
 
 function withoutNode({ node: _hidden, cause, errors, ...error }: TaskFailure): TaskFailure {
@@ -140,7 +150,9 @@ function withoutNode({ node: _hidden, cause, errors, ...error }: TaskFailure): T
   };
 }
 
-/** A `redact` that cleans messages would miss a secret in the fields of an error. */
+/**
+ * Drops an error's extra `fields`: a `redact` that cleans only messages would miss secrets there.
+ */
 function withoutFields({ fields: _hidden, cause, ...error }: TaskFailure): TaskFailure {
   return { ...error, ...(cause && { cause: withoutFields(cause) }) };
 }
@@ -150,15 +162,15 @@ function withoutFields({ fields: _hidden, cause, ...error }: TaskFailure): TaskF
  * stack and causes are dropped unless they were changed, too.
  */
 function withoutLeaks(
-  whole: TaskFailure | undefined,
-  cut: TaskFailure | undefined,
+  original: TaskFailure | undefined,
+  redacted: TaskFailure | undefined,
 ): TaskFailure | undefined {
-  if (!whole || !cut || cut.message === whole.message) return cut;
-  const { stack, cause, errors, ...rest } = cut;
+  if (!original || !redacted || redacted.message === original.message) return redacted;
+  const { stack, cause, errors, ...rest } = redacted;
   return {
     ...rest,
-    ...(stack !== undefined && stack !== whole.stack && { stack }),
-    ...(cause !== undefined && !isDeepStrictEqual(cause, whole.cause) && { cause }),
-    ...(errors !== undefined && !isDeepStrictEqual(errors, whole.errors) && { errors }),
+    ...(stack !== undefined && stack !== original.stack && { stack }),
+    ...(cause !== undefined && !isDeepStrictEqual(cause, original.cause) && { cause }),
+    ...(errors !== undefined && !isDeepStrictEqual(errors, original.errors) && { errors }),
   };
 }

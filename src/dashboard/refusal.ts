@@ -1,3 +1,5 @@
+/** Maps errors to the HTTP statuses and JSON bodies of the dashboard's API. */
+
 import { isEtaskError } from "../base/errors.ts";
 import { UnsupportedBodyError } from "../base/text/body.ts";
 import type { Refused } from "../client/contract.ts";

@@ -1,4 +1,8 @@
-/** Reads the JSON or the form in a request's body. */
+/**
+ * Reads and parses request bodies, with a size limit. `readBody` is strict, and serves the
+ * dashboard's JSON API. `readFormOrJson` is lenient, because it also serves callbacks from
+ * third-party webhooks and HTML forms, which come in many formats and charsets.
+ */
 import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { bodyText, CHARSET, decoderOf, headerCharset, readBytes } from "../base/text/body.ts";
@@ -20,8 +24,9 @@ export async function readBody(
 ): Promise<unknown> {
   // Other parameters may be meant for `authorize`.
   const { searchParams } = new URL(request.url);
-  const stray = fields.find((name) => searchParams.has(name));
-  if (stray) throw new InvalidOptionsError(`${stray} belongs in the body, not in the URL.`);
+  const misplacedField = fields.find((name) => searchParams.has(name));
+  if (misplacedField)
+    throw new InvalidOptionsError(`${misplacedField} belongs in the body, not in the URL.`);
   // Twice the payload, because a sender may escape characters or indent.
   const body = await bodyOf(request, Math.max(BODY_BYTES_MAX, 2 * allowedBytes(payloadBytesMax)));
   const text = bodyText(body, request.headers.get("content-type") ?? "");
@@ -53,16 +58,20 @@ export async function readFormOrJson(request: Request): Promise<unknown> {
   return exact === text ? value : parse(exact);
 }
 
-/** Percent escapes are bytes of the form's charset, which `URLSearchParams` takes for UTF-8. */
+/**
+ * Parses a URL-encoded form into name-value pairs. Percent escapes are bytes in the form's charset,
+ * so `URLSearchParams`, which assumes UTF-8, cannot be used.
+ */
 function formFields(body: Buffer, type: string): string[][] {
-  // Browsers escape in UTF-8 where a page has UTF-16.
-  const isWide = body.subarray(0, 4).includes(0);
-  const bytes = (isWide ? Buffer.from(bodyText(body, type)) : body).toString("latin1");
+  // Zero bytes indicate UTF-16. Even then, browsers write percent escapes in UTF-8.
+  const isWideCharset = body.subarray(0, 4).includes(0);
+  const bytes = (isWideCharset ? Buffer.from(bodyText(body, type)) : body).toString("latin1");
   const field = (name: string) => new RegExp(`(?:^|&)${name}=([\\w-]+)`).exec(bytes)?.[1];
-  // PayPal names its charset in a field that may mean something else in other forms.
+  // PayPal names its charset in the field `charset`. Other forms may use that name differently, so
+  // it is trusted only if the body is not valid UTF-8.
   const hinted = isUtf8(unescaped(bytes)) ? undefined : field("charset");
   const declared = headerCharset(body, type) ?? field("_charset_") ?? hinted;
-  const decode = decoderOf(isWide ? undefined : declared);
+  const decode = decoderOf(isWideCharset ? undefined : declared);
   const fields = bytes.split("&", FIELDS_MAX + 1);
   if (fields.length > FIELDS_MAX) {
     throw new PayloadTooLargeError(`The form has more than ${FIELDS_MAX} fields.`);
@@ -75,7 +84,10 @@ function unescaped(latin1: string): Buffer {
   return Buffer.from(latin1.replaceAll("+", " ").replace(/%([\da-f]{2})/gi, byteOf), "latin1");
 }
 
-/** `formData` reads only UTF-8, so the form is read once for its charset and once in it. */
+/**
+ * Parses a multipart form. `formData` supports only UTF-8, so the form is parsed twice: first to
+ * find its charset, and again after decoding.
+ */
 async function multipartFields(body: Buffer, type: string): Promise<string[][]> {
   const read = (from: Buffer | string) =>
     new Response(from, { headers: { "content-type": type } }).formData().catch(() => {
@@ -86,8 +98,10 @@ async function multipartFields(body: Buffer, type: string): Promise<string[][]> 
   if (file !== undefined) {
     throw new InvalidOptionsError(`The field ${shown(file)} is a file. Send only text.`);
   }
-  const ofPart = isUtf8(body) ? "" : (/^content-type:.{0,200}/im.exec(`${body}`)?.[0] ?? "");
-  const declared = headerCharset(body, type) ?? CHARSET.exec(ofPart)?.[1];
+  const partContentType = isUtf8(body)
+    ? ""
+    : (/^content-type:.{0,200}/im.exec(`${body}`)?.[0] ?? "");
+  const declared = headerCharset(body, type) ?? CHARSET.exec(partContentType)?.[1];
   const charset = declared ?? `${form.get("_charset_") || "utf-8"}`;
   return [...(await read(decoderOf(charset)(body)))] as string[][];
 }
@@ -114,7 +128,7 @@ async function bodyOf({ body, bodyUsed, headers }: Request, bytesMax: number): P
   const encoding = headers.get("content-encoding") ?? "";
   const length = Number(headers.get("content-length"));
   return readBytes({ chunks, encoding, length }, bytesMax).catch((error) => {
-    // Servers leave a body to the handler that has begun to read it, and some hang if it cancels.
+    // Drain the rest: servers leave that to the handler, and some hang if it cancels the body.
     void discardBody(chunks, systemClock)
       .then(() => chunks.return?.())
       .catch(() => {});

@@ -1,11 +1,12 @@
 /**
- * Routes requests to answers. Any prefix of the path depends on where the dashboard is mounted:
- * `…/api/NOUN.VERB` are operations,
- * `…/api/NAME` the page's views, `…/assets/FILE` are the page's files, everything else is the page.
+ * The dashboard's router. It looks only at the end of the path, so the dashboard can be mounted
+ * anywhere. `api/NOUN.VERB` runs an operation of the HTTP API, `api/act` an action of the web UI,
+ * and `api/NAME` reads a view (the data of one screen). `api/follow` and `api/stream` send
+ * server-sent events. `assets/FILE` is a static file, and any other path gets the HTML page.
  *
- * Every request is first authorized, and each route needs a right. Changes are accepted only
- * from the page itself or from programs. Other sites cannot send such requests, so neither a
- * session nor a CSRF token is needed.
+ * Every request first passes the application's `authorize`, which yields the `visitor`: a user and
+ * their rights. Changes are accepted only from the dashboard's own page or from programs. Other
+ * sites cannot send such requests, so neither a session nor a CSRF token is needed.
  */
 import type { App } from "../app/app.ts";
 import { fieldsOf, onlyReads } from "../app/operations/operation.ts";
@@ -33,7 +34,7 @@ import type { Viewed, Viewer, ViewRequest } from "./viewer.ts";
 import { VIEWS } from "./views/views.ts";
 
 const STREAMS_MAX = 200;
-const READS_MAX = 10;
+const FOLLOWED_VIEWS_MAX = 10;
 /** Most operations in progress. It is high because many of them only wait for a task. */
 const OPERATIONS_MAX = 10_000;
 const IDS_PUBLISHED = 20;
@@ -56,7 +57,11 @@ export class Responder {
     this.#label = label;
   }
 
-  /** Never rejects. The parameters are those of `AnswerTo`. */
+  /**
+   * Answers one request, and never rejects. `own` is the framework's request, for `authorize`.
+   * `isWatched` is true if event streams are cut when the server closes, so that they may stay open
+   * longer.
+   */
   async answer(request: Request, own: unknown, isWatched: boolean): Promise<Response> {
     try {
       const granted = await this.#authorize(request, own);
@@ -85,13 +90,14 @@ export class Responder {
   }
 
   /**
-   * Streams everything that a page shows over one connection, because browsers limit their number.
+   * Streams all views that a browser tab shows over one connection, because browsers allow few
+   * connections per server. Each `look` parameter is a view's name with its query.
    */
   #follow(params: URLSearchParams, visitor: Visitor, isWatched: boolean): Promise<Response> {
     const asked = params.getAll("look");
-    if (asked.length === 0 || asked.length > READS_MAX) {
+    if (asked.length === 0 || asked.length > FOLLOWED_VIEWS_MAX) {
       throw new InvalidOptionsError(
-        `look must be given 1 to ${READS_MAX} times, such as look=overview; got ${asked.length}.`,
+        `look must be given 1 to ${FOLLOWED_VIEWS_MAX} times, such as look=overview; got ${asked.length}.`,
       );
     }
     const looks = asked.map((text) => {
@@ -101,6 +107,7 @@ export class Responder {
       return async (signal: AbortSignal) => {
         if (past) return past;
         const viewed = await this.#viewer.follow(queryOf(name, given, visitor), signal);
+        // A view of the past (`at`) is read once. A log moves its cursor on (`after`).
         if (given.has("at")) past = viewed;
         for (const [key, value] of Object.entries(viewed.after ?? {})) given.set(key, `${value}`);
         return viewed;
@@ -111,6 +118,7 @@ export class Responder {
     return this.#connections.serve(async () => source, isWatched);
   }
 
+  /** Sends one of a task's streams as server-sent events. */
   async #stream(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
     requireRight(visitor, "payloads");
     const query = new URL(request.url).searchParams;
@@ -133,6 +141,7 @@ export class Responder {
     return this.#connections.serve(() => openFrames(source, request, reported), isWatched);
   }
 
+  /** Describes the user and the installation, for the web UI. */
   async #session(visitor: Visitor): Promise<DashboardSession> {
     requireRight(visitor, "read");
     const { rights, user } = visitor;
@@ -218,7 +227,10 @@ function tooMany(what: string): Response {
   return json(JSON.stringify({ code: "TOO_MANY", message }), 429);
 }
 
-/** Other sites cannot set these headers, and browsers report the origin of a request. */
+/**
+ * CSRF protection: accepts only a JSON POST from the dashboard's own page or from a program.
+ * Another site cannot set the required headers, and browsers report where a request comes from.
+ */
 function requireOwnPage({ method, headers, url }: Request, isAct = false): void {
   const site = headers.get("sec-fetch-site");
   const origin = headers.get("origin");
@@ -264,22 +276,22 @@ async function page(): Promise<Response> {
       "referrer-policy": "no-referrer",
       "cache-control": "no-cache",
       "set-cookie": `${OWN_COOKIE}; SameSite=Strict; HttpOnly`,
-      ...SAFE,
+      ...NO_SNIFF,
     },
   });
 }
 
 async function asset(name: string, request: Request): Promise<Response> {
   // The names of assets contain a hash of their content.
-  const headers = { "cache-control": "max-age=31536000, immutable", ...SAFE };
+  const headers = { "cache-control": "max-age=31536000, immutable", ...NO_SNIFF };
   const found = await assetAnswer(name, request.headers, headers);
   if (!found) throw new NotFound(`There is no assets/${name}.`);
   return found;
 }
 
 function json(body: string, status = 200): Response {
-  const headers = { "content-type": "application/json", "cache-control": "no-store", ...SAFE };
+  const headers = { "content-type": "application/json", "cache-control": "no-store", ...NO_SNIFF };
   return new Response(body, { status, headers });
 }
 
-const SAFE: Readonly<Record<string, string>> = { "x-content-type-options": "nosniff" };
+const NO_SNIFF: Readonly<Record<string, string>> = { "x-content-type-options": "nosniff" };

@@ -1,4 +1,8 @@
-/** A task's stream over HTTP, for the dashboard and for the task feed. */
+/**
+ * Sends a task's stream over HTTP, for the dashboard and the task feed. `streamFrames` reads the
+ * stream as frames: `open`, then each stored event, then `end`. `openFrames` turns frames into
+ * server-sent events whose ids are cursors, so that a client can resume after reconnecting.
+ */
 
 import type { App } from "../app/app.ts";
 import { readingFrom, streamReader } from "../backend/stream-reader.ts";
@@ -13,7 +17,10 @@ import type { Located } from "../task/read/locate-task.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import type { LiveSource, SentEvent } from "./live.ts";
 
-/** A poll ends even if its task's request still waits. The next one continues at its cursor. */
+/**
+ * The time limit of a poll, which could otherwise wait long for a task that a user's transaction
+ * has requested but that does not exist yet. The next poll continues at the cursor.
+ */
 const POLL_MS_MAX = 3_000;
 
 /** The stream that a request asks for. */
@@ -34,9 +41,11 @@ export interface AskedStream {
 /** `open`, the events after the cursor, and `end` once the task has ended. */
 export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFrame> {
   return async function* (given) {
-    const late = new AbortController();
-    const cancel = asked.follow ? undefined : systemClock.after(POLL_MS_MAX, () => late.abort());
-    const signal = AbortSignal.any([given, late.signal]);
+    const pollTimeout = new AbortController();
+    const cancel = asked.follow
+      ? undefined
+      : systemClock.after(POLL_MS_MAX, () => pollTimeout.abort());
+    const signal = AbortSignal.any([given, pollTimeout.signal]);
     const opened = createDeferred<StoredTask>();
     const options = { signal, follow: asked.follow, ...(asked.after && { after: asked.after }) };
     const { parts } = app.services;
@@ -46,9 +55,9 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
       opened.resolve(found.value);
     });
     const events = reader[Symbol.asyncIterator]();
-    // A client that has gone does not resume this generator.
+    // Also close on abort: `finally` never runs if the client stops pulling.
     const close = () => void events.return?.().catch(() => {});
-    const forget = onAbort(signal, close);
+    const removeListener = onAbort(signal, close);
     try {
       const first = events.next();
       await whileAvailable(app.checkedStore, systemClock, Promise.race([opened.promise, first]));
@@ -61,7 +70,7 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
       if (reader.ended && !signal.aborted) yield { type: "end", state: reader.ended };
     } finally {
       cancel?.();
-      forget();
+      removeListener();
       close();
     }
   };
@@ -99,7 +108,10 @@ export async function openFrames(
   };
 }
 
-/** Where to continue. An `EventSource` keeps its URL when it reconnects, so its header wins. */
+/**
+ * The cursor to resume from. `Last-Event-ID` takes precedence, because an `EventSource` reconnects
+ * with its original URL.
+ */
 export function cursorIn({ headers, url }: Request): string | null {
   return headers.get("last-event-id") || new URL(url).searchParams.get("after");
 }

@@ -4,6 +4,11 @@
  * Your server signs a token for one task or one tag, and serves this feed next to its own routes.
  * Whoever has the token can follow those tasks and nothing else until the token expires. All
  * instances of a server share only a secret, so any of them can answer.
+ *
+ * A request either follows tasks as server-sent events, cancels or approves (`?action=`), completes
+ * a callback (`?callback=`), or fetches the browser script. A grant is the content of a signed
+ * token: which tasks its holder may access, and how. `isWatched` is true if event streams are cut
+ * when the server closes; otherwise they are kept short.
  */
 
 import type { App } from "../app/app.ts";
@@ -98,13 +103,13 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
   return openTaskFeed(app, options).feed;
 }
 
-/** A feed, and how it answers a request, for a handler that is built around it. */
+/** Creates a feed, and also returns its request handler, to which the chat handler delegates. */
 export function openTaskFeed(
   app: App | Promise<App>,
   options: TaskFeedOptions,
 ): { readonly feed: TaskFeed; readonly answer: AnswerTo } {
   const open = appOnUse("createTaskFeed", app);
-  // A wrong option of the app is no fault of the request, and its message is not for a page.
+  // An invalid app option is the server's fault. Wrap it, so that it is not sent as a 400.
   const appOf = () =>
     open().catch((error: unknown) => {
       if (!feedRefusalOf(error)) throw error;
@@ -142,7 +147,7 @@ export function openTaskFeed(
     token: (tasks, given = {}) => {
       // Tasks are dated by the app's clock, which differs from the feed's in tests.
       const now = ("then" in app ? clock : app.services.clock).now();
-      return signGrant({ ...scopeOf(tasks, now), ...rightsOf(given, clock) }, secret);
+      return signGrant({ ...grantScopeOf(tasks, now), ...rightsOf(given, clock) }, secret);
     },
     approve: async (taskId, approval) => answerApproval(await open(), taskId, approval),
     fetch: (request) => answer(request, undefined, false),
@@ -176,7 +181,7 @@ async function openEvents(feed: FeedServices, request: Request, isWatched: boole
   return openFrames(bounded(frames), request, reported);
 }
 
-function scopeOf(tasks: TokenScope, now: number): Partial<Grant> {
+function grantScopeOf(tasks: TokenScope, now: number): Partial<Grant> {
   if (typeof tasks !== "object" || tasks === null) return { id: requireId(tasks), at: now };
   requireKnownKeys("token", tasks, ["id", "tag"]);
   const tag = requireTag(tasks.tag);
@@ -191,11 +196,11 @@ function rightsOf(given: TokenOptions, clock: Clock): Grant {
     result: requireBoolean("result", given.result ?? false),
     ...(requireBoolean("cancel", given.cancel ?? false) && { cancel: true }),
     ...(requireBoolean("approve", given.approve ?? false) && { approve: true }),
-    ...(given.streams !== undefined && { streams: namesOf(given.streams) }),
+    ...(given.streams !== undefined && { streams: requireStreamNames(given.streams) }),
   };
 }
 
-function namesOf(streams: TokenOptions["streams"]): string[] {
+function requireStreamNames(streams: TokenOptions["streams"]): string[] {
   if (!Array.isArray(streams) || streams.length > NAMES_MAX) {
     throw new InvalidOptionsError(
       `streams must be a list of at most ${NAMES_MAX} streams or names, such as ["answer"]; ` +

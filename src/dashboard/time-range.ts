@@ -1,4 +1,7 @@
-/** The `since` and `until` that errors, tasks and task types share. */
+/**
+ * Parses the `since` and `until` parameters of the dashboard's lists of errors, tasks and task
+ * types.
+ */
 import { InvalidOptionsError } from "../base/errors.ts";
 import { momentMs } from "../base/time/moment.ts";
 import type { TimeRange } from "../client/contract.ts";

@@ -1,11 +1,11 @@
 /**
- * Caches the answers of the dashboard's views, and shares them between users.
+ * Caches the responses of the dashboard's views (its read-only routes), and shares them between
+ * users, so that ten people on one page cost as much as one.
  *
- * Ten people on one page cost as much as one: concurrent requests share an answer, and followers
- * share it for some time. This time grows with the cost of the answer and with the number of
- * followed answers, so the dashboard uses only a small share of a processor, however many people
- * watch. Memory does not grow with the number of tasks. Once nobody waits for an answer any more,
- * nothing more is read for it.
+ * Concurrent requests share one computation. Followers, the browsers that receive live updates,
+ * also reuse a finished response for a while. That time grows with the cost of the response and the
+ * number of cached responses, so the dashboard uses only a small share of a processor. The cache is
+ * bounded, and a computation is aborted once nobody waits for it.
  */
 import type { App } from "../app/app.ts";
 import { onAbort } from "../base/async/aborted.ts";
@@ -21,7 +21,7 @@ const CACHE_BYTES_MAX = 32 * 1_048_576;
 
 /** Recomputing all followed answers may take at most 1/50 of the time, in equal shares. */
 const COST_FACTOR = 50;
-/** The same for the answers that show progress, which have a share of their own. */
+/** Like `COST_FACTOR`, for views that show progress. They have a separate share of 1/4. */
 const PROGRESS_COST_FACTOR = 4;
 const PACE_MS_DEFAULT = 1_000;
 const PACE_MS_MAX = 30_000;
@@ -68,18 +68,21 @@ export class Viewer {
   }
 
   /**
-   * The current answer, or a slightly older one if it is expensive. `signal` aborts when the user
-   * no longer waits for it; likewise below.
+   * Reads a view for a single request. A cached response is used if it is younger than the view's
+   * `fresh` time. Abort `signal` when the caller no longer waits.
    */
   look(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
-    const entry = this.#read(look, () => look.view.fresh ?? 0);
+    const entry = this.#cachedOrNew(look, () => look.view.fresh ?? 0);
     return waitFor(entry, signal);
   }
 
-  /** The answer for a follower, who asks again and again. */
+  /**
+   * Reads a view for a follower, who polls. The cached response is reused for at least the view's
+   * `pace`, and longer if it was expensive to compute.
+   */
   follow(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
     const { pace = PACE_MS_DEFAULT, fresh = 0 } = look.view;
-    const entry = this.#read(look, ({ tookMs, showsProgress }) => {
+    const entry = this.#cachedOrNew(look, ({ tookMs, showsProgress }) => {
       // The past does not change any more.
       if (look.query.has("at")) return PACE_MS_MAX;
       const peers = [...this.#cache.values()].filter((one) => one.showsProgress === showsProgress);
@@ -99,7 +102,10 @@ export class Viewer {
     for (const [key, { madeAt }] of this.#cache) if (madeAt > 0) this.#cache.delete(key);
   }
 
-  #read(look: ViewRequest, ageMsMax: (cached: Entry) => number): Entry {
+  /**
+   * Returns the cached entry if it is still being computed or is young enough, or starts a new one.
+   */
+  #cachedOrNew(look: ViewRequest, ageMsMax: (cached: Entry) => number): Entry {
     const { name, query, visitor } = look;
     const payloads = visitor.rights.has("payloads");
     // Without a `redact`, all users with the same rights see the same.
@@ -112,10 +118,11 @@ export class Viewer {
       (cached.madeAt === 0 || askedAt - cached.madeAt < ageMsMax(cached));
     if (isUsable) return cached;
     const stop = new AbortController();
-    const making = this.#make(look, payloads, stop.signal);
-    const answer = whileAvailable(this.#app.checkedStore, this.#clock, making);
+    const computing = this.#compute(look, payloads, stop.signal);
+    const answer = whileAvailable(this.#app.checkedStore, this.#clock, computing);
     const showsProgress = look.view.showsProgress?.(query) ?? false;
     const entry = { answer, showsProgress, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
+    // Delete first, so that the map stays ordered by age.
     this.#cache.delete(key);
     this.#cache.set(key, entry);
     answer.then(
@@ -132,7 +139,7 @@ export class Viewer {
     return entry;
   }
 
-  async #make(
+  async #compute(
     { view, query, visitor }: ViewRequest,
     payloads: boolean,
     signal: AbortSignal,
@@ -156,7 +163,7 @@ export class Viewer {
   }
 }
 
-/** The answer. When the last one who waits for it goes away, no more is read for it. */
+/** Waits for an entry's response. When the last waiter aborts, the computation is aborted too. */
 function waitFor(entry: Entry, signal?: AbortSignal): Promise<Viewed> {
   entry.waiting += 1;
   const forget = signal

@@ -1,4 +1,8 @@
-/** How much a worker does, and how fast it is beside the others, from the workers' statistics. */
+/**
+ * Computes a worker's throughput and speed for the dashboard, from the statistics that workers
+ * record for each task type (`kind`). `timesOthers` compares its speed: 2 means that its attempts
+ * took twice as long as the other workers' attempts of the same types.
+ */
 import type { KindDone, WorkerPace } from "../client/worker-answer.ts";
 import type { KindStatistics } from "../task/records/statistics.ts";
 

@@ -1,3 +1,9 @@
+/**
+ * A health check for calls that keep running on a node although their task's attempt has ended, for
+ * example after a timeout. An agent records each call that it accepts (an "acceptance"). The check
+ * compares the oldest unfinished calls with their tasks, and warns after a grace period.
+ */
+
 import { firstFew } from "../base/text/first-few.ts";
 import { recordedCall } from "../broker/nodes/calls.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";

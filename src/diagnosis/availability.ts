@@ -1,3 +1,9 @@
+/**
+ * Tells a slow read from an unavailable store. A long read, such as a diagnosis, may take as long
+ * as it needs, but the store is pinged every few seconds meanwhile. If a ping gets no answer, the
+ * caller gets an error that names the cause, if one can be found.
+ */
+
 import { within } from "../base/async/within.ts";
 import { isEtaskError } from "../base/errors.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -7,7 +13,7 @@ import { redactStoreUrl } from "../store/store-url.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { blocksWrites, checkServers } from "./servers.ts";
 
-/** After this time the store is asked whether it is there, and has as long to answer. */
+/** How long to wait before each ping, and then for the ping's answer. */
 const ANSWER_MS = 3_000;
 
 /**

@@ -1,3 +1,14 @@
+/**
+ * The health check of the Beat, the elected process that starts delayed tasks, schedules and
+ * retries. It reports when there is no leader, when the leader's heartbeat is too old or lies in
+ * the future, and when a Beat has recorded that it doubts its own clock.
+ *
+ * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
+ * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
+ * consequence.
+ */
+
 import { fieldsIn } from "../base/values/json.ts";
 import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
 import { BEAT_RESTART } from "../broker/why/rules.ts";
@@ -15,7 +26,7 @@ const LATE_MS_MAX = 10_000;
 
 const CODES: readonly Finding["code"][] = ["beat-missing", "beat-silent", "beat-clock"];
 
-/** The codes of {@link checkBeat} among these findings, joined for comparison. */
+/** Summarizes the Beat's problems as a string, so that a caller can detect a change. */
 export function beatStateIn(findings: readonly Finding[]): string {
   return findings.flatMap(({ code }) => (CODES.includes(code) ? [code] : [])).join();
 }
@@ -27,15 +38,15 @@ export function beatStateIn(findings: readonly Finding[]): string {
 export async function checkBeat(store: Store, now: () => number): Promise<readonly Finding[]> {
   const leader = await store.get(LEADER_KEY);
   const { at, leader: of } = fieldsIn((await store.get(heartbeatKey(PREFIX.task)))?.value);
-  // What an earlier leader wrote says nothing of this one.
-  const isOwn = typeof at === "number" && of === fieldsIn(leader?.value).id;
-  const ofLeader = leaderFinding(leader, isOwn ? now() - at : 0);
+  // Ignore a heartbeat that an earlier leader wrote.
+  const isFromLeader = typeof at === "number" && of === fieldsIn(leader?.value).id;
+  const ofLeader = leaderFinding(leader, isFromLeader ? now() - at : 0);
   const doubted = await store.get(DOUBT_KEY);
   if (!doubted) return [ofLeader];
   const effect = leader ? "" : ". Delayed tasks, schedules and retries wait meanwhile";
   const doubt = warning("beat-clock", `${doubtText(doubted)}${effect}`, `${DOUBT_ADVICE}.`);
-  const keyed = { ...doubt, key: "doubted Beat" };
-  return leader ? [ofLeader, keyed] : [{ ...keyed, [FACTS]: { explains: UNTIMED } }];
+  const doubtFinding = { ...doubt, key: "doubted Beat" };
+  return leader ? [ofLeader, doubtFinding] : [{ ...doubtFinding, [FACTS]: { explains: UNTIMED } }];
 }
 
 /** An old heartbeat means that the leader is stuck, or that its clock is behind. */

@@ -1,7 +1,15 @@
 /**
- * Decides which findings follow from another. A finding has **traits**: recorded facts that most of
- * its tasks share, such as `node n1`. A cause lists the combinations of traits that it explains.
- * Failures that need a person have no traits, so they stand alone.
+ * Links findings to their root causes, so that one incident is shown as one problem with
+ * consequences. A finding is one result of the health checks behind `etask doctor`, the dashboard
+ * and alerts.
+ *
+ * A finding has `traits`: strings that describe most of its tasks, such as `node n1`. A possible
+ * cause lists in `explains` the combinations of traits that it accounts for. For example, "node n1
+ * is down" explains `["node n1", "unreached"]`, so a finding with both traits gets it as
+ * `causedBy`. Both lists are kept under the finding's `[FACTS]`.
+ *
+ * Failures that a person must check, because their outcome is unknown, have no traits and so stay
+ * separate.
  */
 
 import { groupBy } from "../base/collections/group-by.ts";
@@ -16,7 +24,7 @@ import { codesOf, gistOf, isUnreached, nodeOf } from "./gist.ts";
 type Codes = readonly (FindingCode | undefined)[];
 
 /** Causes come before their effects in this list. `undefined` stands for all other codes. */
-const ORDER: Codes = [
+const CAUSE_ORDER: Codes = [
   ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
   ...(["etcd-alarm", "disk-full", "worker-silent", "worker-blocked", "no-worker"] as const),
   ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "beat-clock"] as const),
@@ -39,13 +47,16 @@ const EFFECTS_OF_NO_WRITES: Codes = [
   "worker-silent",
 ];
 
-/** Their advice cancels work, restarts a process or raises a limit, which the cause makes wrong. */
-const MISLEADING: Codes = [
+/**
+ * Findings whose advice is dropped if they have a cause. It would cancel work, restart a process or
+ * raise a limit, none of which fixes that cause.
+ */
+const MISLEADING_IF_CAUSED: Codes = [
   ...(["beat-silent", "due", "limit", "places-taken", "running-too-long", "task-late"] as const),
   ...(["schedule-skips", "schedule-behind"] as const),
 ];
 
-/** What follows when no Beat leads. */
+/** The traits that a missing Beat explains: nothing that is due gets started. */
 export const UNTIMED: readonly string[][] = [["code no-beat"], ["code due"], ["due"]];
 
 /** What a finding explains by its code alone. */
@@ -63,42 +74,47 @@ export const NO_WRITES: FindingFacts = {
   stopsWrites: true,
 };
 
-/** Sets `causedBy`, and removes the advice that would do harm while the cause lasts. */
+/**
+ * Sets each finding's `causedBy`, and removes advice that would do harm while the cause lasts.
+ * Findings are visited causes first. Each takes the root cause of the first earlier finding that
+ * explains it, or else is a root itself.
+ */
 export function withCauses(given: readonly Finding[]): Finding[] {
   const findings = withKeys(given);
-  const rankOf = ({ code }: Finding) => ORDER.indexOf(ORDER.includes(code) ? code : undefined);
+  const rankOf = ({ code }: Finding) =>
+    CAUSE_ORDER.indexOf(CAUSE_ORDER.includes(code) ? code : undefined);
   const ordered = findings
     .filter(({ level }) => level !== "ok")
     .sort((a, b) => rankOf(a) - rankOf(b) || (`${a.key}` < `${b.key}` ? -1 : 1));
   const roots = new Map<Finding, Finding>();
   for (const finding of ordered) {
     const traits = new Set([`code ${finding.code}`, ...(finding[FACTS]?.traits ?? [])]);
-    const fits = (all: readonly string[]) => all.every((trait) => traits.has(trait));
+    const hasAllTraits = (all: readonly string[]) => all.every((trait) => traits.has(trait));
     const [, root = finding] =
-      [...roots].find(([earlier, itsRoot]) => {
+      [...roots].find(([earlier, earlierRoot]) => {
         const { explains = [], resembles = [] } = earlier[FACTS] ?? {};
         const all = [...explains, ...((earlier.code && EXPLAINS[earlier.code]) ?? [])];
-        return all.some(fits) || (earlier === itsRoot && resembles.some(fits));
+        return all.some(hasAllTraits) || (earlier === earlierRoot && resembles.some(hasAllTraits));
       }) ?? [];
     roots.set(finding, root);
   }
   return findings.map((finding) => {
     const root = roots.get(finding);
     if (!root) return finding;
-    const { advice: _words, hint: _hint, command: _command, fix: _fix, ...bare } = finding;
+    const { advice: _words, hint: _hint, command: _command, fix: _fix, ...withoutAdvice } = finding;
     if (root.key === undefined || root.key === finding.key) return finding;
     const link = { causedBy: root.key };
     if (root[FACTS]?.stopsWrites) {
       const headline = finding[FACTS]?.ifUnwritten;
-      return { ...bare, ...link, ...(headline && { headline, message: headline }) };
+      return { ...withoutAdvice, ...link, ...(headline && { headline, message: headline }) };
     }
     // More slots would not have helped, but the tasks still need their retry.
     const { code, fix } = finding;
     if (code === "expired" && fix?.action === "retryMany") {
       const retry = advise(["Fix the cause, then retry", ":"], CHANGES.retryIncident(fix.filter));
-      return { ...bare, ...link, ...retry };
+      return { ...withoutAdvice, ...link, ...retry };
     }
-    return { ...(MISLEADING.includes(finding.code) ? bare : finding), ...link };
+    return { ...(MISLEADING_IF_CAUSED.includes(finding.code) ? withoutAdvice : finding), ...link };
   });
 }
 

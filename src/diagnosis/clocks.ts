@@ -1,16 +1,16 @@
 /**
- * What the store proves about the clocks of hosts.
+ * Detects clock skew between hosts, for the health checks.
  *
- * No host is asked for its time. But workers write their time into what they commit, and revisions
- * show the order of commits. So exactly two things can be concluded:
+ * No host is asked for its time. But workers write timestamps into their records, and the store's
+ * revisions show the true order of writes. That allows two checks:
  *
- * - Whatever was committed before now was written before now. If its time lies in this machine's
- *   future, the writer's clock is ahead of this machine's by at least the difference.
- * - Of two workers, the one that registered later should not have the earlier time. Each reads its
- *   clock shortly before it registers, but a store that is away can delay the registration; so only
- *   larger differences count.
+ * 1. A stored timestamp was written in the past. If it lies in this machine's future, the writer's
+ * clock is ahead by at least the difference.
  *
- * A clock that is behind, and small differences, go unnoticed.
+ * 2. Of two workers, the one that registered later should not have the earlier timestamp. A store
+ * outage can delay a registration, so only large differences count.
+ *
+ * Small differences, and a clock that is behind this machine's, otherwise go unnoticed.
  */
 
 import { counted } from "../base/text/counted.ts";
@@ -19,7 +19,7 @@ import { type Finding, ok, warning } from "./finding.ts";
 
 /** Smaller differences have no noticeable effect. */
 const AHEAD_MS_MIN = 1_000;
-/** Grant and commit of a registration are tried for 10 s each. */
+/** The longest delay of a registration: its lease and its commit are each tried for 10 s. */
 const REGISTRATION_MS_MAX = 20_000;
 
 const ADVICE =
@@ -39,6 +39,7 @@ export function clockFindings(
   return [ok("clocks", `no clock skew between this machine and ${others} with live workers`)];
 }
 
+/** Check 1: hosts whose newest timestamp lies in the future. */
 function aheadFindings(
   workers: readonly LiveWorker[],
   running: RunningList["tasks"],
@@ -61,6 +62,7 @@ function aheadFindings(
   });
 }
 
+/** Check 2: compares each worker with the highest timestamp among those registered before it. */
 function orderFindings(workers: readonly LiveWorker[]): Finding[] {
   const worst = new Map<string, { earlier: LiveWorker; later: LiveWorker; byMs: number }>();
   const ordered = workers.toSorted((a, b) => a.revision - b.revision);

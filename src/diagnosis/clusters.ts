@@ -1,7 +1,15 @@
 /**
- * Names what failures share: a release, a worker, a node or a tag. It compares the counts in the
- * workers' records (`worker/peers/recent-outcomes.ts`), one task type at a time. Failures are a
- * cluster only if other attempts of their type succeed.
+ * A health check that finds where failures concentrate: on one release, worker, node or tag.
+ *
+ * Each live worker publishes its recent counts of succeeded and failed attempts (`OutcomeRow`), per
+ * task type, and also per node and tag. For each task type, the counts at one location are compared
+ * with the rest. Failures form a "cluster" only if attempts elsewhere succeed. Each of the largest
+ * clusters becomes a warning (a `Finding`), with an example task and advice.
+ *
+ * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
+ * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
+ * consequence.
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
@@ -55,20 +63,20 @@ export async function checkClusters(
   workers: readonly LiveWorker[],
 ): Promise<Finding[]> {
   const rows = outcomeRows(workers);
-  const whole = rows.filter(({ tag, node }) => tag === undefined && node === undefined);
-  const deploy = await readDeploy(scene, whole);
+  const workerTotals = rows.filter(({ tag, node }) => tag === undefined && node === undefined);
+  const deploy = await readDeploy(scene, workerTotals);
   const clusters = [...groupBy(rows, ({ name }) => name)].flatMap(([name, own]) => {
-    const ofWorkers = whole.filter((row) => row.name === name);
-    // These compare attempts within each worker, so they also explain a worker that stands out.
+    const ofWorkers = workerTotals.filter((row) => row.name === name);
+    // Node and tag clusters also explain a worker that stands out, so it is not reported again.
     const shared = [...clustersSharing("node", own), ...clustersSharing("tag", own)];
-    const releases = ofReleases(ofWorkers, deploy);
+    const releases = releaseClusters(ofWorkers, deploy);
     const explained = new Set(
       [...shared, ...releases].flatMap(({ rows }) => rows.map(({ worker }) => worker)),
     );
-    const single = ofWorkers
+    const workerClusters = ofWorkers
       .filter(({ worker }) => !explained.has(worker))
       .flatMap((row) => clusterOf("worker", row.worker.id, [row], peersOf([row], ofWorkers)));
-    return [...releases, ...single, ...shared];
+    return [...releases, ...workerClusters, ...shared];
   });
   const worst = clusters.toSorted(
     (a, b) => sumOfTallies(b.rows).failed - sumOfTallies(a.rows).failed,
@@ -81,7 +89,7 @@ export async function checkClusters(
 }
 
 /** Compares each release with those that run beside it, or else with those that it has replaced. */
-function ofReleases(all: readonly OutcomeRow[], deploy: Deploy | undefined): FailureCluster[] {
+function releaseClusters(all: readonly OutcomeRow[], deploy: Deploy | undefined): FailureCluster[] {
   return [...groupBy(all, ({ worker }) => worker.release ?? "")].flatMap(([release, rows]) => {
     if (release === "" || rows.some(isHealthy)) return [];
     if (rows.length < all.length) return clusterOf("release", release, rows, peersOf(rows, all));

@@ -1,6 +1,9 @@
 import type { WhyReason } from "../broker/why/reason.ts";
 
-/** The check that each code belongs to. Users' alert rules name the codes, so they never change. */
+/**
+ * Maps the code of each health problem to the name of the check that reports it. Users' alert rules
+ * name the codes, so they never change.
+ */
 export const CHECK_OF = {
   "store-unavailable": "store",
   "store-missing": "store",
@@ -78,5 +81,8 @@ export const CHECK_OF = {
 /** The kind of a problem. A finding about a group of tasks has the code of their reason. */
 export type FindingCode = keyof typeof CHECK_OF | WhyReason["code"];
 
-/** No alert, because workers may be scaled to zero. Tasks that need one are another finding. */
+/**
+ * The one code that raises no alert, because workers may be scaled to zero on purpose. Tasks that
+ * wait for a worker are reported under another code.
+ */
 export const UNALERTED: FindingCode = "workers-missing";

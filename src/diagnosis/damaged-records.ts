@@ -1,3 +1,9 @@
+/**
+ * Reports damaged records for `etask doctor`. Code that cannot decode a record skips it, and
+ * publishes an event. The doctor listens for these events while its other checks read the store,
+ * and then turns them into one result (a `Finding`).
+ */
+
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Events } from "../base/events/event-payloads.ts";
 import { counted } from "../base/text/counted.ts";
@@ -24,7 +30,7 @@ export function listenForRecords(): RecordListener {
   return { met, [Symbol.dispose]: () => void unsubscribe(CHANNEL, onEvent) };
 }
 
-/** The finding about the reported records, among those of this many tasks. */
+/** The result of the check. `tasks` is the number of tasks that were read, for the message. */
 export function recordFindings({ met }: RecordListener, tasks: number): Finding {
   if (met.size === 0) return ok("records", `no damaged records in ${counted(tasks, "task")}`);
   const [first = ""] = met.values();

@@ -1,4 +1,12 @@
-/** Finds stored schedules and limits that differ from what live workers and Beats declare. */
+/**
+ * A health check for schedules and limits that are declared in code. Each live worker or Beat (a
+ * "declarer") publishes what its code declares, but the store holds only one version of each
+ * schedule or limit. The check warns if a declarer's version is not the stored one, and says why
+ * (the "obstacle").
+ *
+ * Such differences are normal during a rolling deploy, so their alerts are delayed. A finding is
+ * one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
 import { processOf, readDeclarers } from "../broker/declarations/live-declarers.ts";
@@ -21,9 +29,15 @@ import type { DeclaredHistory } from "../task/records/declarations.ts";
 import { FACTS, type Finding, firstFindings, ok, warning } from "./finding.ts";
 
 const RECORDS_MAX = 1_000;
-/** The differences that a rolling deploy has for a while, and the time that it is given. */
-const OF_DEPLOYS: readonly Difference["is"][] = ["disagreement", "overtaken", "next-check"];
-const DEPLOY_MS = 10 * 60_000;
+/**
+ * The differences that a rolling deploy causes for a while. Their alerts wait for the time below.
+ */
+const NORMAL_DURING_DEPLOY: readonly Difference["is"][] = [
+  "disagreement",
+  "overtaken",
+  "next-check",
+];
+const DEPLOY_GRACE_MS = 10 * 60_000;
 
 /** One record, with the processes that declare it. */
 interface Subject {
@@ -34,7 +48,10 @@ interface Subject {
   readonly workers: () => Promise<readonly LiveWorker[]>;
 }
 
-/** Whether a process, or none, declares what the store has. */
+/**
+ * Whether a process agrees with the store. `undefined` is a process that does not declare the
+ * record.
+ */
 type Agrees = (declarer: Declarer | undefined) => boolean;
 
 /** At most one finding for each of the first 1,000 declared schedules and limits. */
@@ -102,15 +119,15 @@ async function judgeDeclarers(
   const live = await workers();
   const byProcess = new Map(declarers.map((each) => [each.process, each]));
   const agreeing = live.filter((worker) => agrees(byProcess.get(processOf(worker))));
-  const kept = live.filter((worker) => agreeing.some((other) => runsBeside(worker, other)));
-  const keptNames = new Set(kept.map(processOf));
-  const unfinished = differing.find(({ process }) => !keptNames.has(process));
-  if (unfinished) {
-    const obstacle = obstacleOf(unfinished);
+  const sideBySide = live.filter((worker) => agreeing.some((other) => runsBeside(worker, other)));
+  const sideBySideProcesses = new Set(sideBySide.map(processOf));
+  const conflicting = differing.find(({ process }) => !sideBySideProcesses.has(process));
+  if (conflicting) {
+    const obstacle = obstacleOf(conflicting);
     const isNewerRunning = obstacle.is === "lower-version" && differing.length < declarers.length;
-    const mayBeDeploy = isNewerRunning || OF_DEPLOYS.includes(obstacle.is);
-    const finding = findingOf(what, unfinished, obstacle);
-    return [mayBeDeploy ? { ...finding, [FACTS]: { graceMs: DEPLOY_MS } } : finding];
+    const mayBeDeploy = isNewerRunning || NORMAL_DURING_DEPLOY.includes(obstacle.is);
+    const finding = findingOf(what, conflicting, obstacle);
+    return [mayBeDeploy ? { ...finding, [FACTS]: { graceMs: DEPLOY_GRACE_MS } } : finding];
   }
   const note = `${what} is not stored as ${first.process} declares it, whose release has its own queues`;
   return [ok("definitions", note)];

@@ -1,4 +1,11 @@
-/** Collects the findings that the dashboard's overview, `etask doctor` and the Beat's log show. */
+/**
+ * Runs the health checks of workers, tasks, nodes and schedules, for the dashboard's overview,
+ * `etask doctor` and the Beat's log. Each check lives in its own file, and returns findings:
+ * results with the level `ok`, `warning` or `error`. `checkWork` collects them, and `firstFindings`
+ * shortens each long list.
+ *
+ * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ */
 
 import { isEtaskError } from "../base/errors.ts";
 import { counted } from "../base/text/counted.ts";
@@ -39,7 +46,7 @@ export interface DiagnoseOptions {
   readonly at?: number;
 }
 
-/** The findings of `checks`, or that of the outage if the store does not answer them. */
+/** Awaits `checks`. If the store is unavailable, returns a finding about the outage instead. */
 export async function orOutage(
   store: Store,
   clock: Clock,
@@ -133,7 +140,8 @@ export async function checkWork(
       ? clockFindings(workers, running.tasks, now())
       : []),
   ];
-  const isRefuted = ({ level, check }: Finding) =>
+  // The `ok` findings above are defaults. Drop those whose check has reported a problem.
+  const isContradicted = ({ level, check }: Finding) =>
     level === "ok" && problems.some((problem) => problem.check === check);
-  return [...restored, ...problems, ...all.filter((finding) => !isRefuted(finding))];
+  return [...restored, ...problems, ...all.filter((finding) => !isContradicted(finding))];
 }

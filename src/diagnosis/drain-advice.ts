@@ -4,7 +4,11 @@ import { type NodeView, signsOfNode } from "../broker/nodes/list.ts";
 import { CHANGES } from "../broker/why/changes.ts";
 import { type Advice, type AdviceWords, advise } from "./finding.ts";
 
-/** The advice for a node with a fault: `words` and a drain, unless it is drained already. */
+/**
+ * Builds the advice for a faulty node, for a health warning. Normally that is `words` followed by
+ * the command that drains the node. A node that is already drained, or no longer known, gets other
+ * advice.
+ */
 export function adviseDrain(
   words: AdviceWords,
   name: string,

@@ -1,4 +1,17 @@
-/** Finds tasks that take too long, even if nothing waits behind them. */
+/**
+ * A health check for tasks that take too long, even if nothing waits behind them.
+ *
+ * It samples running, scheduled and waiting tasks, and computes each task's `Allowance`: the time
+ * (`until`) after which it counts as late, and a `code` for the way in which it is late. Late tasks
+ * are grouped by type and code, and each group becomes a warning (a `Finding`). The sample is also
+ * passed to three related checks.
+ *
+ * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
+ * check. Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as
+ * `node n1`) and `explains` (lists of traits). Another finding that has all traits of one such list
+ * is shown as a consequence.
+ */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
@@ -33,8 +46,8 @@ const READS_MAX = { full: 200, small: 40 };
 const PAGE = { full: 200, small: 20 };
 /** Most tasks that one command cancels. */
 const CANCELS_MAX = 10;
-/** The shortest `warnAfter`. */
-const YOUNG_MS = 1_000;
+/** A task that has run for less than the shortest allowed `warnAfter` cannot be late. */
+const WARN_AFTER_MS_MIN = 1_000;
 
 type Late = Allowance & { readonly task: StoredTask };
 
@@ -51,7 +64,7 @@ export async function checkDurations(
   const most = sampleSize(store, READS_MAX);
   const live = new Set(work.workers.map(({ id }) => id));
   const running = work.running.tasks
-    .filter(({ worker, takenAt }) => live.has(worker) && now - Number(takenAt) >= YOUNG_MS)
+    .filter(({ worker, takenAt }) => live.has(worker) && now - Number(takenAt) >= WARN_AFTER_MS_MIN)
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt));
   const started = due.filter(({ spec }) => !spec);
   const waiting = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
@@ -70,46 +83,51 @@ export async function checkDurations(
       return allowance && allowance.until <= now ? { ...allowance, task } : [];
     })
     .sort((a, b) => a.since - b.since);
+  // Whether unread tasks may be late in the same way, so that the count is a lower bound.
   const isSampled = ({ code }: Late) =>
     code === "running"
       ? ofRunning.more || !work.running.complete
       : more || (code === "late" && waiting.length > 0);
   const groups = [...groupBy(late, ({ code, task }) => `${code} ${task.spec.name}`).values()];
-  const found = await mapConcurrent(groups, (own) => lateFinding(scene, own, own.some(isSampled)));
+  const found = await mapConcurrent(groups, (lateTasks) =>
+    lateFinding(scene, lateTasks, lateTasks.some(isSampled)),
+  );
   const unknown = await checkUnknownTypes(scene, work.workers, { due, more }, tasks);
   const held = await checkHeldCalls(scene, [...tasks, ...ofRunning.inTime], work.running.tasks);
   return { findings: [...found.flat(), ...held, ...unknown, ...slowdowns(types, now)], tasks };
 }
 
+/** The warning for one group of late tasks, oldest first. `more` means that there may be others. */
 async function lateFinding(
   { store, now, see }: Scene,
-  own: readonly Late[],
+  lateTasks: readonly Late[],
   more: boolean,
 ): Promise<Finding[]> {
-  if (!own[0]) return [];
-  const { code, task, since, basis } = own[0];
+  if (!lateTasks[0]) return [];
+  const { code, task, since, basis } = lateTasks[0];
   const { id, spec } = task;
   const [reason] = await reasonsOf(store, now, task, see);
   if (!reason) return [];
   const rule = OWN_TIME[code];
   const isSilent = reason.code === "worker-silent";
   const cancel = rule.cancels && !isSilent ? await cancelAdvice(store, task) : undefined;
-  const all = cancel && own.length > 1 ? await cancelOfAll(store, own) : undefined;
-  const oldest = `${own.length > 1 ? "the oldest " : ""}for ${ageText(now - since)}`;
+  const all = cancel && lateTasks.length > 1 ? await cancelOfAll(store, lateTasks) : undefined;
+  const oldest = `${lateTasks.length > 1 ? "the oldest " : ""}for ${ageText(now - since)}`;
   const statement: ProblemStatement = {
-    headline: `${subjectOf(own.length, spec.name, more)} ${rule.says}, ${oldest}`,
+    headline: `${subjectOf(lateTasks.length, spec.name, more)} ${rule.says}, ${oldest}`,
     cause: basis,
     details: [
       ...(spec.unique === undefined ? [] : ["Calls with the same unique key start no new task"]),
       reason.text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
       ...(cancel?.cautions ?? []),
     ],
-    subject: { kind: "type", name: spec.name, count: own.length },
+    subject: { kind: "type", name: spec.name, count: lateTasks.length },
   };
   const usual = reason.remedy ? reason : (`etask tasks why ${id}` as const);
   const advised = withRemedy(reason, cancel?.remedy ?? usual);
   const advice = advise(isSilent ? "Check its worker:" : rule.advice, all ?? advised);
-  const explains = code === "running" ? own.map((each) => [`stalled behind ${each.task.id}`]) : [];
+  const explains =
+    code === "running" ? lateTasks.map((each) => [`stalled behind ${each.task.id}`]) : [];
   // A wait for a signal or a snooze does not end when other tasks of its type move again.
   const traits = code === "late" || code === "running" ? locationTraits(viewOf(task)) : [];
   return [
@@ -126,12 +144,17 @@ async function lateFinding(
 }
 
 /** One command for the oldest tasks, if several of them can be cancelled without hitting others. */
-async function cancelOfAll(store: Store, own: readonly Late[]): Promise<CheckedRemedy | undefined> {
-  const harmless = await mapConcurrent(own.slice(0, CANCELS_MAX), async ({ task }) =>
+async function cancelOfAll(
+  store: Store,
+  lateTasks: readonly Late[],
+): Promise<CheckedRemedy | undefined> {
+  const harmless = await mapConcurrent(lateTasks.slice(0, CANCELS_MAX), async ({ task }) =>
     (await cancelAdvice(store, task)).cautions.length === 0 ? [task.id] : [],
   );
   const ids = harmless.flat();
-  return ids.length > 1 && ids[0] === own[0]?.task.id ? CHANGES.cancelAllOverdue(ids) : undefined;
+  return ids.length > 1 && ids[0] === lateTasks[0]?.task.id
+    ? CHANGES.cancelAllOverdue(ids)
+    : undefined;
 }
 
 function subjectOf(count: number, name: string, more: boolean): string {

@@ -1,4 +1,9 @@
-/** The advice about a group of tasks that have failed or expired alike. */
+/**
+ * Chooses the advice in a health warning about tasks that have failed or expired the same way (an
+ * "incident"). If a plain retry is safe and can help, the advice is a bulk retry command. Otherwise
+ * it is a command that only lists or explains the tasks. The `examples` are what `etask tasks why`
+ * says about a few of them.
+ */
 import { shellOption } from "../base/text/shell-word.ts";
 import { CHANGES, type Look } from "../broker/why/changes.ts";
 import { type EndedSelection, selectionText } from "../broker/why/fix.ts";
@@ -24,38 +29,41 @@ const CHECK_STEP_FIRST =
   "workflow. Retry only those in which it had no effect";
 
 /**
- * A command for the whole incident, even if only one task has ended so far. It retries the tasks
- * only if `why` advises a plain retry for each of the examples, and otherwise only looks.
+ * Returns the advice, and the incident for later alerts. A retry or list command uses the filter,
+ * even if only one task has ended so far, so that it also covers later failures.
  */
 export function endedAdvice(
   { filter, isMixed, needsCheck, hasSteps }: EndedFacts,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
-  const looks = (words: AdviceWords, command: Look | WhyReason = listCommand(filter)) => ({
+  const adviseInspection = (
+    words: AdviceWords,
+    command: Look | WhyReason = listCommand(filter),
+  ) => ({
     advice: advise(words, command),
     incident: { filter, mayRetry: false },
   });
   if (needsCheck || examples.some((why) => why[NEEDS_CHECK])) {
-    return looks([hasSteps ? CHECK_STEP_FIRST : CHECK_FIRST, ". Check each of these:"]);
+    return adviseInspection([hasSteps ? CHECK_STEP_FIRST : CHECK_FIRST, ". Check each of these:"]);
   }
-  if (isMixed) return looks(["Their errors differ", ". To list them, run:"]);
+  if (isMixed) return adviseInspection(["Their errors differ", ". To list them, run:"]);
   if (filter.reason === "invalid") {
     const hint =
       filter.error === "INVALID_INPUT"
         ? "They need valid inputs, or workers whose schema accepts theirs"
         : "A retry helps only after a fix";
-    return looks([hint, ". Ask why about each of these:"]);
+    return adviseInspection([hint, ". Ask why about each of these:"]);
   }
-  // The bulk command would skip such tasks.
-  const planned = examples.find(({ fix }) => fix?.action === "retry" && fix.dryRun);
-  if (planned) {
+  // The bulk retry would skip tasks whose retry has a warning.
+  const exampleWithWarning = examples.find(({ fix }) => fix?.action === "retry" && fix.dryRun);
+  if (exampleWithWarning) {
     const hint =
       "Fix the cause. Their retry has a warning, so check its plan before you retry them";
-    return looks([hint, ". For one of them, run:"], planned);
+    return adviseInspection([hint, ". For one of them, run:"], exampleWithWarning);
   }
-  // Without a remedy, only that example is gone, or has lost its unique key.
+  // An example without a command has been removed or lost its unique key, so it is ignored.
   if (examples.some(({ command, fix }) => command && fix?.action !== "retry")) {
-    return looks(["A plain retry does not help", ". Ask why about each of these:"]);
+    return adviseInspection(["A plain retry does not help", ". Ask why about each of these:"]);
   }
   const fix = filter.state ? "Free or add slots, or raise expiresIn. Then" : "Fix the cause, then";
   const advice = advise([`${fix} retry them`, ":"], CHANGES.retryIncident(filter));

@@ -1,4 +1,12 @@
-/** Groups the tasks that have failed or expired lately, with advice for each group. */
+/**
+ * A health check for tasks that have recently failed or expired. It reads their index entries (each
+ * an `End`), and groups them by `subject`: task type, reason and error. For each group, it asks
+ * `why` about the newest task, builds a filter that selects the group's tasks, and chooses advice.
+ * The rarest errors of a type share one group without a subject.
+ *
+ * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ * "Routine" failures are those with `noAlert`, which are not reported.
+ */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import type { EndedSelection } from "../broker/why/fix.ts";
@@ -27,7 +35,9 @@ export async function ended(scene: Scene): Promise<Group[]> {
     .sort((a, b) => b.items.length - a.items.length)
     .slice(0, GROUPS_MAX);
   const earlier = await readBeginnings(store, from, ends);
-  const firsts = new Set([...groupBy(ends, formerSubjectOf).values()].map(([first]) => first));
+  const firstOfEachFormerSubject = new Set(
+    [...groupBy(ends, formerSubjectOf).values()].map(([first]) => first),
+  );
   const groups = await mapConcurrent(alike, async ({ subject, items }) => {
     const [oldest] = items;
     if (!oldest) return [];
@@ -35,8 +45,9 @@ export async function ended(scene: Scene): Promise<Group[]> {
       (at, end) => Math.min(at, earlier.get(end.subject) ?? at),
       oldest.at,
     );
-    const former = subject !== undefined && firsts.has(oldest) && formerSubjectOf(oldest);
-    const found = await groupOf(scene, { subject, items }, beganAt);
+    const former =
+      subject !== undefined && firstOfEachFormerSubject.has(oldest) && formerSubjectOf(oldest);
+    const found = await describeGroup(scene, { subject, items }, beganAt);
     return found.map((group) => ({ ...group, ...(former && { formerSubject: former }) }));
   });
   return groups.flat();
@@ -58,7 +69,7 @@ function formerSubjectOf({ name, isUnknown, reason, code }: End): string {
   return `${name} ${isUnknown ? "unknown" : (reason ?? code)}`;
 }
 
-async function groupOf(
+async function describeGroup(
   scene: Scene,
   { subject, items }: AlikeFailures<End>,
   beganAt: number,
@@ -96,7 +107,10 @@ function selectsRoutine({ reason, error }: EndedSelection, { isBesideRoutine }: 
   return Boolean(isBesideRoutine && reason && !error);
 }
 
-/** Selects the ends like this one, also those that are yet to come. */
+/**
+ * A filter for the tasks that ended like `end`, including future ones. It names the error only if
+ * the reader may see it.
+ */
 async function selectionOf(scene: Scene, end: End, since: string): Promise<EndedSelection> {
   const { name, reason, error } = end;
   if (!reason) return { name, state: "expired", since };

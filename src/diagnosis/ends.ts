@@ -1,4 +1,12 @@
-/** Reads the indexes of tasks that have failed or expired. */
+/**
+ * Reads the recent failures and expiries for the health checks, from their indexes rather than from
+ * the tasks. Each queue has an index of failed tasks, and there is one index of all expired tasks;
+ * all are ordered by time. One entry becomes an `End`.
+ *
+ * Reads are bounded, so a long index is sampled. "Routine" failures are those with `noAlert`, which
+ * are skipped. Sizes come in pairs: `full` for a check on request, and `small` for the periodic
+ * background check.
+ */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
@@ -36,20 +44,21 @@ export interface End {
   readonly name: string;
   readonly at: number;
   readonly code: "failed" | "expired";
-  /** These four are absent if it has expired. */
+  /** `queue`, `reason`, `failure` and `error` are undefined for an expired task. */
   readonly queue?: string;
   readonly reason: FailReason | undefined;
   readonly failure: TaskFailure | undefined;
   /** See {@link filteredKindOf}. */
   readonly error: string | undefined;
+  /** The error is `OUTCOME_UNKNOWN`: the task may have done its work. */
   readonly isUnknown: boolean;
   /** It had begun under `atMostOnce`. */
   readonly hasBegun: boolean;
-  /** Its type, reason and error. It does not reveal the error. */
+  /** The key by which ends are grouped: task type, reason, and a hash of the error. */
   readonly subject: string;
-  /** Some ends were not read. */
+  /** The index has more entries than were read. */
   readonly more: boolean;
-  /** Failures with `noAlert` were left out beside it. */
+  /** The same read skipped some failures with `noAlert`. */
   readonly isBesideRoutine?: boolean;
 }
 
@@ -58,8 +67,8 @@ interface Period {
   readonly now: number;
 }
 
-/** The part of an index from a time on. */
-type Index = (from: number) => KeyRange;
+/** One index, as a function that returns the key range of its entries from a given time on. */
+type RangeFromTime = (from: number) => KeyRange;
 
 /**
  * The oldest and the newest ends of a period, at most `most` of each index or queue. Failures with
@@ -70,8 +79,8 @@ export async function readEnds(
   period: Period,
   most: { readonly oldest: number; readonly newest: number } = ENDS_MAX,
 ): Promise<End[]> {
-  const firsts = await firstOfEach(new PageReader(store), failedRange(), QUEUES_MAX);
-  const failed = firsts.flatMap(({ key }): Index[] => {
+  const firstOfEachQueue = await firstOfEach(new PageReader(store), failedRange(), QUEUES_MAX);
+  const failed = firstOfEachQueue.flatMap(({ key }): RangeFromTime[] => {
     const { queue } = parseFailedKey(key) ?? {};
     return queue ? [indexOf(queue)] : [];
   });
@@ -89,14 +98,16 @@ export async function readEnds(
 }
 
 /** The index of a queue's failed tasks, or that of all expired ones. */
-function indexOf(queue: string | undefined): Index {
+function indexOf(queue: string | undefined): RangeFromTime {
   if (!queue) return (from) => troubleRange("expired", from, INSTANT_MS_MAX);
   return (from) => ({ start: failedKey(queue, from, ""), end: failedRange(queue).end });
 }
 
 /**
- * By subject: when the run of such ends began, if that was before `from`. A run begins after {@link
- * LATELY_MS} without such an end. If other ends hide that gap, the result is too early.
+ * Finds when each series of failures began, by subject, for those that began before `from`. A
+ * series begins after a gap of {@link LATELY_MS} without such a failure. The search goes back in
+ * doubling steps, and reads one page per step; if other failures fill that page and hide the gap,
+ * the result is too early.
  */
 export async function readBeginnings(
   store: Store,
@@ -107,22 +118,22 @@ export async function readBeginnings(
   const limit = sampleSize(store, BACK_PAGE);
   await mapConcurrent([...groupBy(ends, ({ queue = "" }) => queue)], async ([queue, own]) => {
     const index = indexOf(queue);
-    const open = new Set(own.map(({ subject }) => subject));
+    const unfinished = new Set(own.map(({ subject }) => subject));
     // Each step reads the first ends of a period that is as long as all later ones together.
     for (
       let backMs = LATELY_MS, until = from;
-      open.size > 0 && backMs <= BACK_MS_MAX;
+      unfinished.size > 0 && backMs <= BACK_MS_MAX;
       backMs *= 2
     ) {
       const since = Math.max(0, from - backMs);
       const range = { start: index(since).start, end: index(until).start };
       const { entries, more } = await store.range(range, { limit });
       const earlier = entries.flatMap((entry) => endOf(entry, more) ?? []);
-      for (const subject of open) {
+      for (const subject of unfinished) {
         const first = earlier.find((end) => end.subject === subject && !end.failure?.noAlert);
         const at = (first ?? (more ? earlier.at(-1) : undefined))?.at;
         if (at !== undefined) beginnings.set(subject, Math.min(at, beginnings.get(subject) ?? at));
-        if (!first || first.at - since >= LATELY_MS) open.delete(subject);
+        if (!first || first.at - since >= LATELY_MS) unfinished.delete(subject);
       }
       until = since;
     }
@@ -131,7 +142,12 @@ export async function readBeginnings(
 }
 
 /** The newest entries. A store reads only forwards, so this finds their start by bisection. */
-async function readNewest(store: Store, index: Index, { from, now }: Period, limit: number) {
+async function readNewest(
+  store: Store,
+  index: RangeFromTime,
+  { from, now }: Period,
+  limit: number,
+) {
   let [early, late, count] = [from, now + 1, 0];
   while (late - early > 1 && count < limit / 2) {
     const middle = Math.floor((early + late) / 2);

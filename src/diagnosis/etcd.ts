@@ -1,3 +1,12 @@
+/**
+ * The health checks of an etcd cluster. They turn the status that each member reports into findings
+ * (results with the level `ok`, `warning` or `error`): unreachable members, a missing leader,
+ * alarms, a database near its quota, and known hazards of the member's version.
+ *
+ * `ownBytes` is the size of etask's own keys, which shows whether removing tasks would help.
+ * `[FACTS]: NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
+ */
+
 import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
@@ -14,8 +23,8 @@ const RESTORE_MEMBER =
   "Restore this member. The cluster works as long as a majority of its members are up.";
 
 /**
- * Asks every member of the cluster about itself, even without a majority. If none answers, the
- * store's own error says enough.
+ * Asks every member for its status, which works even without a quorum. If none answers, nothing is
+ * reported, because the store's connection error already says so.
  */
 export async function checkEtcd(
   { driver: _, ...address }: EtcdLocation,

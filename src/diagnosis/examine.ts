@@ -1,3 +1,10 @@
+/**
+ * The full health examination of `etask doctor` and the dashboard's health page. `examineStore`
+ * checks the store's servers, space and latency. `examineWork` checks tasks and workers, including
+ * checks that are too expensive to run periodically. Both yield findings: results with the level
+ * `ok`, `warning` or `error`.
+ */
+
 import type { Runtime } from "../base/async/loop.ts";
 import { byCause } from "../base/collections/by-cause.ts";
 import { counted } from "../base/text/counted.ts";
@@ -76,10 +83,10 @@ export async function* examineWork(
   const unattended = await checkUnattended(store);
   const problems = [...stranded, ...unattended.filter(({ level }) => level !== "ok")];
   const silent = await checkSilentWorkers(store, clock.now());
-  const refuted = new Set(problems.map(({ check }) => check));
-  if (silent.length > 0) refuted.add("workers").add("running");
+  const checksWithProblems = new Set(problems.map(({ check }) => check));
+  if (silent.length > 0) checksWithProblems.add("workers").add("running");
   yield* silent;
-  yield* work.filter(({ level, check }) => level !== "ok" || !refuted.has(check));
+  yield* work.filter(({ level, check }) => level !== "ok" || !checksWithProblems.has(check));
   yield* unattended;
   const limits = await app.limits.list({ limit: LISTED_MAX });
   const ahead = await checkWrittenAhead(store, limits.items, clock.now());
@@ -131,7 +138,7 @@ async function checkStranded(store: Store, now: number): Promise<Finding[]> {
     const advice = advise("See what a repair would do:", "etask store repair --dry-run");
     return [error("stranded", `${count} ${what}: ${firstFew(ids, 3)}`, advice)];
   };
-  // The check of running tasks has reported the listed ones.
+  // An orphan is a running task without a live worker. `checkWork` reports those that are listed.
   const unlisted = orphans.filter(({ isListed }) => !isListed);
   const findings = [
     ...report(tasks, "cannot start because of a missing index entry"),

@@ -1,3 +1,11 @@
+/**
+ * Defines `Finding`, the result of a health check, and the helpers with which all checks build one.
+ * Findings appear in `etask doctor`, the dashboard, the Beat's log and alerts.
+ *
+ * A check calls `ok`, `warning` or `error` with a statement of what it found, and for a problem
+ * also with advice. `advise` builds advice that ends in a command.
+ */
+
 import { interleave } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
@@ -14,18 +22,23 @@ import type { TaskFailure } from "../task/failure.ts";
 import { CHECK_OF, type FindingCode } from "./codes.ts";
 import { findingSeverity } from "./severity.ts";
 
-/** The key of a finding's facts. JSON omits them, because they name what `redact` may hide. */
+/**
+ * The property that holds a finding's internal data. It is a symbol so that JSON omits it, because
+ * the data can name things that `redact` hides.
+ */
 export const FACTS: unique symbol = Symbol("facts");
 
-/** What connects a finding with others; see `causes.ts`. */
+/** Internal data of a finding, mainly to link it to its cause (`causes.ts`) and for alerts. */
 export interface FindingFacts {
+  /** Strings that describe most of its tasks, such as `node n1` or `type send-email`. */
   readonly traits?: readonly string[];
   /** A finding that has all traits of one of these lists follows from this one. */
   readonly explains?: readonly (readonly string[])[];
   /** Like `explains`, but only while this finding has no cause itself. */
   readonly resembles?: readonly (readonly string[])[];
+  /** The finding is a reason why the store accepts no writes. */
   readonly stopsWrites?: true;
-  /** Replaces its statement while the store accepts no writes. */
+  /** The text to show instead if the finding is caused by a store that accepts no writes. */
   readonly ifUnwritten?: string;
   /** The start of the message that names an error, and the error that the message quotes later. */
   readonly quotes?: { readonly prefix: string; readonly error: TaskFailure };
@@ -34,15 +47,15 @@ export interface FindingFacts {
   readonly incident?: Incident | undefined;
   /** The types of its tasks, if its subject does not name them. */
   readonly types?: readonly string[] | undefined;
-  /** The keys of the findings that this one only counts. They have not ended. */
+  /** For an "N more" finding: the keys of the findings that it stands for, which are still open. */
   readonly counts?: readonly string[];
-  /** It is normal for this long, so an alert waits that time. */
+  /** The problem is normal for this long, so its alert is delayed by this time. */
   readonly graceMs?: number;
   /** compat(data): the key under which 0.7.0 may have stored an open alert about it. */
   readonly formerKey?: string | undefined;
 }
 
-/** Tasks that have failed or expired alike. They stay so when their finding has ended. */
+/** Tasks that have failed or expired the same way. They remain so after the finding has ended. */
 export interface Incident {
   readonly filter: EndedSelection;
   readonly mayRetry: boolean;
@@ -105,8 +118,8 @@ export interface Scene {
 
 /** How long something that has happened stays a finding. */
 export const LATELY_MS = 900_000;
-/** Most findings of one kind. */
-const NAMED_MAX = 20;
+/** Most findings that `firstFindings` keeps of one list. */
+const LISTED_MAX = 20;
 /** The checks whose findings are about the store, unless they state a subject. */
 const STORE_CHECKS = ["store", "restore", "space", "history", "disk", "postgres", "etcd"];
 
@@ -117,12 +130,16 @@ export type Advice = string | AdviceFields;
 export type AdviceFields = Pick<Finding, "advice" | "command" | "fix" | "hint">;
 
 /**
- * The words before a command. A string only introduces it. A pair is a hint that also stands alone,
- * without its period, and what joins the two: `["Start a worker", ", or run:"]`.
+ * The words before a command. A string merely introduces the command. A pair has a hint, which is
+ * also shown alone as a sentence, and the text that joins it to the command:
+ * `["Start a worker", ", or run:"]`.
  */
 export type AdviceWords = string | readonly [hint: string, joint: string];
 
-/** Advice that ends with a command. Quote free text in that with `shellWord`. */
+/**
+ * Builds advice from words and a command. `given` is a read-only command (`Look`), or an object
+ * with a remedy. Quote free text in a command with `shellWord`.
+ */
 export function advise(
   words: AdviceWords | undefined,
   given: Look | CheckedRemedy | WhyReason,
@@ -184,8 +201,8 @@ export function problem(
 export function firstFindings(findings: readonly Finding[], noun: string): Finding[] {
   const newestFirst = findings.toSorted((a, b) => Number(b.since ?? 0) - Number(a.since ?? 0));
   const codes = groupBy(newestFirst, ({ code = "" }) => code);
-  const named = new Set(interleave(codes.values()).slice(0, NAMED_MAX));
-  const others = findings.filter((finding) => !named.has(finding));
+  const listed = new Set(interleave(codes.values()).slice(0, LISTED_MAX));
+  const others = findings.filter((finding) => !listed.has(finding));
   const [next] = others;
   if (!next) return [...findings];
   const message = `the same applies to at least ${counted(others.length, `more ${noun}`)}`;
@@ -193,6 +210,6 @@ export function firstFindings(findings: readonly Finding[], noun: string): Findi
   const { check, code, severity } = next;
   const rest = { check, ...(code && { code }), ...(severity && { severity }), message, ...advice };
   const facts = { [FACTS]: { counts: withKeys(others).flatMap(({ key }) => key ?? []) } };
-  const first = findings.filter((finding) => named.has(finding));
+  const first = findings.filter((finding) => listed.has(finding));
   return [...first, { level: "warning", ...rest, key: `more ${noun}`, ...facts }];
 }

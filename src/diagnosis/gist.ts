@@ -1,6 +1,10 @@
 /**
- * Describes a failure without users' data, for alerts: by its class, its codes and its facts. A
- * class or code is "plain" if it looks like those of libraries, and only then is it shown.
+ * Summarizes a task's error without revealing user data, for alerts and for comparing errors.
+ *
+ * The summary (the "gist") has the error's class and codes, as in `TypeError (ECONNREFUSED)`. A
+ * class or code is used only if it is "plain": it looks like one from a library rather than like
+ * user data. The codes also include "clues", safe details such as an HTTP status or an exit code,
+ * which may be recognized in the message.
  */
 
 import { ERROR_CODES } from "../base/errors.ts";
@@ -20,12 +24,12 @@ const TLS_FAULTS =
   /does not use TLS|requires TLS|certificate required|self-signed certificate|ERR_TLS_[A-Z_]+/;
 const PROGRAM_END = /^[^\s:]+ (?:exited with code (\d+)|was killed by (SIG[A-Z\d]+))[.:]/;
 const QUOTED_MAX = 60;
-const OWN_CODES = new Set<string | undefined>(ERROR_CODES);
+const ETASK_CODES = new Set<string | undefined>(ERROR_CODES);
 
 /** The class of an error and its codes, as in `TypeError (ECONNREFUSED)`. */
 export function gistOf(failure: TaskFailure): string {
   const codes = codesOf(failure);
-  return `${plainFailure(failure).name}${codes.length > 0 ? ` (${codes.join(", ")})` : ""}`;
+  return `${withoutUserData(failure).name}${codes.length > 0 ? ` (${codes.join(", ")})` : ""}`;
 }
 
 /** The plain codes of an error and its causes. */
@@ -33,11 +37,14 @@ export function codesOf(failure: TaskFailure): string[] {
   const own = [plainCode(failure) ?? [], cluesIn(failure)].flat();
   const inner = failure.cause ? codesOf(failure.cause) : [];
   // The number of a gRPC status adds nothing to the code that etask has given it.
-  const isSaid = (code: string) => failure.code?.startsWith("RPC_") && /^\d{1,2}$/.test(code);
-  return [...new Set([...own, ...inner.filter((code) => !isSaid(code))])];
+  const isRedundant = (code: string) => failure.code?.startsWith("RPC_") && /^\d{1,2}$/.test(code);
+  return [...new Set([...own, ...inner.filter((code) => !isRedundant(code))])];
 }
 
-/** What a sentence about tasks with this failure starts with; empty if nothing is known. */
+/**
+ * A prefix for a message about tasks with this error, such as `Error (ENOSPC) on node n1: `; empty
+ * if nothing is known. An error without codes is quoted by the start of its message.
+ */
 export function failurePrefix(failure: TaskFailure, node: string | undefined): string {
   const [start = ""] = codesOf(failure).length > 0 ? [] : failure.message.split(/\.?\n|\. |\.$/);
   const what = `${gistOf(failure)}${start && ` "${shortened(start, QUOTED_MAX)}"`}`;
@@ -52,8 +59,9 @@ export function withoutRepeat(text: string, failure: TaskFailure, prefix: string
   const isQuoted = prefix.includes(`"${message.replace(/\.$/, "")}"`);
   const isOnlyCodes = message === "" || message.split(", ").every((part) => codes.includes(part));
   const hasOwnCode = failure.code !== plainCode(failure);
-  const isSaid = prefix.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasOwnCode;
-  return isSaid ? text.replace(`: ${failureText(failure)}`, "") : text;
+  const isRedundant =
+    prefix.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasOwnCode;
+  return isRedundant ? text.replace(`: ${failureText(failure)}`, "") : text;
 }
 
 /** The node on which a task has last failed. */
@@ -61,9 +69,12 @@ export function nodeOf({ attempts, agent, error }: TaskView): string | undefined
   return error?.node ?? attempts.findLast((each) => each.error)?.agent ?? agent ?? agentIn(error);
 }
 
-/** For a failure without `node`. Only the first words of its message are etask's own. */
+/**
+ * Extracts the node from the message of an etask error that has no `node` field. Only the start of
+ * the message is searched, because etask did not write the rest.
+ */
 function agentIn(failure: TaskFailure | undefined): string | undefined {
-  if (!failure?.code || !OWN_CODES.has(failure.code) || !/^(RPC|AGENT)_/.test(failure.code)) {
+  if (!failure?.code || !ETASK_CODES.has(failure.code) || !/^(RPC|AGENT)_/.test(failure.code)) {
     return undefined;
   }
   return /^[^:.]*?\bagent ([\w.-]+) at \S+:\d/.exec(failure.message)?.[1];
@@ -72,7 +83,7 @@ function agentIn(failure: TaskFailure | undefined): string | undefined {
 /** Whether a code says only how a task has failed, as `FINAL_ERROR` does, and nothing about why. */
 export function isGeneric(code: string): boolean {
   const isOfProgram = /^(exit code|killed by) /.test(code);
-  return isOfProgram || (OWN_CODES.has(code) && !code.startsWith("STORE_"));
+  return isOfProgram || (ETASK_CODES.has(code) && !code.startsWith("STORE_"));
 }
 
 /** Whether the error says that a node could not be called, or went away. */
@@ -82,7 +93,7 @@ export function isUnreached(failure: TaskFailure | undefined): boolean {
 
 /** A task as an alert may describe it: without users' data, but with its nodes and error codes. */
 export function forAlerts(task: TaskView): TaskView {
-  const plain = (error: TaskFailure | undefined) => error && plainFailure(error);
+  const plain = (error: TaskFailure | undefined) => error && withoutUserData(error);
   return {
     ...withoutPayloads(task),
     agent: task.agent ?? nodeOf(task),
@@ -110,7 +121,7 @@ function failedStepsIn(failure: TaskFailure): string[] {
   return step !== undefined && isOwn ? [step, ...inner] : inner;
 }
 
-function plainFailure(failure: TaskFailure): TaskFailure {
+function withoutUserData(failure: TaskFailure): TaskFailure {
   const { name, cause } = failure;
   const code = plainCode(failure);
   const step = failedStepIn(failure);
@@ -120,7 +131,7 @@ function plainFailure(failure: TaskFailure): TaskFailure {
     message: [...(step ? [`step ${steps.join("/")}`] : []), ...cluesIn(failure)].join(", "),
     ...(code && { code }),
     ...factsIn({ ...programEndOf(failure), node: failure.node, step, status: failure.status }),
-    ...(cause && { cause: plainFailure(cause) }),
+    ...(cause && { cause: withoutUserData(cause) }),
   };
 }
 
@@ -141,8 +152,8 @@ function programEndOf(failure: TaskFailure): FailureFacts {
 }
 
 /**
- * How a program ended, and the codes that a message mentions. Those come from fixed lists, so they
- * tell nothing else.
+ * The safe details of an error: how a program ended, an HTTP or gRPC status, a system error or a
+ * TLS fault. They are numbers or match fixed patterns, so they reveal nothing else of the message.
  */
 function cluesIn(failure: TaskFailure): string[] {
   const { message, code } = failure;

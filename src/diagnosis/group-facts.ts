@@ -1,4 +1,12 @@
-/** How a group of tasks relates to other findings; see `causes.ts`. */
+/**
+ * Describes a group of failing or waiting tasks, so that the health warning (finding) about it can
+ * be linked to its cause and its consequences.
+ *
+ * The description is a `FindingFacts`. `traits` are strings that describe the tasks, such as
+ * `node n1`. `explains` has lists of traits: another finding with all traits of one list is a
+ * consequence of this one. `resembles` works the same way, but only while this finding has no cause
+ * itself.
+ */
 
 import { groupBy } from "../base/collections/group-by.ts";
 import type { See, WhyReason } from "../broker/why/reason.ts";
@@ -18,7 +26,10 @@ import { codesOf, failedStepIn, failurePrefix, isGeneric, nodeOf } from "./gist.
 const COMPARED_MAX = 5;
 const DEPTH_MAX = 3;
 
-/** The newest of these failed tasks and a few others, each replaced by the step that failed it. */
+/**
+ * Reads an evenly spread sample of these failed tasks, starting with the newest. A workflow that
+ * failed because of a step is represented by that step's task or error.
+ */
 export async function sampleOf(store: Store, ends: readonly { id: string }[]): Promise<TaskView[]> {
   const stride = Math.ceil(ends.length / COMPARED_MAX);
   const some = ends.toReversed().filter((_, index) => index % stride === 0);
@@ -38,7 +49,7 @@ async function originOf(store: Store, id: string, depth = 0): Promise<TaskView |
   return child && child.state === "failed" ? child : { ...view, error: cause };
 }
 
-/** The error that most of the tasks have, and their node if they all have the same. */
+/** A message prefix that names the error of the majority, and the node if all tasks share one. */
 export function errorPrefix(failing: readonly TaskView[], see: See): string {
   const alike = groupBy(failing, ({ error }) => (error ? errorTrait(error) : ""));
   const [task] = [...alike.values()].find(({ length }) => 2 * length > failing.length) ?? [];
@@ -60,11 +71,11 @@ export function failingFacts(
   const { name, error } =
     tasks.find((each) => each.error && traits.includes(errorTrait(each.error))) ?? {};
   if (!error) return { traits, failure: tasks[0]?.error };
-  const same = errorTrait(error);
+  const sameErrorTrait = errorTrait(error);
   const node = traits.filter((trait) => trait.startsWith("node "));
   // A class alone is too common to connect task types; so is a generic code, except on one node.
-  const connects = codesOf(error).some((code) => node.length > 0 || !isGeneric(code));
-  const shared = connects ? [same] : [same, `type ${name}`];
+  const linksTaskTypes = codesOf(error).some((code) => node.length > 0 || !isGeneric(code));
+  const shared = linksTaskTypes ? [sameErrorTrait] : [sameErrorTrait, `type ${name}`];
   const waiting = tasks.some(({ state }) => state !== "failed") ? [name, workflow] : [];
   return {
     traits,
@@ -86,7 +97,7 @@ export function waitingFacts(
   const { calls } = task.state ?? {};
   const nodes = typeof calls === "string" ? [calls] : [];
   const labels = typeof calls === "object" ? decodeSelector(calls.labels).labels : {};
-  const held = RULES[code]?.isOfQueue ? `queue ${queue}` : `type ${name}`;
+  const scopeTrait = RULES[code]?.isOfQueue ? `queue ${queue}` : `type ${name}`;
   const traits = [
     ...nodes.map((node) => `waits for node ${node}`),
     ...Object.entries(labels).map((pair) => `waits for label ${pair.join("=")}`),
@@ -97,12 +108,12 @@ export function waitingFacts(
     ...(code === "replay-failed" ? ["failing", `type ${name}`, `worker ${worker}`] : []),
   ];
   const explains = [
-    [held, `state ${state}`],
-    [held, "state expired"],
+    [scopeTrait, `state ${state}`],
+    [scopeTrait, "state expired"],
     ...(workflow ? [[`type ${workflow}`, "state scheduled"]] : []),
     ...(code === "agent-away" || code === "agent-unreachable" ? nodesAway(nodes) : []),
     ...(code === "key-missing" ? [[`key for ${queue}`]] : []),
-    ...(code === "unknown-kind" ? [["code cannot-resume", held]] : []),
+    ...(code === "unknown-kind" ? [["code cannot-resume", scopeTrait]] : []),
     ...(code === "no-worker" ? [["code workers-missing"]] : []),
   ];
   return { traits, explains };

@@ -1,7 +1,12 @@
 /**
- * Finds rollouts that do not move: calls that `beforeCall` keeps postponing while a node is down or
- * drained. Nothing records what a `beforeCall` waits for, so the finding states both facts, and no
- * cause.
+ * A health check for stalled rollouts: tasks whose `beforeCall` hook keeps postponing their calls
+ * while some node has long been down or drained. Nothing records what a hook waits for, so the
+ * warning states both observations, and does not claim that one causes the other.
+ *
+ * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
+ * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
+ * consequence.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { groupBy } from "../base/collections/group-by.ts";
@@ -38,8 +43,8 @@ export async function checkHeldCalls(
   const known = new Set(tasks.map(({ id }) => id));
   const unread = running.filter(({ id }) => !known.has(id));
   if (unread.length === 0 && !tasks.some(({ state }) => state?.refused)) return [];
-  const out = lastingAbsences(await listNodes(store), now);
-  if (!out[0]) return [];
+  const absentNodes = lastingAbsences(await listNodes(store), now);
+  if (!absentNodes[0]) return [];
   const newest = unread.sort((a, b) => Number(b.takenAt) - Number(a.takenAt));
   const ids = newest.slice(0, JUST_TAKEN_MAX).map(({ id }) => id);
   const all = [...tasks, ...(await readOutlines(store, ids))];
@@ -48,23 +53,23 @@ export async function checkHeldCalls(
   );
   const types = [...groupBy(postponed.flat(), ({ spec }) => spec.name)];
   const advice = advise(
-    isNodeDown(out[0]) ? IF_DOWN : IF_DRAINED,
-    `etask agents get ${out[0].name}`,
+    isNodeDown(absentNodes[0]) ? IF_DOWN : IF_DRAINED,
+    `etask agents get ${absentNodes[0].name}`,
   );
   return mapConcurrent(types.slice(0, TYPES_MAX), async ([name, own]) => {
     const first = own[0] as StoredTask;
     const read = await readOutlines(store, tasksAbove(first.spec));
-    const above = read.flatMap((task) => task?.spec ?? []);
-    const blocked = above[0] ? `, so ${above[0].name} is blocked` : "";
+    const ancestors = read.flatMap((task) => task?.spec ?? []);
+    const blocked = ancestors[0] ? `, so ${ancestors[0].name} is blocked` : "";
     const held = `${counted(own.length, `${name} task`)} ${own.length === 1 ? "is" : "are"}`;
     const statement = {
       headline: `${held} held back by beforeCall${blocked}`,
-      details: [`Meanwhile ${outText(out, now)}`],
+      details: [`Meanwhile ${outText(absentNodes, now)}`],
       subject: { kind: "type", name, count: own.length },
     } as const;
-    const limits = above.flatMap((spec) => spec.limits ?? []);
+    const limits = ancestors.flatMap((spec) => spec.limits ?? []);
     const explains = [
-      ...[first.spec, ...above].map((spec) => [`type ${spec.name}`, "state scheduled"]),
+      ...[first.spec, ...ancestors].map((spec) => [`type ${spec.name}`, "state scheduled"]),
       ...limits.map((limit) => ["code limit", `limit ${limit.name}`]),
     ];
     return {

@@ -1,3 +1,15 @@
+/**
+ * A health check for missing encryption keys. When the codec keeps failing for a running task, the
+ * worker keeps the task in its slot, and lists it under `keyWaits` in its own record. This check
+ * combines those lists into one error.
+ *
+ * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts. A
+ * `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
+ * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
+ * consequence.
+ */
+
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellWord } from "../base/text/shell-word.ts";
@@ -16,24 +28,24 @@ export async function checkKeyWaits(
   { store, now, see }: Scene,
   workers: readonly LiveWorker[],
 ): Promise<Finding[]> {
-  const held = workers
+  const workerWaits = workers
     .flatMap((worker) => (worker.keyWaits ? { ...worker.keyWaits, worker } : []))
     .sort((a, b) => a.at - b.at);
-  const ids = held.flatMap(({ tasks }) => tasks).slice(0, READS_MAX);
+  const ids = workerWaits.flatMap(({ tasks }) => tasks).slice(0, READS_MAX);
   const read = await readOutlines(store, ids);
   const tasks = read.flatMap((task) => (task?.state?.state === "running" ? see(viewOf(task)) : []));
-  if (!held[0] || !tasks[0]) return [];
+  if (!workerWaits[0] || !tasks[0]) return [];
   const { id, queue } = tasks[0];
-  const count = held.reduce((sum, each) => sum + each.count, 0);
-  const few = (names: readonly string[]) => firstFew([...new Set(names)], 3);
+  const count = workerWaits.reduce((sum, each) => sum + each.count, 0);
+  const firstNames = (names: readonly string[]) => firstFew([...new Set(names)], 3);
   const tags = tasks.flatMap((task) => task.tags ?? []);
   const headline =
     `a key is missing, or its service is down: the codec has been failing for ` +
-    `${ageText(now - held[0].at)} for ${counted(count, "running task")} ` +
-    `(${few(tasks.map(({ name }) => name))}${tags[0] ? `; tags: ${few(tags)}` : ""})`;
+    `${ageText(now - workerWaits[0].at)} for ${counted(count, "running task")} ` +
+    `(${firstNames(tasks.map(({ name }) => name))}${tags[0] ? `; tags: ${firstNames(tags)}` : ""})`;
   const effect =
     `Such tasks cannot end, and hold slots for queue ${queue} on ` +
-    few(held.map(({ worker }) => locationText(worker)));
+    firstNames(workerWaits.map(({ worker }) => locationText(worker)));
   const statement = { headline, details: [effect], subject: { kind: "type", count } } as const;
   const advice = advise(
     [
@@ -44,6 +56,6 @@ export async function checkKeyWaits(
     `etask tasks why ${shellWord(id)}`,
   );
   const explains = tasks.flatMap((task) => [locationTraits(task), [`slots of ${task.queue}`]]);
-  const facts = { key: "key waits", since: new Date(held[0].at), [FACTS]: { explains } };
+  const facts = { key: "key waits", since: new Date(workerWaits[0].at), [FACTS]: { explains } };
   return [{ ...error("key-holds-slots", statement, advice), ...facts, task: id, queue }];
 }

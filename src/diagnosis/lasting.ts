@@ -1,3 +1,11 @@
+/**
+ * Reports "lasting" findings: problems with one task that a person must deal with, such as a failed
+ * undo or an unknown outcome. Unlike other results of the health checks, they are stored when they
+ * occur, so they are reported however old they are, even after the task has been removed.
+ *
+ * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ */
+
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { CHANGES } from "../broker/why/changes.ts";
@@ -10,11 +18,15 @@ import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
 import { nodeOf } from "./gist.ts";
 
 const READS_MAX = 200;
-const NAMED_MAX = 5;
+const LISTED_PER_CODE_MAX = 5;
 
 const why = (task: string) => `etask tasks why ${task}` as const;
 
-const WORDS = {
+/**
+ * For each code: the end of the headline (`what`), the advice and its command (`remedy`), and the
+ * advice if the task no longer exists.
+ */
+const TEXTS_BY_CODE = {
   "undo-failed": {
     what: "could not be undone",
     advice: ["Fix the cause, then run the remaining undos again", ":"],
@@ -47,25 +59,32 @@ const WORDS = {
   },
 } as const;
 
-/** Reports the lasting findings, however old: the newest singly, the rest by count. */
+/**
+ * For each code, returns one finding for each of the newest cases, and one that counts the rest.
+ */
 export async function checkLasting(scene: Scene): Promise<Finding[]> {
   const { entries, more } = await scene.store.range(findingRange(), { limit: READS_MAX });
   const found = await findingsIn(scene.store, entries);
-  return (Object.keys(WORDS) as (keyof typeof WORDS)[]).flatMap((code) => {
-    const own = found.filter((each) => each.code === code);
-    const newest = own.toSorted((a, b) => b.at - a.at).slice(0, NAMED_MAX);
+  return (Object.keys(TEXTS_BY_CODE) as (keyof typeof TEXTS_BY_CODE)[]).flatMap((code) => {
+    const withCode = found.filter((each) => each.code === code);
+    const newest = withCode.toSorted((a, b) => b.at - a.at).slice(0, LISTED_PER_CODE_MAX);
     const named = newest.map((each) => findingOf(scene, each));
-    if (own.length === named.length) return named;
-    const tasks = `${more ? "at least " : ""}${counted(own.length - named.length, "more task")}`;
-    const rest = error(code, `${tasks} ${WORDS[code].what}`, advise("", "etask findings list"));
+    if (withCode.length === named.length) return named;
+    const tasks = `${more ? "at least " : ""}${counted(withCode.length - named.length, "more task")}`;
+    const rest = error(
+      code,
+      `${tasks} ${TEXTS_BY_CODE[code].what}`,
+      advise("", "etask findings list"),
+    );
     return [...named, { ...rest, key: code }];
   });
 }
 
 function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
   const { code, id, name, queue, at, task } = found;
-  const { what, ifRemoved } = WORDS[code];
-  const { advice, remedy } = WORDS[isOutcomeUnknown(task?.state?.error) ? "outcome-unknown" : code];
+  const { what, ifRemoved } = TEXTS_BY_CODE[code];
+  const { advice, remedy } =
+    TEXTS_BY_CODE[isOutcomeUnknown(task?.state?.error) ? "outcome-unknown" : code];
   const seen = task && see(viewOf(task));
   const failure = seen?.error;
   const node = seen && nodeOf(seen);

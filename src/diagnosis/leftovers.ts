@@ -1,4 +1,11 @@
-/** Before an alert is resolved: checks that its problem has ended, and finds the tasks it left. */
+/**
+ * Used before an alert is resolved. When a problem is no longer among the findings (the results of
+ * the health checks), `stillHit` verifies that it has really ended. `leftOf` then lists the tasks
+ * that it left failed, expired, paused or waiting, for the alert's last message.
+ *
+ * `affectedBy` notes beforehand which tasks to look at. A `Scene` holds the store, the time of the
+ * check, and `see`, which redacts a task for the reader.
+ */
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";
@@ -18,9 +25,9 @@ import { checkRetries } from "./tasks.ts";
 /** Most task types that are named. */
 export const TYPES_MAX = 5;
 /** The checks whose problems keep tasks waiting in a queue. */
-const OF_QUEUES = ["queues", "kinds", "limits"];
+const QUEUE_CHECKS = ["queues", "kinds", "limits"];
 /** The checks whose problems can hit tasks of any type. */
-const OF_ALL_TASKS = ["workers", "agents", "beat", "restore", "space", "disk", "postgres", "etcd"];
+const GLOBAL_CHECKS = ["workers", "agents", "beat", "restore", "space", "disk", "postgres", "etcd"];
 
 /** The tasks that a problem may have hit. Alerts store it, so it has only ids and names. */
 export interface Affected {
@@ -28,7 +35,7 @@ export interface Affected {
   readonly types?: readonly string[];
   /** The queue in which they have waited. */
   readonly queue?: string;
-  /** The one that the finding has named last. */
+  /** The example task that the finding named most recently. */
   readonly task?: string;
   readonly since: string;
 }
@@ -40,21 +47,25 @@ export interface Leftover {
   readonly command: string;
 }
 
-/** `undefined` if its problem leaves no tasks behind. */
+/**
+ * Describes the tasks that a finding affects; `undefined` if its problem leaves no tasks behind.
+ */
 export function affectedBy(finding: Finding, now: number): Affected | undefined {
   const { check, subject, task, queue } = finding;
   const named = subject?.kind === "type" && subject.name ? [subject.name] : undefined;
   const types = finding[FACTS]?.types ?? named;
-  if (!types && task === undefined && !OF_ALL_TASKS.includes(check)) return undefined;
+  if (!types && task === undefined && !GLOBAL_CHECKS.includes(check)) return undefined;
   return {
     ...(types && types.length <= TYPES_MAX && { types }),
-    ...(queue !== undefined && OF_QUEUES.includes(check) && { queue }),
+    ...(queue !== undefined && QUEUE_CHECKS.includes(check) && { queue }),
     ...(task !== undefined && { task }),
     since: new Date(finding.since ?? now).toISOString(),
   };
 }
 
-/** One look at the store, for all problems that seem to have ended. */
+/**
+ * Examines all problems that seem to have ended at one moment, and shares index reads among them.
+ */
 export class LeftoverSearch {
   readonly #scene: Scene;
   readonly #surveys = new Map<string, Promise<RetrySample>>();
@@ -76,7 +87,11 @@ export class LeftoverSearch {
     const { store, now, see } = this.#scene;
     if (code === "retry-later" || code === "replay-failed") {
       const index = code === "retry-later" ? "retry" : "paused";
-      const page = await readRetryingOf(store, now, (await this.#indexed(index, affected)).entries);
+      const page = await readRetryingOf(
+        store,
+        now,
+        (await this.#indexEntries(index, affected)).entries,
+      );
       // A few retries among many successes are no problem any more.
       if (index === "retry") return (await checkRetries(this.#scene, page)).find(isSame)?.task;
       if (page.paused[0]) return page.paused[0].view.id;
@@ -92,7 +107,7 @@ export class LeftoverSearch {
   /** What is left of these tasks, the worst first. */
   async leftOf(affected: Affected): Promise<Leftover[]> {
     const found = [
-      ...(await this.#ended(affected)),
+      ...(await this.#failedOrExpired(affected)),
       ...(await this.#retried(affected)),
       ...(await this.#waiting(affected)),
     ];
@@ -103,7 +118,7 @@ export class LeftoverSearch {
     return [{ kind: "task", text: `Task ${task.id} is still ${state}`, command }];
   }
 
-  async #ended({ types, since }: Affected): Promise<Leftover[]> {
+  async #failedOrExpired({ types, since }: Affected): Promise<Leftover[]> {
     const { store, now } = this.#scene;
     const ends = await readEnds(store, { from: Date.parse(since), now });
     return (["failed", "expired"] as const).flatMap((kind) => {
@@ -115,8 +130,8 @@ export class LeftoverSearch {
   }
 
   async #retried(affected: Affected): Promise<Leftover[]> {
-    const paused = await this.#indexed("paused", affected);
-    const { entries, more } = await this.#indexed("retry", affected);
+    const paused = await this.#indexEntries("paused", affected);
+    const { entries, more } = await this.#indexEntries("retry", affected);
     const pausedIds = new Set(paused.entries.map(({ id }) => id));
     const retrying = { entries: entries.filter(({ id }) => !pausedIds.has(id)), more };
     return [
@@ -132,7 +147,8 @@ export class LeftoverSearch {
     return [{ kind: "waiting", text, command: `etask queues get ${queue}` }];
   }
 
-  async #indexed(index: "retry" | "paused", { types }: Affected): Promise<RetrySample> {
+  /** The affected types' entries in the index of retries or of paused tasks. */
+  async #indexEntries(index: "retry" | "paused", { types }: Affected): Promise<RetrySample> {
     const survey = this.#surveys.get(index) ?? surveyIndex(this.#scene.store, index);
     this.#surveys.set(index, survey);
     const { entries, more } = await survey;

@@ -1,6 +1,7 @@
 /**
- * Reads tasks for a sample. A small sample is bounded by records rather than tasks, because a task
- * that has failed often costs as much to read as ten others.
+ * Reads tasks for the health checks. A check on request reads all tasks that it asks for. The
+ * periodic background check uses "small samples", which are limited by the number of stored records
+ * rather than tasks: each failed attempt adds a record, so one task can cost as much as ten others.
  */
 import { usesSmallSamples } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
@@ -17,7 +18,9 @@ export async function readExisting(store: Store, ids: readonly string[]): Promis
 }
 
 /**
- * Reads tasks up to the bound, or all in a full sample. Those in `read` count against the bound.
+ * Reads the first of these tasks, in batches, until the record limit is reached; without small
+ * samples, reads them all. `read` are tasks that the caller has already read, which count towards
+ * the limit.
  */
 export async function readFirst(
   store: Store,

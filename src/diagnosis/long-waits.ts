@@ -1,4 +1,8 @@
-/** Decides whether a group of tasks has waited for long enough to be a finding. */
+/**
+ * Decides whether a group of waiting tasks has waited long enough for a health warning. Each reason
+ * for waiting has a `Rule` with a threshold (`afterMs`). Tasks that wait for a limit, or for idle
+ * capacity, are expected to wait, and get a longer time.
+ */
 import type { WhyReason } from "../broker/why/reason.ts";
 import { IDLE_MS, LIMITED_MS, type Rule } from "../broker/why/rules.ts";
 import { readOutline } from "../task/read/outline.ts";
@@ -6,6 +10,9 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { openLimits } from "../task/records/index-entries.ts";
 import type { Scene } from "./finding.ts";
 
+/**
+ * Tasks that wait for the same reason. `first` is the id of the first one; `names` are their types.
+ */
 interface Waiting {
   readonly reason: WhyReason;
   readonly first: string;
@@ -15,7 +22,10 @@ interface Waiting {
   readonly isQueueLimited?: boolean;
 }
 
-/** Always true of a stall. A limit may hold a task for its `warnAfter`, or else an hour. */
+/**
+ * A stalled group is always reported. A group held by a limit is reported after its first task's
+ * `warnAfter`, or else after an hour.
+ */
 export async function hasWaitedTooLong(
   { store, now }: Scene,
   rule: Rule,
@@ -26,7 +36,7 @@ export async function hasWaitedTooLong(
   const waitedMs = now - since.getTime();
   if (!rule.isLimit && waitedMs < (idle ? IDLE_MS : rule.afterMs)) return false;
   const task = await readOutline(store, first);
-  const isLimited = rule.isLimit || (task && isLetThrough(task, group));
+  const isLimited = rule.isLimit || (task && wasDelayedByLimit(task, group));
   return !isLimited || waitedMs >= (task?.spec.warnMs ?? LIMITED_MS);
 }
 
@@ -34,7 +44,7 @@ export async function hasWaitedTooLong(
  * Whether a limit explains the age of a task, although the limit is not full at this moment: it has
  * just freed a permit, or a rate has let through more tasks than there are slots.
  */
-function isLetThrough({ spec, state }: StoredTask, group: Waiting): boolean {
+function wasDelayedByLimit({ spec, state }: StoredTask, group: Waiting): boolean {
   const { reason, names, isQueueLimited = false } = group;
   const kinds = openLimits(spec, state).map(({ kind }) => kind);
   if (reason.code === "next") return isQueueLimited || kinds.some((kind) => kind !== "ready");

@@ -1,4 +1,13 @@
-/** Reports missing nodes. Those that went together and share a label, as a rack does, are one. */
+/**
+ * A health check for nodes that have gone offline. Nodes that went offline at about the same time
+ * (a "wave") and share a label, such as `rack=b`, are reported as one outage. Any other missing
+ * node is reported alone, after a grace period.
+ *
+ * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
+ * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
+ * consequence.
+ */
 import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";
@@ -21,36 +30,41 @@ interface OffNode {
   readonly isOverdue: boolean;
 }
 
-/** The outages, and the findings about tasks without those that an outage replaces. */
+/**
+ * Returns the findings about offline nodes (`outages`), and the given findings about tasks
+ * (`others`), minus those about tasks that wait for a group of nodes: the outage replaces them.
+ */
 export function withNodeOutages(
-  ofTasks: readonly Finding[],
+  taskFindings: readonly Finding[],
   nodes: readonly NodeView[],
   now: number,
 ): { readonly outages: Finding[]; readonly others: Finding[] } {
   const missing = nodes.flatMap(ifMissing);
   const groups = outagesOf(missing, nodes);
   const replaced = new Set<Finding>();
-  const ofGroups = [...groups].flatMap(([label, off]) => {
-    const waiting = ofTasks.filter((finding) => waitsFor(finding, off));
+  const groupFindings = [...groups].flatMap(([label, off]) => {
+    const waiting = taskFindings.filter((finding) => waitsFor(finding, off));
     if (isRetired(off, waiting, now)) return [];
     for (const finding of waiting) replaced.add(finding);
     const all = nodes.filter((node) => labelsOf(node).includes(label)).length;
     return outageFinding({ label, off, all, waiting }, now);
   });
   const grouped = new Set([...groups.values()].flat());
-  const ofSingles = missing.flatMap((node) => {
+  const singleFindings = missing.flatMap((node) => {
     if (grouped.has(node) || node.isOverdue || now - node.since < GRACE_MS) return [];
-    const waiting = ofTasks.filter((finding) => waitsFor(finding, [node]));
+    const waiting = taskFindings.filter((finding) => waitsFor(finding, [node]));
     return isRetired([node], waiting, now) ? [] : singleFinding(node, waiting, now);
   });
   const outages = [
-    ...firstFindings(ofGroups, "label"),
-    ...firstFindings(ofSingles, "offline node"),
+    ...firstFindings(groupFindings, "label"),
+    ...firstFindings(singleFindings, "offline node"),
   ];
-  return { outages, others: ofTasks.filter((finding) => !replaced.has(finding)) };
+  return { outages, others: taskFindings.filter((finding) => !replaced.has(finding)) };
 }
 
-/** Nodes that no task has missed for a while were probably meant to go. */
+/**
+ * Whether these nodes were probably removed on purpose: long offline, and no task waits for them.
+ */
 function isRetired(off: readonly OffNode[], waiting: readonly Finding[], now: number): boolean {
   return waiting.length === 0 && off.every(({ since }) => now - since >= LATELY_MS);
 }
@@ -93,8 +107,9 @@ function wavesOf(nodes: readonly OffNode[]): OffNode[][] {
 }
 
 /**
- * The labels that several of these nodes share. A label ranks by the number of its nodes that are
- * among them, times their share. So a whole rack comes before a label that every node has.
+ * The labels that several nodes of a wave share, best first. The score is the number of offline
+ * nodes with the label, times the fraction of the label's nodes that they make up. So a whole rack
+ * ranks above a label that every node has.
  */
 function rankedLabels(
   wave: readonly OffNode[],
@@ -155,7 +170,9 @@ function outageFinding({ label, off, all, waiting }: Outage, now: number): Findi
   };
 }
 
-/** The findings about its tasks stay, and follow from this one. */
+/**
+ * The finding for one offline node. Findings about tasks that wait for it become its consequences.
+ */
 function singleFinding(node: OffNode, waiting: readonly Finding[], now: number): Finding {
   const { name, since } = node;
   const statement = {
@@ -170,12 +187,15 @@ function singleFinding(node: OffNode, waiting: readonly Finding[], now: number):
     ],
     `etask agents get ${name}`,
   );
-  const ofTasks = waiting.map((finding) => ["code agent-away", ...(finding[FACTS]?.traits ?? [])]);
+  const taskFindings = waiting.map((finding) => [
+    "code agent-away",
+    ...(finding[FACTS]?.traits ?? []),
+  ]);
   return {
     ...warning("nodes-down", statement, advice),
     key: `node down ${name}`,
     since: new Date(since),
-    [FACTS]: { explains: [...nodesAway([name]), ...ofTasks] },
+    [FACTS]: { explains: [...nodesAway([name]), ...taskFindings] },
   };
 }
 

@@ -1,3 +1,14 @@
+/**
+ * The health checks of nodes and their agents: expired certificates, unreachable agents, drained
+ * nodes, agents that do not record their calls, and nodes that did not return after a task took
+ * them down, as for a reboot.
+ *
+ * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ * Under `[FACTS]`, a finding has `traits` (strings that describe its tasks, such as `node n1`) and
+ * `explains` (lists of traits). Another finding that has all traits of one such list is shown as a
+ * consequence. Its `key` identifies a problem from one check to the next.
+ */
+
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { readNodeFaults } from "../broker/nodes/faults.ts";
@@ -26,8 +37,9 @@ export async function checkNodes(
   const hasExpired = ({ name, unreachable = "" }: NodeView) =>
     (agents.get(name)?.certifiedUntil ?? now) < now || isExpiredCertificate(unreachable);
   const isUnreachable = (node: NodeView) => node.unreachable && !hasExpired(node);
-  const named = (fits: (node: NodeView) => unknown) => nodes.filter(fits).map(({ name }) => name);
-  const namesOf = (fits: (node: NodeView) => unknown) => firstFew(named(fits), 5);
+  const named = (predicate: (node: NodeView) => unknown) =>
+    nodes.filter(predicate).map(({ name }) => name);
+  const namesOf = (predicate: (node: NodeView) => unknown) => firstFew(named(predicate), 5);
   const firstUnreachable = nodes.find(isUnreachable);
   const live = nodes.filter(({ state }) => state !== "off");
   const findings: Finding[] = [];
@@ -57,8 +69,8 @@ export async function checkNodes(
       warning("agents-outdated", `these agents do not record their calls: ${names}`, advice),
     );
   }
-  const list = (word: string, fits: (node: NodeView) => boolean) =>
-    nodes.some(fits) ? `; ${word}: ${namesOf(fits)}` : "";
+  const list = (word: string, predicate: (node: NodeView) => boolean) =>
+    nodes.some(predicate) ? `; ${word}: ${namesOf(predicate)}` : "";
   const isOffline = (node: NodeView) => node.state === "off" && isNodeDown(node);
   const off = list("rebooting", isRebooting) + list("offline", isOffline);
   const explains: Record<string, string[][]> = {
@@ -92,10 +104,10 @@ async function drainedFinding(
 ): Promise<Finding> {
   const drained = nodes.filter(({ drain }) => drain);
   const faultsOf = await readNodeFaults(store, now);
-  const sound = drained.filter(
+  const resumable = drained.filter(
     (node) => judgeNode({ ...signsOfNode(node), ...faultsOf(node.name) }).advice === "resumeAgent",
   );
-  const agent = await firstAwaited(store, sound);
+  const agent = await firstAwaited(store, resumable);
   const names = drained.map(({ name }) => name);
   const headline = `these nodes are drained, so they take no new calls: ${firstFew(names, 5)}`;
   const advice = agent

@@ -1,12 +1,15 @@
 /**
- * # The diagnosis that the log, the alerts and the metrics of an app share
+ * Runs the health checks in the background, once for an app's log, alerts and metrics together.
+ * Their results are called findings.
  *
- * It runs when one of them asks, at most once in {@link ROUND_MS}, and takes small samples.
+ * A "round" runs when one of these readers asks, at most once in {@link ROUND_MS}. Each reader is
+ * identified by its `see` function, which redacts tasks for it.
  *
- * Samples do not bound its cost: workers, nodes and schedules are not sampled, and one task can
- * have megabytes. So the bytes that it reads are rate-limited. While that budget is overdrawn, a
- * round checks only the servers, the Beat and the newest failures, and repeats the other findings.
- * It checks everything at once if the servers or the Beat change state, or tasks fail in a new way.
+ * The full check samples tasks, but can still be expensive: workers, nodes and schedules are not
+ * sampled, and one task can have megabytes. So the bytes that it reads are rate-limited. While that
+ * budget is overdrawn, a round checks only the servers, the Beat and the newest failures, and
+ * repeats the other findings. A full check runs regardless if the servers or the Beat change state,
+ * or if tasks fail in a new way.
  */
 import { pause } from "../base/async/loop.ts";
 import { byCause } from "../base/collections/by-cause.ts";
@@ -44,7 +47,7 @@ type Found = ReadonlyMap<See, Finding[]>;
 /** The result of a round. */
 interface Round<Findings> {
   readonly findings: Findings;
-  /** Counts the checks of everything. A round that only repeats their findings keeps the number. */
+  /** The number of full checks so far. It stays the same in a round that only repeats findings. */
   readonly check: number;
 }
 
@@ -62,28 +65,32 @@ export function periodicDiagnosis(store: Store, clock: Clock): PeriodicDiagnosis
 export class PeriodicDiagnosis {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #view: RepeatedReads;
+  readonly #cachedStore: RepeatedReads;
   readonly #readers = new Set<See>();
   #round: { readonly found: Promise<Round<Found>>; staleAt: number } | undefined;
-  #work: Found = new Map();
+  #lastFullFindings: Found = new Map();
   /** When the budget allows the next check of everything. */
   #nextCheckAt = Number.NEGATIVE_INFINITY;
-  #checks = 0;
+  #fullChecks = 0;
   /** The keys of all problems in the last round, and of those of the servers. */
   #keys = { all: new Set<string | undefined>(), ofServers: "" };
-  /** An alert needs two checks, and should not wait for the budget to allow the second. */
+  /**
+   * Set when a new problem appears. Its alert needs a second full check, which skips the budget.
+   */
   #mustConfirm = false;
-  /** Stays set if the check fails, because its trigger may be seen only once. */
+  /**
+   * A full check is due. Stays set if that check fails, because its trigger may not be seen again.
+   */
   #mustCheck = false;
   /** When each kind of failure was last seen. */
   readonly #failures = new Map<string, number>();
-  #lookedAt = 0;
-  #alerted: readonly string[] = [];
+  #lastRoundAt = 0;
+  #alertedTaskIds: readonly string[] = [];
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
-    this.#view = new RepeatedReads(store);
+    this.#cachedStore = new RepeatedReads(store);
   }
 
   /**
@@ -99,7 +106,7 @@ export class PeriodicDiagnosis {
   async round(see: See): Promise<Round<Finding[]>> {
     this.#readers.add(see);
     const last = this.#round;
-    const round = last && this.#clock.monotonic() < last.staleAt ? last : this.#begin();
+    const round = last && this.#clock.monotonic() < last.staleAt ? last : this.#beginRound();
     const found = await round.found;
     const findings = found.findings.get(see);
     if (findings) return { ...found, findings };
@@ -110,7 +117,7 @@ export class PeriodicDiagnosis {
 
   /** Includes the tasks of the open alerts in all samples. Another process may have found them. */
   follow(ids: readonly string[]): void {
-    this.#alerted = ids;
+    this.#alertedTaskIds = ids;
   }
 
   /** Like {@link problems}, but an outage of the store is a finding. */
@@ -129,7 +136,8 @@ export class PeriodicDiagnosis {
     return orOutage(store, clock, whileAvailable(store, clock, find()));
   }
 
-  #begin() {
+  /** Starts a round. Its result is reused until `staleAt`; a failed round is not reused. */
+  #beginRound() {
     const beganAt = this.#clock.monotonic();
     const found = whileAvailable(this.#store, this.#clock, this.#check());
     const round = { found, staleAt: Number.POSITIVE_INFINITY };
@@ -146,53 +154,61 @@ export class PeriodicDiagnosis {
     const now = clock.now();
     const [servers, space] = [await checkServers(store, clock), await checkSpace(store, now)];
     const ofServers = keysOf([...servers, ...space]).join();
-    const isDue = this.#nextCheckAt <= clock.monotonic() || this.#work.size < this.#readers.size;
+    const isDue =
+      this.#nextCheckAt <= clock.monotonic() || this.#lastFullFindings.size < this.#readers.size;
     this.#mustCheck ||= isDue || this.#mustConfirm || ofServers !== this.#keys.ofServers;
-    this.#mustCheck ||= await this.#isDirty(now);
-    if (this.#mustCheck) await this.#checkWork();
+    this.#mustCheck ||= await this.#hasNewTrouble(now);
+    if (this.#mustCheck) await this.#runFullCheck();
     this.#mustCheck = false;
-    this.#lookedAt = now;
+    this.#lastRoundAt = now;
     const findings = new Map(
-      [...this.#work].map(([see, work]) => [see, problemsIn([...servers, ...work, ...space])]),
+      [...this.#lastFullFindings].map(([see, work]) => [
+        see,
+        problemsIn([...servers, ...work, ...space]),
+      ]),
     );
     // Keys are the same for all readers.
     const [first = []] = findings.values();
     const all = new Set(first.map(({ key }) => key));
     this.#mustConfirm = !this.#mustConfirm && [...all].some((key) => !this.#keys.all.has(key));
     this.#keys = { all, ofServers };
-    return { findings, check: this.#checks };
+    return { findings, check: this.#fullChecks };
   }
 
-  async #checkWork(): Promise<void> {
+  async #runFullCheck(): Promise<void> {
     const now = () => this.#clock.now();
     const at = now();
-    this.#view.beginRound();
-    useSmallSamples(this.#view);
-    const [found = []] = this.#work.values();
-    await readFollowed(this.#view, [...found.flatMap(taskToFollow), ...this.#alerted]);
+    this.#cachedStore.beginRound();
+    useSmallSamples(this.#cachedStore);
+    const [found = []] = this.#lastFullFindings.values();
+    await readFollowed(this.#cachedStore, [
+      ...found.flatMap(taskToFollow),
+      ...this.#alertedTaskIds,
+    ]);
     // The readers make the same reads at the same moments, so the view makes each only once.
     const checks = [...this.#readers].map(
-      async (see) => [see, await checkWork(this.#view, now, { see, at })] as const,
+      async (see) => [see, await checkWork(this.#cachedStore, now, { see, at })] as const,
     );
-    this.#work = new Map(await Promise.all(checks));
-    this.#checks += 1;
+    this.#lastFullFindings = new Map(await Promise.all(checks));
+    this.#fullChecks += 1;
+    // Convert the bytes read into waiting time, less the saved-up budget.
     const endedAt = this.#clock.monotonic();
     const from = Math.max(this.#nextCheckAt, endedAt - BUDGET.savedMax / BUDGET.bytesPerMs);
-    const costMs = this.#view.receivedBytes / BUDGET.bytesPerMs;
+    const costMs = this.#cachedStore.receivedBytes / BUDGET.bytesPerMs;
     this.#nextCheckAt = Math.min(from + costMs, endedAt + PAUSE_MS_MAX);
   }
 
   /** Whether the Beat's state has changed, or tasks have failed in a new way. */
-  async #isDirty(now: number): Promise<boolean> {
-    // A failure is stored a little after its time, which is that of another clock.
-    const from = Math.min(now, this.#lookedAt) - ROUND_MS;
+  async #hasNewTrouble(now: number): Promise<boolean> {
+    // Overlap with the last round: a failure is stored after its timestamp, from another clock.
+    const from = Math.min(now, this.#lastRoundAt) - ROUND_MS;
     const [beat, ends] = await Promise.all([
       checkBeat(this.#store, () => this.#clock.now()),
       readEnds(this.#store, { from, now }, NEWEST_ENDS),
     ]);
     const failures = this.#failures;
     for (const [subject, at] of failures) if (now - at >= LATELY_MS) failures.delete(subject);
-    const [reported = []] = this.#work.values();
+    const [reported = []] = this.#lastFullFindings.values();
     const isDirty =
       beatStateIn(beat) !== beatStateIn(reported) ||
       ends.some(({ subject }) => !failures.has(subject));
@@ -201,7 +217,10 @@ export class PeriodicDiagnosis {
   }
 }
 
-/** Tasks that have ended are found by their indexes. */
+/**
+ * The finding's example task, which the next sample must include so that the finding stays stable.
+ * Tasks that have ended need not be followed, because they are found through their indexes.
+ */
 function taskToFollow({ task, dismiss, [FACTS]: facts }: Finding): string[] {
   return task === undefined || dismiss !== undefined || facts?.incident ? [] : [task];
 }
@@ -218,7 +237,8 @@ export async function logFindings(
 ): Promise<void> {
   let known = new Map<string | undefined, Finding>();
   const handover = await beat.handover?.();
-  // Short leaderships share one period, or each would begin by repeating all findings.
+  // If leaders change often, continue the previous leader's interval. Otherwise each new leader
+  // would begin by logging all findings again.
   const passedMs = handover?.mayBeShort ? handover.ledMs % LOG_EVERY_MS : 0;
   for (await pause(beat, LOG_EVERY_MS - passedMs, signal); !signal.aborted; ) {
     if (hasListeners("etask:beat:finding")) {

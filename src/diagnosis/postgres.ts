@@ -1,3 +1,12 @@
+/**
+ * The health checks of a PostgreSQL store. They turn a report about the server into findings
+ * (results with the level `ok`, `warning` or `error`). `checkPostgres` is the full check of
+ * `etask doctor`, including advice on the setup; `postgresProblems` is the subset that also runs
+ * periodically.
+ *
+ * `[FACTS]: NO_WRITES` marks a finding as the cause of the problems that follow when writes fail.
+ */
+
 import { messageOf } from "../base/errors.ts";
 import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
@@ -56,6 +65,10 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
   return found;
 }
 
+/**
+ * Notes on which database roles can change tasks, and on whether their privileges make etask ignore
+ * the values in notifications.
+ */
 function roleTexts(schema: string, { roles }: PostgresReport): string[] {
   const ignored = "values in notifications are ignored, so starts and results take one more read";
   if (!roles) {

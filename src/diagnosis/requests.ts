@@ -1,3 +1,10 @@
+/**
+ * A health check for stuck requests. A request is a call, such as a cancel, that an application
+ * made inside its own PostgreSQL transaction. After the commit, it is moved from an inbox table
+ * into the store (`takeIn`), and an elected process (the leader) carries it out. The check reports
+ * the oldest requests if they make no progress.
+ */
+
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { movingFrom, STUCK_MS } from "../broker/requests/progress.ts";
@@ -16,7 +23,8 @@ export async function checkStuckRequests({ store, now }: Scene): Promise<Finding
   if (!requests || !(await requests.isWaiting())) return [];
   const first = () => store.range(REQUESTS_RANGE, { limit: REQUESTS_MAX });
   let [page, leader] = await Promise.all([first(), store.get(REQUEST_LEADER_KEY)]);
-  // A leader takes requests in itself. A store that cannot be written to is another finding.
+  // Without a leader, nobody may have moved the requests in, so do it here. Ignore a failure:
+  // another check reports a store that cannot be written to.
   if (!leader && !page.entries[0]) page = await requests.takeIn().then(first, () => page);
   if (!page.entries[0]) return [];
   const moving = await movingFrom(store, now);

@@ -1,6 +1,14 @@
 /**
- * Samples the tasks that are being retried or are paused. A short index is read entirely. Of a long
- * one, the sample has some tasks of each type, so that one failing type does not hide another.
+ * Samples the tasks that are being retried or are paused, for the health checks and the dashboard's
+ * list of errors.
+ *
+ * The store has an index of retries, ordered by due time. If it is short, all of its tasks are
+ * read. Otherwise a "survey" reads only index entries to learn which task types occur, and some
+ * tasks of each type are read, so that one failing type does not hide another. "Followed" tasks,
+ * the examples of earlier warnings, are always included.
+ *
+ * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
+ * check.
  */
 
 import { interleave, spreadOver } from "../base/collections/fair-share.ts";
@@ -23,7 +31,10 @@ import { isPaused } from "../task/steps/paused.ts";
 import { readExisting, readFirst } from "./light-reads.ts";
 import { type IndexedRetry, readFront, recentSurvey } from "./retry-index.ts";
 
-/** Up to this many retries are all read. Of more, as many of the first, and as many others. */
+/**
+ * A shorter index is read entirely. Of a longer one, up to this many tasks are read from its front,
+ * and as many again by type.
+ */
 const READS_MAX = { full: 300, small: 50 };
 /** Of each type: its oldest tasks, and as many others, which rotate from check to check. */
 const OLDEST_OF_TYPE = { full: 25, small: 3 };
@@ -37,8 +48,8 @@ export interface Retrying {
   /** With the error of its last failed attempt. */
   readonly view: TaskView;
   /**
-   * Failed attempts, or tries of a step, and the times of the first known and the last one. None if
-   * its worker could not start it.
+   * The number of failed attempts, or of failed tries of a step; 0 if the worker could not start
+   * the task. `since` and `at` are the times of the first known failure and of the last.
    */
   readonly failures: number;
   readonly since: number;
@@ -74,9 +85,9 @@ export async function readRetrying(
   const most = sampleSize(store, READS_MAX);
   const front = await readFront(store, "retry", most);
   const first = front.entries.map(({ id }) => id);
-  const again = running.slice(0, most);
+  const runningIds = running.slice(0, most);
   if (!front.more) {
-    const tasks = await readExisting(store, [...first, ...again]);
+    const tasks = await readExisting(store, [...first, ...runningIds]);
     return { ...retryingAndPaused(tasks), more: running.length > most, shares: new Map() };
   }
   const failing = outcomes.filter(({ failed, tag, node }) => failed > 0 && !tag && !node);
@@ -87,13 +98,16 @@ export async function readRetrying(
   const examples = [...groupBy(failing, ({ name }) => name).values()].map((rows) =>
     rows.flatMap(({ tasks }) => tasks).slice(0, 1),
   );
-  const lists = [...ofEachType(store, paused.entries), ...ofEachType(store, survey.entries)];
+  const lists = [
+    ...sampleIdsByType(store, paused.entries),
+    ...sampleIdsByType(store, survey.entries),
+  ];
   const chosen = spreadOver([...lists, ...examples], most, sampleIteration(store));
   const ids = interleave(chosen).slice(0, most);
   const followed = followedTasks(store).filter(({ id }) => !ids.includes(id));
   const others = [...followed, ...(await readExisting(store, ids))];
   const sampled = new Set([...ids, ...followed.map(({ id }) => id)]);
-  const unsampled = interleave([first, again]).filter((id) => !sampled.has(id));
+  const unsampled = interleave([first, runningIds]).filter((id) => !sampled.has(id));
   const due = await readFirst(store, [...new Set(unsampled)], others);
   for (const { id } of due) sampled.add(id);
   const tasks = [...others.filter((task) => stillFails(task, now)), ...due];
@@ -106,20 +120,26 @@ export async function readRetryingOf(
   now: number,
   entries: readonly IndexedRetry[],
 ): Promise<RetryingPage> {
-  const ids = ofEachType(store, entries).flat();
+  const ids = sampleIdsByType(store, entries).flat();
   const tasks = (await readExisting(store, ids)).filter((task) => stillFails(task, now));
   const shares = sharesOf(entries, new Set(ids));
   return { ...retryingAndPaused(tasks), more: ids.length < entries.length, shares };
 }
 
-/** The size of a group. Unread tasks count too, if all of its type that were read belong to it. */
+/**
+ * Estimates the real size of a group of `length` sampled tasks. If the group has all sampled tasks
+ * of its type, the unread tasks of that type are assumed to belong to it too.
+ */
 export function sizeOfGroup({ shares }: RetryingPage, name: string, length: number): number {
   const { read = 0, unread = 0 } = shares.get(name) ?? {};
   return read > 0 && length >= read ? Math.max(length, read + unread) : length;
 }
 
-/** Generated ids are ordered by age. The oldest stay the same, so they are cheap to read again. */
-function ofEachType(store: Store, entries: readonly IndexedRetry[]): string[][] {
+/**
+ * Picks ids of each type: the oldest, and a rotating choice of the others. Generated ids sort by
+ * age. The oldest stay the same between checks, so they are cheap to read again.
+ */
+function sampleIdsByType(store: Store, entries: readonly IndexedRetry[]): string[][] {
   const most = sampleSize(store, OLDEST_OF_TYPE);
   return [...groupBy(entries, ({ name }) => name).values()].map((own) => {
     const ids = own.map(({ id }) => id).sort();
@@ -173,6 +193,7 @@ export async function readBlocked(
   return found.flat();
 }
 
+/** Describes a task's failures so far; `undefined` if it is not being retried, or has `noAlert`. */
 function retryingOf(task: StoredTask): Retrying | undefined {
   if (isPaused(task.state)) return undefined;
   const view = viewOf(task);

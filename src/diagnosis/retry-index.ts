@@ -1,6 +1,12 @@
 /**
- * Reads the indexes of retries and of paused workflows. They are ordered by time, so the tasks of
- * one type can fill any number of pages. But their entries are small, and name the type.
+ * Reads the indexes of retries and of paused workflows, for the health checks.
+ *
+ * Both are ordered by time, so one task type can fill the first pages and hide the others. A
+ * "survey" therefore reads many entries, which are small and name the type, and then probes the
+ * rest of the index at doubling time intervals. The periodic check reuses a survey for a while.
+ *
+ * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
+ * check.
  */
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { PageReader } from "../store/page-reader.ts";
@@ -12,15 +18,16 @@ import { readOr } from "../task/read/task-reader.ts";
 import { decodeDue } from "../task/records/decode.ts";
 
 const RANGES: Readonly<Record<Index, KeyRange>> = { retry: RETRY_RANGE, paused: PAUSED_RANGE };
-/** Entries that a survey reads in a row, in pages, and at each of the later times. */
+/** Most entries that a survey reads from the front, before it begins to probe. */
 const SURVEYED_MAX = { full: 2_000, small: 1_250 };
-const PAGE = 250;
-const PROBE = 20;
+const PAGE_SIZE = 250;
+const PROBE_SIZE = 20;
 /**
- * How long a survey is reused: per entry, which keeps it to half of the periodic diagnosis's read
- * budget; at most; and if the size of the index has not changed.
+ * How long a survey is reused: `perEntry` for each of its entries, up to `max`. That keeps surveys
+ * to half of the periodic check's read budget. A complete survey is reused for up to `unchanged` if
+ * the index still has the same size.
  */
-const REPEAT_MS = { perEntry: 60, max: 70_000, unchanged: 300_000 };
+const REUSE_MS = { perEntry: 60, max: 70_000, unchanged: 300_000 };
 
 type Index = "retry" | "paused";
 
@@ -42,7 +49,7 @@ interface Survey extends RetrySample {
   readonly failing: readonly string[];
 }
 
-const SURVEY = new SampleNote<Survey>();
+const LAST_SURVEY = new SampleNote<Survey>();
 
 /** The entries that are due first. */
 export async function readFront(store: Store, index: Index, limit: number): Promise<RetrySample> {
@@ -61,12 +68,12 @@ export async function surveyIndex(store: Store, index: Index): Promise<RetrySamp
     found.push(...entries);
     return more && last ? { start: afterKey(last.key), end: range.end } : undefined;
   };
-  while (rest && found.length < sampleSize(store, SURVEYED_MAX)) rest = await read(rest, PAGE);
+  while (rest && found.length < sampleSize(store, SURVEYED_MAX)) rest = await read(rest, PAGE_SIZE);
   const more = rest !== undefined;
   for (let gapMs = 1_000; rest; gapMs *= 2) {
     const from = (parseTroubleKey(found.at(-1)?.key ?? "")?.at ?? INSTANT_MS_MAX) + gapMs;
     if (from >= INSTANT_MS_MAX) break;
-    rest = await read(troubleRange(index, from, INSTANT_MS_MAX), PROBE);
+    rest = await read(troubleRange(index, from, INSTANT_MS_MAX), PROBE_SIZE);
   }
   return { entries: retriesIn(found), more };
 }
@@ -80,13 +87,13 @@ export async function recentSurvey(
   now: number,
   failing: readonly string[],
 ): Promise<RetrySample> {
-  const last = SURVEY.recall(store);
+  const last = LAST_SURVEY.recall(store);
   const isRecent =
     last &&
     failing.every((name) => last.failing.includes(name)) &&
     (await isReusable(store, now, last));
   const survey = isRecent ? last : { ...(await surveyIndex(store, "retry")), at: now, failing };
-  SURVEY.keep(store, survey);
+  LAST_SURVEY.keep(store, survey);
   return survey;
 }
 
@@ -96,12 +103,14 @@ async function isReusable(
   { entries, more, at }: Survey,
 ): Promise<boolean> {
   const ageMs = Math.abs(now - at);
-  if (ageMs < Math.min(entries.length * REPEAT_MS.perEntry, REPEAT_MS.max)) return true;
-  if (more || ageMs >= REPEAT_MS.unchanged) return false;
+  if (ageMs < Math.min(entries.length * REUSE_MS.perEntry, REUSE_MS.max)) return true;
+  if (more || ageMs >= REUSE_MS.unchanged) return false;
   return (await countIn(store, RETRY_RANGE)) === entries.length;
 }
 
-/** A task that is retried between two pages is in both. */
+/**
+ * Decodes entries, without duplicates: a task that is retried between two pages appears in both.
+ */
 function retriesIn(entries: readonly Entry[]): IndexedRetry[] {
   const records = entries.flatMap((entry) =>
     parseTroubleKey(entry.key) ? (readOr(entry, decodeDue) ?? []) : [],

@@ -1,9 +1,10 @@
 /**
- * Reads an index of ended tasks, and skips the routine failures (those with `noAlert`, such as
- * declined cards), which would fill its samples.
+ * Reads an index of failed tasks for the health checks, and skips the routine failures (those with
+ * `noAlert`, such as declined cards), which would otherwise fill the sample.
  *
- * A long stretch of routine failures is read once. From then on it is only counted, and read again
- * if its count has changed, so it does not use up the read budget of the periodic diagnosis.
+ * A "stretch" is a run of consecutive routine entries. It is read once, and its key range and size
+ * are remembered. Later reads only ask the store to count that range, and skip it if the count is
+ * unchanged. That saves the limited read budget of the periodic check.
  */
 import { remember } from "../base/collections/remember.ts";
 import { afterKey, countIn } from "../store/range.ts";
@@ -13,8 +14,12 @@ import { parseFailedKey } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeFailed } from "../task/records/decode.ts";
 
-/** Most routine failures that one sample reads; the next one continues. Most stretches counted. */
+/**
+ * Most routine failures that one call reads (`small` in the periodic check). The next call skips
+ * them, and so gets further.
+ */
 const READ_MAX = { full: 10_000, small: 1_000 };
+/** Most stretches that are remembered, and that one call counts. */
 const STRETCHES_MAX = 100;
 /** A shorter stretch is cheaper to read than to count, and a longer one costly to reread. */
 const STRETCH = { min: 20, max: 1_000 };
@@ -24,7 +29,7 @@ interface Stretch extends KeyRange {
   readonly count: number;
 }
 
-/** For each store, by their starts. */
+/** The remembered stretches of each store, by their first key. */
 const stretches = new WeakMap<Store, Map<string, Stretch>>();
 
 /** The beginning of a range, without its routine failures. */
@@ -51,17 +56,18 @@ export async function readAlerting(
   const readMax = sampleSize(store, READ_MAX);
   const entries: Entry[] = [];
   let { start } = range;
-  let [read, counted, hasRoutine] = [0, 0, false];
+  let [routineRead, stretchesCounted, hasRoutine] = [0, 0, false];
   /** The routine failures right before `start`. */
   let current: Stretch | undefined;
   const rememberCurrent = () => {
     if (current && current.count >= STRETCH.min)
       remember(known, current.start, current, STRETCHES_MAX);
   };
-  while (start < range.end && entries.length < limit && read < readMax) {
-    const next = counted < STRETCHES_MAX ? firstIn(known, { start, end: range.end }) : undefined;
+  while (start < range.end && entries.length < limit && routineRead < readMax) {
+    const next =
+      stretchesCounted < STRETCHES_MAX ? firstIn(known, { start, end: range.end }) : undefined;
     if (next && next.start <= start) {
-      counted += 1;
+      stretchesCounted += 1;
       if ((await countIn(store, next)) !== next.count) known.delete(next.start);
       else [current, start, hasRoutine] = [next, next.end, true];
       continue;
@@ -72,7 +78,7 @@ export async function readAlerting(
       start = afterKey(entry.key);
       if (isRoutineEntry(entry)) {
         current = extended(current, entry.key);
-        [read, hasRoutine] = [read + 1, true];
+        [routineRead, hasRoutine] = [routineRead + 1, true];
         rememberCurrent();
       } else {
         entries.push(entry);
@@ -92,7 +98,7 @@ function firstIn(known: ReadonlyMap<string, Stretch>, range: KeyRange): Stretch 
     .sort((a, b) => (a.start < b.start ? -1 : 1))[0];
 }
 
-/** The stretch that ends with this key: the one before it, or else a new one. */
+/** Adds a key to the stretch before it, or starts a new stretch if there is none or it is full. */
 function extended(before: Stretch | undefined, key: string): Stretch {
   const end = afterKey(key);
   if (!before || before.count >= STRETCH.max) return { start: key, end, count: 1 };

@@ -1,6 +1,12 @@
 /**
- * Chooses the running tasks that may be late. Progress never moves a task's deadline (its
- * allowance) earlier, so the periodic diagnosis reads a task once, and again only after that time.
+ * Samples running tasks for the health check that finds tasks that run too long.
+ *
+ * Each task has an allowance: the time after which it counts as late. Progress never makes that
+ * time earlier. So the periodic check remembers the tasks that it has read, and skips them until
+ * their time is up, which leaves its reads for other tasks.
+ *
+ * Sizes come in pairs: `full` for a check on request, and `small` for the periodic background
+ * check.
  */
 import { interleave, spreadOver } from "../base/collections/fair-share.ts";
 import { groupBy } from "../base/collections/group-by.ts";
@@ -17,7 +23,7 @@ import { readExisting } from "./light-reads.ts";
 const OLDEST_MAX = { full: 200, small: 40 };
 const OTHERS_MAX = { full: 100, small: 0 };
 
-const KNOWN = new SampleNote<ReadonlyMap<string, StoredTask>>();
+const REMEMBERED_TASKS = new SampleNote<ReadonlyMap<string, StoredTask>>();
 
 /** Some running tasks. */
 export interface RunningSample {
@@ -28,13 +34,16 @@ export interface RunningSample {
   readonly more: boolean;
 }
 
-/** Picks round-robin among the unread tasks and each type's late ones. Pass the oldest first. */
+/**
+ * Reads tasks that may be late. It picks round-robin among the tasks never read and the known late
+ * tasks of each type, so that one type cannot fill the sample. `running` must be oldest first.
+ */
 export async function sampleRunning(
   { store, now }: Scene,
   running: readonly RunningTask[],
   types: TimesByType,
 ): Promise<RunningSample> {
-  const earlier = [...(KNOWN.recall(store)?.values() ?? []), ...followedTasks(store)];
+  const earlier = [...(REMEMBERED_TASKS.recall(store)?.values() ?? []), ...followedTasks(store)];
   const takenAt = new Map(running.map((task) => [task.id, Number(task.takenAt)]));
   const isSameAttempt = ({ id, state }: StoredTask) =>
     takenAt.has(id) && state?.takenAt === takenAt.get(id);
@@ -42,9 +51,9 @@ export async function sampleRunning(
   const inTime = [...known.values()].filter(
     (task) => (allowanceOf(task, types)?.until ?? Number.POSITIVE_INFINITY) > now,
   );
-  const spared = new Set(inTime.map(({ id }) => id));
-  const doubtful = running.map(({ id }) => id).filter((id) => !spared.has(id));
-  const all = interleave(groupBy(doubtful, (id) => known.get(id)?.spec.name ?? "").values());
+  const inTimeIds = new Set(inTime.map(({ id }) => id));
+  const possiblyLate = running.map(({ id }) => id).filter((id) => !inTimeIds.has(id));
+  const all = interleave(groupBy(possiblyLate, (id) => known.get(id)?.spec.name ?? "").values());
   const most = sampleSize(store, OLDEST_MAX);
   const ids = [
     ...all.slice(0, most),
@@ -52,7 +61,7 @@ export async function sampleRunning(
   ];
   const read = await readExisting(store, ids);
   const kept = [...known.values(), ...read].map((task) => [task.id, withoutData(task)] as const);
-  KNOWN.keep(store, new Map(kept));
+  REMEMBERED_TASKS.keep(store, new Map(kept));
   return { read, inTime, more: ids.length < all.length };
 }
 

@@ -1,4 +1,11 @@
-/** Finds schedules whose runs do not take place, or should not. */
+/**
+ * The health check of schedules. It reports a schedule that is `late` (a due run has not started),
+ * `skips` runs, is `behind` (runs pile up in its buffer), or was `dropped` from the code but still
+ * runs.
+ *
+ * A finding is one result of the health checks behind `etask doctor`, the dashboard and alerts. Its
+ * `traits`, such as `queue emails`, let it be linked to the finding about its cause.
+ */
 
 import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
@@ -80,7 +87,7 @@ export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> 
   return found.flat();
 }
 
-/** The last run may not even have started, so its own reason comes first. */
+/** Advice for overlapping runs. It points to the last run first, which may be stuck waiting. */
 function overlapAdvice(runs: ScheduleRecord["runs"]): Advice {
   const fix =
     "Fix what holds up its last run. If runs are just slow, schedule them less often or change " +
@@ -89,6 +96,7 @@ function overlapAdvice(runs: ScheduleRecord["runs"]): Advice {
   return last ? advise([fix, ". For the cause, run:"], `etask tasks why ${last.id}`) : `${fix}.`;
 }
 
+/** The first problem that applies to a schedule, if any. */
 function problemOf(
   name: string,
   { paused, nextTick, skips, fired, runs, declared, buffered, definition }: ScheduleRecord,
@@ -102,7 +110,8 @@ function problemOf(
   if (paused) return undefined;
   const cause = skips && SKIPPED[skips.why];
   const isMissed = skips?.why === "missed";
-  // Missed runs are usually followed by one that catches up, so they stay visible for a while.
+  // Report skips if no run has started since (`fired` is unchanged). Missed runs are usually
+  // followed by one that catches up, so they stay visible for a while longer.
   if (cause && (skips.fired === fired || (isMissed && now - skips.last < LATELY_MS))) {
     const what = `has skipped ${counted(skips.count, "run")}, the first ${ageText(now - skips.since)} ago`;
     const advice = isMissed

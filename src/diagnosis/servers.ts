@@ -1,4 +1,8 @@
-/** The state of what a store runs on: its servers, or its disk. */
+/**
+ * A quick health check of what the store runs on: the PostgreSQL server, the etcd members, or the
+ * disk of an embedded store. It is cheap enough to run periodically, and to explain an outage. A
+ * finding is one result of the health checks behind `etask doctor`, the dashboard and alerts.
+ */
 
 import { statfs } from "node:fs/promises";
 import { SparingReader } from "../base/async/sparing-reader.ts";
@@ -16,13 +20,13 @@ import { postgresProblems, refusalFindings } from "./postgres.ts";
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
 /** With less, a commit may not fit. */
 const FULL_BYTES = 1024 ** 2;
-/** A silent server must not delay the caller for longer. Its finding goes to the next caller. */
+/** How long a caller waits for the servers. A later answer is kept for the next caller. */
 const WAIT_MS = 500;
 
 type Codes = readonly (FindingCode | undefined)[];
-const BLOCKERS: Codes = ["store-read-only", "postgres-locked", "postgres-replica-silent"];
-/** What follows when nothing can be written. Their advice would mislead. */
-const EFFECTS: Codes = [
+const WRITE_BLOCKERS: Codes = ["store-read-only", "postgres-locked", "postgres-replica-silent"];
+/** Problems that merely follow when nothing can be written. Their advice would mislead. */
+const EFFECTS_OF_NO_WRITES: Codes = [
   ...(["beat-silent", "beat-missing", "no-beat", "due", "schedule-late", "next"] as const),
   ...(["workers-missing", "no-worker", "worker-blocked", "worker-silent"] as const),
 ];
@@ -34,12 +38,13 @@ export async function checkServers(store: Store, clock: Clock): Promise<Finding[
   if (!store.url && !store.upkeep) return [];
   const owner = store.upkeep ?? store;
   const reader =
-    readers.get(owner) ?? new SparingReader(() => ask(store).catch(refusalFindings), clock);
+    readers.get(owner) ??
+    new SparingReader(() => queryServers(store).catch(refusalFindings), clock);
   readers.set(owner, reader);
   return (await reader.read(WAIT_MS)) ?? [];
 }
 
-async function ask(store: Store): Promise<Finding[]> {
+async function queryServers(store: Store): Promise<Finding[]> {
   // For these drivers `upkeep` is the driver itself, so it reaches them through any wrapper.
   const upkeep = store.upkeep as
     | Partial<Pick<EtcdStore, "status"> & Pick<PostgresStore, "serverState">>
@@ -56,13 +61,13 @@ async function ask(store: Store): Promise<Finding[]> {
 
 /** Whether the finding says why the store accepts no writes. */
 export function blocksWrites({ code, level }: Finding): boolean {
-  return BLOCKERS.includes(code) || (code === "postgres-connections" && level === "error");
+  return WRITE_BLOCKERS.includes(code) || (code === "postgres-connections" && level === "error");
 }
 
 /** Leaves out what merely follows from a store that accepts no writes. */
 export function withoutEffects(findings: readonly Finding[]): Finding[] {
   const isBlocked = findings.some(blocksWrites);
-  return findings.filter(({ code }) => !isBlocked || !EFFECTS.includes(code));
+  return findings.filter(({ code }) => !isBlocked || !EFFECTS_OF_NO_WRITES.includes(code));
 }
 
 /** Checks the free space for an embedded store. */

@@ -1,4 +1,11 @@
-/** What `doctor` says about the other users of an etcd. */
+/**
+ * The checks of `etask doctor` for an etcd that etask shares with others: whether two etask
+ * namespaces (key prefixes) overlap, and whether the Beat's compaction deletes history that other
+ * programs may need. Compaction always applies to the whole etcd.
+ *
+ * As a `guest`, the Beat spares other programs' history until space runs short. The note `chosen`
+ * means that the operator has configured compaction explicitly.
+ */
 import { readHistoryPolicy } from "../beat/shared-history.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreSharing } from "../store/upkeep.ts";
@@ -11,7 +18,9 @@ const CHOICES =
   'To compact after 3 minutes, set beat: { compaction: "3m" }. To keep their history, set ' +
   "beat: { compaction: false } and start etcd with --auto-compaction-retention.";
 
-/** No warning yet: the Beat may have another user, and finds out whether anybody else compacts. */
+/**
+ * Only a note: the Beat may run as another user, and itself detects whether anybody else compacts.
+ */
 const DENIED =
   "this user may not compact, so etcd needs auto-compaction (--auto-compaction-retention=5m), or " +
   "the Beat a user with the root role";

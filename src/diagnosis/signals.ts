@@ -10,7 +10,10 @@ import { advise, type Finding, type Scene, warning } from "./finding.ts";
 /** Most tasks that are examined. */
 const TASKS_MAX = 50;
 
-/** Reports tasks that have ended without reading signals from `signalOrStart`, by type. */
+/**
+ * A health check for tasks that ended without reading signals that `signalOrStart` sent them. Such
+ * tasks are listed in an index. Returns one warning for each task type, with an example task.
+ */
 export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
   const { entries, more } = await store.range(UNREAD_RANGE, { limit: TASKS_MAX });
   const found = await readBounded(store, entries, async ({ key }, store) => {

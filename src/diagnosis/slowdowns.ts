@@ -1,4 +1,10 @@
-/** Finds task types whose attempts still end, but take many times longer than before. */
+/**
+ * A health check for task types whose attempts still end, but take far longer than before.
+ *
+ * Its input is each type's run times, as one histogram per period. The latest periods that are
+ * about equally slow are compared with the median of the earlier ones. A type is reported if it is
+ * at least ten times slower, and chance is very unlikely to explain that.
+ */
 import { shellWord } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
 import {
@@ -25,6 +31,7 @@ export function slowdowns(types: TimesByType, now: number): Finding[] {
     const last = periods.at(-1);
     if (!last || name === OTHERS || now - last.at > PRESENT_MS) return [];
     const ms = meanOf(last);
+    // The slow periods begin after the last one that was more than three times as fast.
     const from = periods.findLastIndex((period) => meanOf(period) < ms / 3) + 1;
     // Attempts that only failed, however fast, are no baseline.
     const before = periods.slice(0, from).filter(({ succeeded }) => succeeded > 0);
@@ -53,7 +60,11 @@ function sumOf(periods: readonly TimesOfPeriod[]): TimeCounter {
   return sum;
 }
 
-/** Applies the Chernoff bound to the number of times that reach the median of `recent`. */
+/**
+ * Whether the recent attempts are too slow to be chance. An attempt counts as slow if it reaches
+ * the median of `recent`, and `share` is how often that happened before. The Chernoff bound limits
+ * the probability of seeing this many slow attempts at that rate.
+ */
 function isUnusual(recent: TimeCounter, before: TimeCounter): boolean {
   const count = timesCounted(recent);
   const median = topBucket(recent, count / 2);

@@ -1,3 +1,9 @@
+/**
+ * The health check of a store with a size quota, such as etcd. It warns when half of the quota is
+ * used, and reports an error once new tasks are refused (`closed`). If the Beat lacks permission to
+ * compact the store's history (`denied`), it also checks that something else does so.
+ */
+
 import { isOverdue, readDenied } from "../beat/denied-compaction.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreUsage } from "../store/upkeep.ts";

@@ -1,3 +1,9 @@
+/**
+ * A health check for tasks enqueued from SQL. Such a call does not see the task's definition in
+ * code, so it can omit options that the definition has. The omission is recorded for each task
+ * type, and this check turns the recent records into warnings.
+ */
+
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { ageText } from "../base/time/duration.ts";
 import {
@@ -13,8 +19,8 @@ import { type Finding, type Scene, warning } from "./finding.ts";
 
 const TYPES_MAX = 200;
 /**
- * How long a call stays a finding. A correct call shortens that, but not to nothing, because it may
- * come from other code than the faulty one.
+ * How long a faulty call is reported. A later correct call shortens the time, but not to zero,
+ * because it may come from different code.
  */
 const LASTS_MS = { alone: 86_400_000, corrected: 60_000 };
 

@@ -1,6 +1,15 @@
 /**
- * Finds stalls that the reason of a group's first task does not show: a stuck permit holder of
- * another key, or a hanging handler that a replacing task waits for.
+ * Finds stuck tasks that the health checks would otherwise miss. Those checks explain a group of
+ * waiting tasks (`HeldTasks`) by its first task only, which hides two cases:
+ *
+ * 1. Under a limit with keys, the first task waits normally, while tasks with another key wait for
+ * a permit whose holder is stuck. Tasks with the same limits and keys form a subqueue.
+ *
+ * 2. A task that replaces another is deferred until the old handler stops, and that handler hangs
+ * (a "zombie").
+ *
+ * A `Scene` holds the store, the time of the check, and `see`, which redacts a task for the reader.
+ * Traits are strings, such as `queue emails`, that link a warning to the warning about its cause.
  */
 import { awaitedZombie } from "../broker/moves/zombie-markers.ts";
 import { HoldUpSearch } from "../broker/why/hold-up.ts";
@@ -24,7 +33,11 @@ const DEFERRED_MAX = 20;
 /** Waiting tasks, and the traits that lead to the finding about what holds them up. */
 export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
 
-/** If some subqueue behind a full limit is stalled, gives the group the reason of that subqueue. */
+/**
+ * Case 1. Examines the group's candidates: tasks that earlier checks reported, its first task, and
+ * suspects from other subqueues. If one is stalled, returns the group with that task and its
+ * reason; otherwise returns it unchanged.
+ */
 export async function withStalledSubqueue(
   { store, now, see }: Scene,
   work: HeldWork,
@@ -57,10 +70,10 @@ function waitsLike(task: StoredTask, { reason }: HeldTasks, queue: string): bool
   return viewOf(task).queue === queue && limits.some(({ name }) => name === reason.limit?.name);
 }
 
-/** The findings about a task explain these traits. */
+/** The traits that link waiting tasks to the warning about `task`, which holds them up. */
 function traitsOf(task: StoredTask, { code, subject }: WhyReason): string[] {
   const view = viewOf(task);
-  // Such a task is found by its waits, and only runs in between.
+  // A task that retries or snoozes is reported as scheduled, even if it is running right now.
   const state = code === "retry-later" || code === "put-off" ? "scheduled" : view.state;
   const calls = task.state?.calls;
   return [

@@ -1,4 +1,11 @@
-/** The page's actions on selected tasks, on all that match a filter, and on a group of errors. */
+/**
+ * Carries out the dashboard's actions on tasks, such as retry, cancel and remove. A request names
+ * its tasks in one of three ways: a list of selected tasks, a filter, or a group of similar errors.
+ *
+ * Most actions are translated into calls of `operate`, which checks the user's rights and runs an
+ * operation of the HTTP API. The response (`Acted`) counts the changed tasks, lists those that
+ * could not be changed, and has a cursor if the browser must send another request for the rest.
+ */
 import { TASK_FILTER } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -29,6 +36,7 @@ import { isWithin, resolveRange } from "../time-range.ts";
 type BulkReport = Pick<RetryManyReport, "ids" | "cursor" | "warned">;
 type Skips = { readonly [Name in "skipWarnings" | "skipCautions"]?: boolean | undefined };
 
+/** Most task ids, and most refusals, that a response lists. */
 const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
 const FILTERS = ["tab", ...Object.keys(TASK_FILTER)];
@@ -42,7 +50,7 @@ const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
   all: undefined,
 };
 
-/** The answer after these items were changed; it names the first ones. */
+/** Builds the response for the changed `ids`. It counts all of them, and lists the first few. */
 export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted {
   const first = ids.slice(0, SHOWN_MAX);
   return { done: ids.length, refused: [], cursor: undefined, ids: first, ...rest };
@@ -51,16 +59,19 @@ export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted 
 /**
  * Fields that are kept even if empty: an empty input is valid, and an empty tag must be refused.
  */
-const KEPT = ["input", "tag", "tags"];
+const KEPT_IF_EMPTY = ["input", "tag", "tags"];
 
 /** The fields that have a value. Forms send an empty text for none. */
 export function withValues(given: object): OperationInput {
   const hasValue = ([name, value]: [string, unknown]) =>
-    value !== undefined && (KEPT.includes(name) || (value !== null && value !== ""));
+    value !== undefined && (KEPT_IF_EMPTY.includes(name) || (value !== null && value !== ""));
   return Object.fromEntries(Object.entries(given).filter(hasValue));
 }
 
-/** Performs the operation `name`, or its variant for many tasks. */
+/**
+ * Runs the operation `name` on each selected task or, for a filter, its bulk variant (`tasks.retry`
+ * becomes `tasks.retryMany`).
+ */
 export async function actOnTasks(
   requester: Requester,
   name: string,
@@ -73,7 +84,7 @@ export async function actOnTasks(
   if ("tasks" in given) {
     const selected = requireTasks(given.tasks);
     const { tasks, ...skipped } = await withoutWarned(requester, selected, given, change ?? {});
-    const done = await toEach(tasks, async ({ id, revision: ifRevision }) => {
+    const done = await actOnEach(tasks, async ({ id, revision: ifRevision }) => {
       const input = { ...change, ...withValues({ id, ifRevision, reason }) };
       const { outcome } = await operate<{ outcome?: string }>(requester, name, input);
       if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
@@ -90,8 +101,9 @@ export async function actOnTasks(
   if (action === "remove" && given.filter.tab === "failed" && filter.until !== undefined) {
     return removeFailed(requester, filter, given);
   }
-  const isInChange = reason && action !== "cancel" && action !== "remove";
-  const own = isInChange ? { change: { ...change, reason } } : { change, reason };
+  // Bulk cancel and remove take `reason` as an option; the other actions take it inside `change`.
+  const isReasonInChange = reason && action !== "cancel" && action !== "remove";
+  const own = isReasonInChange ? { change: { ...change, reason } } : { change, reason };
   const input = withValues({ filter, ...own, dryRun, cursor, skipWarnings, skipCautions });
   const report = await operate<BulkReport>(requester, `${name}Many`, input);
   const skipped = report.warned && skippedOf(report.warned, given);
@@ -116,13 +128,16 @@ async function removeFailed(
     const { state, finishedAt, revision } = viewOf(task);
     return state === "failed" && isWithin(range, finishedAt) ? [{ id, revision }] : [];
   });
-  const done = await toEach(found.flat(), async ({ id, revision: ifRevision }) => {
+  const done = await actOnEach(found.flat(), async ({ id, revision: ifRevision }) => {
     if (!dryRun) await operate(requester, "tasks.remove", { id, ifRevision });
   });
   return { ...done, cursor };
 }
 
-/** Retries the tasks in a group of errors. */
+/**
+ * Retries one batch of the failed tasks in a group of similar errors. Only failures up to the
+ * revision of the first request count; the cursor carries that revision to later requests.
+ */
 export async function retryGroup(
   requester: Requester,
   given: Extract<Act, { readonly action: "retryGroup" }>,
@@ -136,7 +151,8 @@ export async function retryGroup(
     ...resolveRange(range, systemClock.now()),
     text: text === undefined ? "" : requireText("text", text, GROUP_LENGTH_MAX),
   });
-  const until = cursor === undefined ? await currentRevision(app.checkedStore) : untilOf(cursor);
+  const until =
+    cursor === undefined ? await currentRevision(app.checkedStore) : revisionInCursor(cursor);
   const { letters, complete } = await readFailures(app.services.store, until);
   const groups = await groupFailures(app.services.store, letters.filter(fits), requester);
   const { letters: all = [] } = groups.find(({ key, last }) => key === group && fits(last)) ?? {};
@@ -146,7 +162,7 @@ export async function retryGroup(
   const rest = { cursor: alike.length > some.length || !complete ? `${until}/` : undefined };
   const ids = some.map(({ id }) => id);
   if (dryRun) return acted(ids, { ...rest, ...skipped, done: alike.length });
-  const done = await toEach(some, ({ id }) =>
+  const done = await actOnEach(some, ({ id }) =>
     app.tasks.retry(id, { by: authorOf(requester.visitor.user) }),
   );
   // Without any success there is no cursor, or the client would continue for ever.
@@ -176,6 +192,10 @@ async function withoutWarned<T extends SeenTask>(
   };
 }
 
+/**
+ * Reports the tasks that a retry skipped: `warned` has all of them, and `cautioned` those that had
+ * only cautions and no warning.
+ */
 function skippedOf(
   warned: NonNullable<RetryManyReport["warned"]>,
   { skipCautions }: Skips,
@@ -186,7 +206,11 @@ function skippedOf(
   return { warned: warned.map(({ id }) => id), ...(skipCautions && { cautioned }) };
 }
 
-async function toEach<T extends SeenTask>(
+/**
+ * Applies `act` to the tasks concurrently. An etask error about one task is reported in `refused`;
+ * a store error or an unexpected error fails the whole request.
+ */
+async function actOnEach<T extends SeenTask>(
   tasks: readonly T[],
   act: (task: T) => unknown,
 ): Promise<Acted> {
@@ -205,10 +229,10 @@ async function toEach<T extends SeenTask>(
 }
 
 /**
- * A retry continues with the revision at which it began: tasks that fail again do so after it, so
- * each task is retried only once.
+ * Returns the revision at which a group's retry began. A task that fails again does so at a later
+ * revision, so each task is retried only once.
  */
-function untilOf(cursor: string): Revision {
+function revisionInCursor(cursor: string): Revision {
   return requireInteger("cursor", Number(cursor.split("/")[0]), 0, Number.MAX_SAFE_INTEGER);
 }
 

@@ -1,4 +1,8 @@
-/** What a page answers to a turn that waits for it. */
+/**
+ * Handles the chat action `answer`. A turn (the task that answers one chat message) can wait for
+ * the browser: for the user to approve a tool call, or for the result of a tool that runs in the
+ * browser. This file checks that the turn belongs to the chat, and passes the answer on.
+ */
 
 import type { App } from "../../app/app.ts";
 import { bearerOf } from "../../base/security/bearer.ts";
@@ -28,8 +32,11 @@ export async function answerTurn(app: App, chat: ChatKey, body: unknown): Promis
 }
 
 /**
- * compat(api): a page of 0.5.0 approves with its chat's token, which bypasses `authorize`. Tokens
- * that 0.5.0 has signed have that right.
+ * Whether a request tries to approve a tool call with a chat's token. The handler refuses that,
+ * because it would bypass `authorize`.
+ *
+ * compat(api): the browser client of 0.5.0 approves this way, and tokens signed by 0.5.0 have the
+ * right to.
  */
 export function approvesByChatToken({ url, headers }: Request, secret: string): boolean {
   if (new URL(url).searchParams.get("action") !== "approve") return false;

@@ -1,6 +1,12 @@
 /**
- * The server's half of a chat with the AI SDK's `useChat`. A request that names a chat passes the
- * application's `authorize`; all others have a token, which only reads, and go to a task feed.
+ * The server side of a chat that uses the AI SDK's `useChat`. Each message is answered by a task,
+ * called a turn. The handler gets two kinds of request:
+ *
+ * A request with `?chat=ID&action=…` is checked by the application's `authorize`, which returns the
+ * chat's owner. The action is then carried out, and the response includes a short-lived token.
+ *
+ * Any other request carries such a token, which can only read the chat's turns. It is passed to a
+ * task feed, the endpoint that streams a task's state and output to a browser.
  */
 
 import type { App } from "../../app/app.ts";
@@ -35,7 +41,7 @@ export interface ChatHandler extends Pick<TaskFeed, "node" | "approve"> {
   readonly fetch: (request: Request, own?: unknown) => Promise<Response>;
 }
 
-const RIGHTS = { streams: [CHAT_STREAM], expiresIn: "10m" } as const;
+const TOKEN_RIGHTS = { streams: [CHAT_STREAM], expiresIn: "10m" } as const;
 const METHODS: Record<ChatAction, string> = {
   open: "GET",
   token: "GET",
@@ -62,6 +68,8 @@ export function createChatHandler<Own = OwnRequest>(
   const options = given as ChatHandlerOptions<unknown>;
   const { secret, clock = systemClock } = options;
   const { feed, answer: answerFeed } = openTaskFeed(app, { secret, clock });
+  // `own` is the framework's request. `isWatched` is true if streams are cut when the server
+  // closes.
   const answer = async (request: Request, own: unknown, isWatched: boolean) => {
     const query = new URL(request.url).searchParams;
     if (!query.has("chat")) {
@@ -74,9 +82,9 @@ export function createChatHandler<Own = OwnRequest>(
       const owner = ownerIn(await guarded(() => options.authorize(request, own, id, action)));
       if (!owner) throw new FeedRefusal(403, request.method === "GET" ? NO_READING : NO_WRITING);
       const chat = { owner, id };
-      const token = feed.token({ tag: tagOf(chat) }, RIGHTS);
+      const token = feed.token({ tag: tagOf(chat) }, TOKEN_RIGHTS);
       const scene = { app: await guarded(appOf), chat, options };
-      return json(200, { token, ...(await act(action, request, scene)) });
+      return json(200, { token, ...(await performAction(action, request, scene)) });
     } catch (error) {
       const refusal = feedRefusalOf(error);
       if (!refusal) publish("etask:loop:failed", { loop: "chat handler", error });
@@ -91,7 +99,10 @@ export function createChatHandler<Own = OwnRequest>(
   };
 }
 
-/** `authorize` may rely on cookies, which a browser also sends for another site's page. */
+/**
+ * Validates the action and its HTTP method, and refuses cross-site requests: `authorize` may rely
+ * on cookies, which a browser also sends on behalf of another site.
+ */
 function requireAction({ method, headers }: Request, name: string): ChatAction {
   if (!Object.hasOwn(METHODS, name)) {
     throw new FeedRefusal(400, `A chat has no action ${shown(name)}.`);
@@ -108,12 +119,14 @@ function requireAction({ method, headers }: Request, name: string): ChatAction {
   return action;
 }
 
+/** Validates the result of `authorize`: the owner's id, or `undefined` if access is denied. */
 function ownerIn(owner: unknown): string | undefined {
   if (typeof owner === "string" || !owner) return (owner || undefined) as string | undefined;
   throw new TypeError(`authorize must return the owner as a text, or false; got ${shown(owner)}.`);
 }
 
-async function act(action: ChatAction, request: Request, scene: ChatScene) {
+/** Returns the fields that the action adds to the response. */
+async function performAction(action: ChatAction, request: Request, scene: ChatScene) {
   const { app, chat, options } = scene;
   if (action === "send" || action === "edit") {
     const sent = requireSent(action, await readPageBody(request));

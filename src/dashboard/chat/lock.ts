@@ -1,10 +1,12 @@
 /**
- * The lock of a chat, for all instances of the server. Without it, one `start` could delete the
- * message whose turn another is about to enqueue.
+ * A lock per chat, shared by all instances of the server. It is held while the application's
+ * `start` callback stores a message and enqueues the task that answers it. Without the lock, one
+ * `start` could delete a message for which another is about to enqueue a task.
  *
- * Each request puts a leased key, and holds the lock once all keys that were there before it are
- * gone. So requests run in the order of their arrival, and the key of a dead process expires.
- * The application's table is not fenced: a `start` that has begun may outlast its lock.
+ * Each request writes its own key with a lease (a session), and holds the lock once all earlier
+ * keys are gone. So requests run in order of arrival, and the key of a dead process expires. The
+ * lock cannot block writes to the application's own database: a `start` that has begun may still be
+ * running after its lock has expired.
  */
 
 import type { App } from "../../app/app.ts";
@@ -54,12 +56,13 @@ export async function withChatLock<Result>(
   }
 }
 
+/** Waits until all lock keys that were created before this session's key are gone. */
 async function untilFirst(app: App, tag: string, session: Session): Promise<void> {
   const { store, clock } = app.services;
   const read = { revision: session.createRevision, limit: REQUESTS_MAX };
   const { entries, more } = await store.range(chatLockRange(tag), read);
   if (more) throw new FeedRefusal(503, BUSY);
-  // Group commit may give several keys one revision.
+  // Keys written in one batch share a revision. Their alphabetical order then decides.
   const earlier = entries.filter(
     ({ key, createRevision }) => createRevision < session.createRevision || key < session.key,
   );

@@ -1,4 +1,7 @@
-/** Checks the one thing that a browser may add to a chat: a message of its user. */
+/**
+ * Validates a chat message that a browser has sent. A browser may add only user messages, made of
+ * text and files. A file must be a `data:` URL, or a web URL that the application allows.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
@@ -31,15 +34,15 @@ const URL_LENGTH_MAX = 8_192;
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it can be the id of a chat or message. */
 export function requireChatId(name: string, id: unknown): string {
   if (typeof id === "string" && /^[^\p{Cc}\p{Cs}]{1,200}$/u.test(id)) return id;
-  throw wrong(name, "a text of 1 to 200 characters", id);
+  throw invalidField(name, "a text of 1 to 200 characters", id);
 }
 
 /** A copy with only the known fields. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
 export async function requireUserMessage(given: unknown, allows: UrlCheck): Promise<UserMessage> {
   const { id, role, parts, metadata } = Object(given) as Record<string, unknown>;
-  if (role !== "user") throw wrong("message.role", '"user"', role);
+  if (role !== "user") throw invalidField("message.role", '"user"', role);
   if (!Array.isArray(parts) || parts.length === 0 || parts.length > PARTS_MAX) {
-    throw wrong("message.parts", `a list of 1 to ${PARTS_MAX} parts`, parts);
+    throw invalidField("message.parts", `a list of 1 to ${PARTS_MAX} parts`, parts);
   }
   const checked: UserPart[] = [];
   for (const [index, part] of parts.entries()) {
@@ -61,12 +64,12 @@ async function requirePart(name: string, part: unknown, allows: UrlCheck): Promi
   const { type, text, mediaType, url, filename } = Object(part) as Record<string, unknown>;
   if (type === "text") {
     if (typeof text === "string") return { type, text };
-    throw wrong(`${name}.text`, "a text", text);
+    throw invalidField(`${name}.text`, "a text", text);
   }
-  if (type !== "file") throw wrong(`${name}.type`, '"text" or "file"', type);
-  if (typeof mediaType !== "string") throw wrong(`${name}.mediaType`, "a text", mediaType);
+  if (type !== "file") throw invalidField(`${name}.type`, '"text" or "file"', type);
+  if (typeof mediaType !== "string") throw invalidField(`${name}.mediaType`, "a text", mediaType);
   if (filename !== undefined && typeof filename !== "string") {
-    throw wrong(`${name}.filename`, "a text", filename);
+    throw invalidField(`${name}.filename`, "a text", filename);
   }
   const file = { type, mediaType, ...(filename !== undefined && { filename }) } as const;
   if (typeof url === "string" && /^data:[^,]*;base64,[\w+/=-]*$/.test(url)) return { ...file, url };
@@ -75,7 +78,7 @@ async function requirePart(name: string, part: unknown, allows: UrlCheck): Promi
   if (href && (await allows(new URL(href))) === true) {
     return { ...file, url: href, providerMetadata: { etask: { fromPage: true } } };
   }
-  throw wrong(`${name}.url`, "a data: URL in base64, or a URL that this chat allows", url);
+  throw invalidField(`${name}.url`, "a data: URL in base64, or a URL that this chat allows", url);
 }
 
 /** The normal form of an HTTP or HTTPS URL without credentials. */
@@ -86,6 +89,6 @@ function webAddressIn(url: unknown): string | undefined {
   return /^https?:$/.test(protocol) && !username && !password ? href : undefined;
 }
 
-function wrong(name: string, expected: string, given: unknown): InvalidOptionsError {
+function invalidField(name: string, expected: string, given: unknown): InvalidOptionsError {
   return new InvalidOptionsError(`${name} must be ${expected}; got ${shown(given)}.`);
 }

@@ -1,4 +1,11 @@
-/** The outputs of browser tools, which a turn has asked for in its chat stream. */
+/**
+ * Handles the results of browser tools: tools that the model calls, but that run in the user's
+ * browser.
+ *
+ * The task that answers a chat message writes the call to its chat stream, and waits for a signal.
+ * The browser posts the result, which `answerCall` sends as that signal. The task then writes the
+ * result to the stream. Only the first result of a call counts.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import type { App } from "../../app/app.ts";
@@ -20,7 +27,10 @@ import { requireChatId } from "./message.ts";
 
 const TOO_LARGE = "The tool's output is larger than the app's payloadBytesMax. Send a smaller one.";
 
-/** Passes `{ id, output }` or `{ id, errorText }` to the call that waits under this id. */
+/**
+ * Sends `{ id, output }` or `{ id, errorText }` to the waiting call. Returns `"unknown"` if there
+ * is no such call, and `"closed"` if it has another result or it is too late.
+ */
 export async function answerCall(
   app: App,
   taskId: string,
@@ -41,7 +51,7 @@ export async function answerCall(
   return isDeepStrictEqual(first, answer) ? "accepted" : "closed";
 }
 
-/** A chunk for each call that has its answer, also if no worker has read that yet. */
+/** Returns a result chunk for each answered call, even if no worker has read the signal yet. */
 export async function answeredCalls(
   app: App,
   taskId: string,
@@ -59,11 +69,12 @@ function resultOf({ toolCallId }: BrowserCall, chunks: readonly ChatChunk[]) {
   return chunks.find((each) => each.toolCallId === toolCallId && isResult(each));
 }
 
+/** The result that was sent as a signal for this call, as a chunk; `undefined` if none was sent. */
 async function sentResult(app: App, taskId: string, { id, toolCallId }: BrowserCall) {
   const signal = { name: outputSignal(id), id };
   const answer = await acceptedValue(app.services.store, taskId, signal).catch((error) => {
     if (!isEtaskError(error) || error.code !== "HISTORY_LOST") throw error;
-    // A worker has read it, so the stream is about to show it.
+    // A worker has consumed the signal, so the real result is about to appear in the stream.
     return {};
   });
   return answer === undefined ? undefined : outputChunk(toolCallId, Object(answer));

@@ -1,4 +1,8 @@
-/** Which errors of the application's own functions a page may read. */
+/**
+ * Decides which errors from the application's chat callbacks (`authorize`, `start`, …) are shown to
+ * the browser. Only errors that are explicitly marked for users are; any other counts as a failure
+ * of the server.
+ */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireText, shown } from "../../base/values/options.ts";
@@ -32,6 +36,7 @@ export async function guarded<Result>(call: () => Result | Promise<Result>): Pro
     if (expose === true && isClientStatus(status) && typeof message === "string") {
       throw new FeedRefusal(status, message.slice(0, REASON_LENGTH_MAX));
     }
+    // Wrap errors that the handler would otherwise mistake for its own refusals, and so reveal.
     throw feedRefusalOf(error) ? new Error(String(error), { cause: error }) : error;
   }
 }

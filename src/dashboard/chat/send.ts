@@ -1,4 +1,11 @@
-/** Starts the turn for a message that is new, edited, or to be answered again. */
+/**
+ * Handles the chat actions `send` and `edit`: starts the turn (the task that answers a message) for
+ * a message that is new, edited, or to be answered again.
+ *
+ * Under the chat's lock, it reads the stored messages, checks that the request is neither a repeat
+ * nor out of date, and calls the application's `start`, which stores the message and enqueues the
+ * turn. The turn's id is derived from the request, so a repeated request starts nothing new.
+ */
 
 import type { App } from "../../app/app.ts";
 import { requireBoolean } from "../../base/values/options.ts";
@@ -31,11 +38,13 @@ export interface Sent {
   readonly messageId: string;
   readonly message: unknown;
   readonly body: unknown;
-  /** The chat's version, unless the message is new to its page. */
+  /**
+   * Set if the message is to be answered again: the version of the chat that the browser last saw.
+   */
   readonly regeneration: string | undefined;
-  /** Whether the stored message is to get this content. */
+  /** Whether the user has changed the message's content, which then replaces the stored content. */
   readonly isEdited: boolean;
-  /** Whether the user's later messages may be deleted. */
+  /** Whether the action is `edit`, which may delete the user's later messages. */
   readonly isEdit: boolean;
 }
 
@@ -78,7 +87,7 @@ async function startTurn(scene: ChatScene, sent: Sent, options: TurnOptions, loc
     throw new FeedRefusal(409, "Only a user's message can be edited or sent again.");
   }
   if (regeneration === undefined) {
-    // The first turn of this message may have been removed.
+    // The chat has moved on, so this is a late repeat. Its turn may have been removed since.
     if (later.length > 0) return options.id;
     const newest = state.turns[0]?.id;
     if (newest && isTurnOf(chat, messageId, newest)) return newest;
@@ -91,12 +100,14 @@ async function startTurn(scene: ChatScene, sent: Sent, options: TurnOptions, loc
   const regenerate = stored !== undefined && regeneration !== undefined;
   const message = await messageOf(scene, sent, regenerate ? stored : undefined);
   await lock.confirm();
-  // The previous turn is not cancelled here, because `start` may refuse. Its enqueue replaces it.
+  // Do not cancel the previous turn here: `start` may refuse. Enqueuing the new turn replaces it.
   await guarded(() => given.start({ chat, message, options, body, regenerate }));
   return options.id;
 }
 
-/** Only an edit changes a stored message. */
+/**
+ * The message to pass to `start`: the stored one, unless the request brings new or edited content.
+ */
 async function messageOf({ chat, options }: ChatScene, sent: Sent, stored: Stored | undefined) {
   if (stored && "parts" in stored && !sent.isEdited) return stored as UserMessage;
   return requireUserMessage(sent.message, (url) => guarded(() => options.allowUrl?.(url, chat)));

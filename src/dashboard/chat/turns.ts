@@ -1,4 +1,9 @@
-/** A turn is the task that answers one message of a chat. All turns of a chat have its tag. */
+/**
+ * Names, reads and cancels the turns of a chat, for the chat handler. A turn is the task that
+ * answers one message. All turns of a chat have the chat's tag, by which they are listed, and the
+ * same `unique` key, so that a new turn replaces a running one. The messages themselves are in the
+ * application's database.
+ */
 
 import type { App } from "../../app/app.ts";
 import { isEtaskError } from "../../base/errors.ts";
@@ -32,17 +37,19 @@ export interface ChatState {
   readonly messages: readonly Stored[];
 }
 
-/** Only the newest turn runs, but those that it has replaced may still be stopping. */
-const RECENT = 3;
+/**
+ * How many turns are read. Only the newest runs, but the ones it replaced may still be stopping.
+ */
+const RECENT_TURNS = 3;
 
-/** The tag of a chat's turns. A token shows its tag, so it names neither owner nor chat. */
+/** The tag of a chat's turns. It is a hash, because anyone who holds a token can read its tag. */
 export function tagOf({ owner, id }: ChatKey): string {
   return `chat:${digestOf([owner, id])}`;
 }
 
 /**
- * The same arguments always give the same task, so a repeated send starts nothing. `again` tells
- * the later turns of a message apart.
+ * The enqueue options of a turn. The same arguments always give the same task id, so a repeated
+ * send starts nothing. `again` identifies a regeneration, which gets an id of its own.
  */
 export function turnOptions(chat: ChatKey, messageId: string, again?: unknown): TurnOptions {
   const tag = tagOf(chat);
@@ -61,18 +68,26 @@ export async function readChat(
   chat: ChatKey,
   history: () => Promise<readonly Stored[]>,
 ): Promise<ChatState> {
-  const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT });
+  const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT_TURNS });
   return { turns: items, messages: await history() };
 }
 
 /** The ids of the assistant's messages that a turn has begun. */
 export async function answerIds(app: App, id: string): Promise<unknown[]> {
-  const chunks = (await writtenChunks(app, id).catch(unlessRemoved)) ?? [];
+  const chunks = (await writtenChunks(app, id).catch(ignoreNotFound)) ?? [];
   return chunks.filter(({ type }) => type === "start").map(({ messageId }) => messageId);
 }
 
-/** Whether the chat ends with this turn's question or answer. Later turns may have been removed. */
-async function endsWith(app: App, chat: ChatKey, { turns, messages }: ChatState, id: string) {
+/**
+ * Whether the chat's last message is the question or the answer of the turn `id`. The newest stored
+ * turn need not be the last one, because later turns may have been removed.
+ */
+async function chatEndsWithTurn(
+  app: App,
+  chat: ChatKey,
+  { turns, messages }: ChatState,
+  id: string,
+) {
   const last = messages.at(-1);
   if (!last) return false;
   if (last.role !== "user") return (await answerIds(app, id)).includes(last.id);
@@ -81,7 +96,11 @@ async function endsWith(app: App, chat: ChatKey, { turns, messages }: ChatState,
   return isTurnOf(chat, last.id, id) || id === `turn-${digestOf([tagOf(chat), last.id, before])}`;
 }
 
-/** The turn that a page should show. */
+/**
+ * The turn to show when a chat is opened: the unfinished one, or else the newest. A turn that did
+ * not succeed is omitted if the chat has moved on. `answered` lists the approvals and tool results
+ * that an unfinished turn already has.
+ */
 export async function shownTurn(
   app: App,
   chat: ChatKey,
@@ -91,8 +110,9 @@ export async function shownTurn(
   if (!turn) return undefined;
   const { id, state } = turn;
   const ended = isFinal(state);
-  if (ended && state !== "succeeded" && !(await endsWith(app, chat, now, id))) return undefined;
-  const chunks = ended ? [] : ((await writtenChunks(app, id).catch(unlessRemoved)) ?? []);
+  if (ended && state !== "succeeded" && !(await chatEndsWithTurn(app, chat, now, id)))
+    return undefined;
+  const chunks = ended ? [] : ((await writtenChunks(app, id).catch(ignoreNotFound)) ?? []);
   const approvals = chunks.filter(({ type }) => type === "tool-approval-response");
   const answered = [...approvals, ...(await answeredCalls(app, id, chunks))];
   return { id, ended, failed: state === "failed" || state === "expired", answered };
@@ -100,12 +120,12 @@ export async function shownTurn(
 
 /** Cancels the turns that have not ended. */
 export async function cancelTurns(app: App, chat: ChatKey): Promise<void> {
-  const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT });
+  const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT_TURNS });
   for (const { id } of items.filter(({ state }) => !isFinal(state))) {
-    await app.tasks.cancel(id, { by: "chat" }).catch(unlessRemoved);
+    await app.tasks.cancel(id, { by: "chat" }).catch(ignoreNotFound);
   }
 }
 
-function unlessRemoved(error: unknown): undefined {
+function ignoreNotFound(error: unknown): undefined {
   if (!isEtaskError(error) || error.code !== "TASK_NOT_FOUND") throw error;
 }

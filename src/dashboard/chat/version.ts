@@ -1,23 +1,31 @@
 /**
- * The version of a chat: its newest turn and the ids of its messages. A request that deletes
- * messages names the version that its page has checked, so one that arrives late deletes nothing.
+ * Optimistic concurrency for chats. A chat's version is `<hash of the newest turn's id>.<hash of
+ * the message ids>`; a turn is the task that answers a message. An edit or regeneration deletes
+ * messages, so it sends the version that the browser last saw, and is refused if the chat has
+ * changed since.
  */
 
 import type { App } from "../../app/app.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { answerIds, type ChatState, type Stored } from "./turns.ts";
 
-/** A new turn always changes it. */
+/** The current version. A new turn always changes it. */
 export function versionOf({ turns, messages }: ChatState): string {
   return `${digestOf(turns[0]?.id)}.${digestOf(messages.map(({ id }) => id))}`;
 }
 
-/** compat(api): a page of 0.5.0 names the turn that it follows instead. */
+/**
+ * Whether `text` is a version. compat(api): the browser client of 0.5.0 sends a turn's id instead.
+ */
 export function isVersion(text: string): boolean {
   return /^[\da-f]{32}\.[\da-f]{32}$/.test(text);
 }
 
-/** Whether a request of that version may still replace the message `stored`, or add one. */
+/**
+ * Whether a request that saw `version` may still replace the message `stored` (or add its message,
+ * if `stored` is undefined). Usually the versions must be equal; two harmless changes to the
+ * messages are tolerated.
+ */
 export async function isUpToDate(
   app: App,
   state: ChatState,

@@ -1,4 +1,10 @@
-/** Answers a tool's approval, which a workflow has requested in its chat stream. */
+/**
+ * Delivers a person's approval or rejection of a tool call to the workflow that waits for it.
+ *
+ * The workflow writes a request chunk to its chat stream, and waits for a signal. `answerApproval`
+ * finds the request and sends the signal; the workflow then writes a response chunk. Only the first
+ * answer counts.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import type { App } from "../../app/app.ts";
@@ -57,7 +63,10 @@ export async function answerApproval(
   return outcomeAfter(await signalOnce(app, taskId, { name: approvalSignal(id), id }, answer));
 }
 
-/** Resolves to the value that was sent first under this id; `undefined` if it is too late. */
+/**
+ * Sends a signal that is deduplicated by `id`. Returns the value that was stored first, which may
+ * be another caller's, or `undefined` if the task can no longer receive it.
+ */
 export async function signalOnce(
   app: App,
   taskId: string,

@@ -11,6 +11,7 @@ import { readFormOrJson } from "../request-body.ts";
 
 /** Senders of webhooks give up after 10 seconds or more. */
 const WAIT_MS = 8_000;
+/** Most requests that may be in progress at once. */
 const WAITING_MAX = 1_000;
 
 const NOT_POST = {

@@ -39,14 +39,14 @@ export async function withCors(
     response.headers.set(`access-control-${name}`, value);
   response.headers.append("vary", "origin");
   if (origin === null || !isAllowed(origin)) return response;
-  // The feed reads no cookies. But with "*", or without `allow-credentials`, a request with cookies
-  // would take effect and then be reported as failed.
+  // The feed reads no cookies. But with "*", or without `allow-credentials`, a request that has
+  // cookies would take effect, and the browser would still report it as failed.
   allow("allow-origin", origin);
   allow("allow-credentials", "true");
   if (!asked) return response;
   allow("allow-methods", "GET, POST");
   allow("allow-headers", headers.get("access-control-request-headers") ?? "");
-  // A cached preflight would do the same to a POST from an origin that is no longer allowed.
+  // Cache only preflights for GET. Otherwise an origin that is no longer allowed could still POST.
   allow("max-age", String(asked === "GET" ? PREFLIGHT_SECONDS : 0));
   return response;
 }

@@ -1,4 +1,8 @@
-/** What a customer's page sees of a task. No text of a step, an error or a limit is part of it. */
+/**
+ * Converts a stored task into what the task feed sends to the browser of an application's user: a
+ * status, progress, and the result if the token (`grant`) permits it. Step names, errors and limit
+ * names are never included. `fit` says whether the task's cost fits its budget.
+ */
 
 import type { BudgetFit } from "../../broker/limits/over-budget.ts";
 import type { FollowedTask, ListedTask, TaskStatus } from "../../client/feed-answers.ts";
@@ -27,7 +31,10 @@ const TEXTS: Readonly<Record<TaskStatus, string>> = {
   expired: "Expired",
 };
 
-/** A task that a committed request is still to create or restart. */
+/**
+ * Shown for a task that a committed user transaction has requested, until it is created or
+ * restarted.
+ */
 export const REQUESTED: FollowedTask = {
   state: "pending",
   status: "queued",

@@ -1,4 +1,8 @@
-/** What a token of the task feed permits, and how that is signed. */
+/**
+ * Signs and verifies the tokens of the task feed, through which browsers follow tasks. A grant is
+ * the content of a signed token: which tasks its holder may access, and how. A token is
+ * `<grant as base64url JSON>.<HMAC>`.
+ */
 
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { TaskView } from "../../index.ts";
@@ -23,7 +27,10 @@ export interface Grant {
   readonly streams?: readonly string[];
 }
 
-/** Whether a grant is for this task: the one that had its id, or a top-level one with its tag. */
+/**
+ * Whether a grant applies to a task. A grant for a tag covers the top-level tasks with that tag. A
+ * grant for an id covers the task that had the id at signing, and not a later one that reuses it.
+ */
 export function covers({ id, at, tag }: Grant, task: TaskView): boolean {
   if (tag !== undefined) return task.parent === undefined && task.tags.includes(tag);
   return task.id === id && (at === undefined || task.createdAt.getTime() <= at);

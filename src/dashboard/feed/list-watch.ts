@@ -1,4 +1,11 @@
-/** One watch for all lists of a feed, which runs only while a list is open. It reads no tasks. */
+/**
+ * Notifies the task feed's open lists of changes. A list shows a browser the tasks that have one
+ * tag.
+ *
+ * All lists share one store watch over all tasks, which runs only while a list is open. Each list
+ * subscribes to topics: `id X` for every task that it shows, and `tag T` for new tasks. The watch
+ * only says what changed; the list reads the tasks itself.
+ */
 
 import type { App } from "../../app/app.ts";
 import { systemRandom } from "../../base/values/random.ts";
@@ -79,6 +86,7 @@ export class ListWatch {
     const key = parseTaskKey(event.key);
     if (!key) return;
     for (const listener of this.#watch?.topics.get(`id ${key.id}`) ?? []) listener.changed(key.id);
+    // Writing a spec (the record of what was enqueued) may add a task to the lists of its tags.
     if (key.part !== "spec" || event.type !== "put") return;
     const task = joinTask([event.entry], event.modRevision);
     if (!task || task.spec.parent) return;

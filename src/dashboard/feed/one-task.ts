@@ -1,4 +1,18 @@
-/** Follows, cancels or answers one task for the holder of a token. */
+/**
+ * The task feed's operations on a single task: follow its state, read a stream, cancel it, or
+ * answer an approval. The task feed is the HTTP endpoint through which the browsers of an
+ * application's users follow their tasks.
+ *
+ * A grant is the content of a signed token: which tasks its holder may access, and how. Every
+ * operation checks that the grant "covers" the task, and otherwise reports the task as not found.
+ *
+ * A task enqueued inside a user's PostgreSQL transaction may exist only as a "request" at first,
+ * which a process has yet to carry out. The request may also join an existing task, so `locateTask`
+ * can return another id than it was given. Its last argument says how long to wait for the request.
+ *
+ * In a query, `poll` asks for the current state only. `seen` means that the browser has seen the
+ * task before: if the task has been removed since, its end is read from the store's history.
+ */
 
 import type { App } from "../../app/app.ts";
 import { undecidedTask, untilDecided } from "../../backend/deposited.ts";
@@ -33,7 +47,7 @@ export async function openTaskStates(
   grant: Grant,
   query: URLSearchParams,
 ): Promise<LiveSource<FollowedTask>> {
-  const id = idOf(grant, query.get("id"));
+  const id = requestedId(grant, query.get("id"));
   const open = () => openStoredStates(app, grant, id, query.has("poll"));
   if (!query.has("seen")) return open();
   return async function* (signal) {
@@ -41,11 +55,12 @@ export async function openTaskStates(
       yield* (await open())(signal);
     } catch (error) {
       if (!(error instanceof TaskNotFoundError)) throw error;
-      yield followedTask((await coveredEnd(app, grant, id)).task, grant);
+      yield followedTask((await readEndOfRemoved(app, grant, id)).task, grant);
     }
   };
 }
 
+/** Like `openTaskStates`, but throws if the task has been removed. */
 async function openStoredStates(
   app: App,
   grant: Grant,
@@ -56,11 +71,11 @@ async function openStoredStates(
     (await undecidedTask(store, found)) ?? readTask(store, found);
   const isUndecided = app.store.inbox?.pending(REQUEST_PREFIX + id) !== undefined;
   const first = await locateTask(app.services, id, read, isPoll ? "never" : "briefly");
-  const waits = first.isRequested || isUndecided;
-  if (first.value || !waits) requireCovered(grant, id, first);
+  const awaitsRequest = first.isRequested || isUndecided;
+  if (first.value || !awaitsRequest) requireCovered(grant, id, first);
   return async function* (signal) {
     let found = first;
-    if (waits) {
+    if (awaitsRequest) {
       const before = first.value && followedTask(first.value, grant);
       if (before || grant.id === id) yield before && !before.ended ? before : REQUESTED;
       if (isPoll) return;
@@ -72,14 +87,14 @@ async function openStoredStates(
         throw error;
       }
     }
-    const exact = requireCovered(grant, id, found);
+    const narrowedGrant = requireCovered(grant, id, found);
     const { store } = app.services;
     const tasks =
       isPoll && found.value
         ? [[found.value, await budgetFit(store, found.value)] as const]
         : withFits(store, app.services.records(found.id, signal));
     for await (const [task, fit] of tasks) {
-      if (!covers(exact, viewOf(task))) throw new TaskNotFoundError(id);
+      if (!covers(narrowedGrant, viewOf(task))) throw new TaskNotFoundError(id);
       yield followedTask(task, grant, fit);
     }
   };
@@ -98,7 +113,7 @@ export function coveredStream(
       `The token does not open this stream. It needs { streams: [${shown(name)}] }.`,
     );
   }
-  const [id, follow] = [idOf(grant, query.get("id")), !query.has("poll")];
+  const [id, follow] = [requestedId(grant, query.get("id")), !query.has("poll")];
   const admit = (found: Located<StoredTask | undefined>) => requireCovered(grant, id, found);
   let after = query.get("after");
   async function* stored(signal: AbortSignal) {
@@ -109,7 +124,7 @@ export function coveredStream(
       }
     } catch (error) {
       const refusal = streamRefusalOf(error);
-      // Otherwise a wrong cursor would reveal that somebody else's task exists.
+      // Check access first, or the error for a bad cursor would reveal somebody else's task.
       if (feedRefusalOf(refusal)) admit(await locateTask(app.services, id, readTask, "never"));
       throw refusal;
     }
@@ -119,7 +134,7 @@ export function coveredStream(
       yield* stored(signal);
     } catch (error) {
       if (!(error instanceof TaskNotFoundError && query.has("seen"))) throw error;
-      const { task, store: past } = await coveredEnd(app, grant, id);
+      const { task, store: past } = await readEndOfRemoved(app, grant, id);
       try {
         yield* streamFrames(app, { id: task.id, name, after, follow, past, admit() {} })(signal);
       } catch (failure) {
@@ -130,7 +145,7 @@ export function coveredStream(
 }
 
 /** @throws TaskNotFoundError unless a task that the grant covers has ended and was removed. */
-async function coveredEnd(app: App, grant: Grant, id: string): Promise<PastEnd> {
+async function readEndOfRemoved(app: App, grant: Grant, id: string): Promise<PastEnd> {
   const found = await locateTask(app.services, id, async () => undefined, "never");
   const end = await endOfRemoved(app.services.store, systemClock, found.id);
   if (!end || !grantFor(grant, { ...found, value: end.task })) throw new TaskNotFoundError(id);
@@ -146,7 +161,7 @@ export async function cancelCovered(
   if (!grant.cancel) {
     throw new FeedRefusal(403, "The token does not permit cancelling. It needs { cancel: true }.");
   }
-  const id = idOf(grant, given);
+  const id = requestedId(grant, given);
   let found = await locateTask(app.services, id, async () => undefined, "never");
   const cancel = () =>
     app.services.editor.cancel(found.id, { by: "task feed" }, (value) => {
@@ -154,7 +169,7 @@ export async function cancelCovered(
     });
   const { outcome } = await cancel().catch(async (error: unknown) => {
     if (!(error instanceof TaskNotFoundError)) throw error;
-    // The cancel has carried out the request first, which may have joined another task.
+    // Cancelling first carries out a pending request, which may have joined another task.
     found = await locateTask(app.services, id, async () => undefined, "never");
     if (found.id === id) throw error;
     return cancel();
@@ -172,7 +187,7 @@ export async function approveCovered(
   if (!grant.approve) {
     throw new FeedRefusal(403, "The token does not permit approving. It needs { approve: true }.");
   }
-  const id = idOf(grant, given);
+  const id = requestedId(grant, given);
   const found = await locateTask(app.services, id, readTask, "never");
   requireCovered(grant, id, found);
   const outcome = await answerApproval(app, found.id, Object(await readPageBody(request)));
@@ -181,7 +196,8 @@ export async function approveCovered(
   throw new FeedRefusal(409, "This approval has another answer, or is no longer open.");
 }
 
-function idOf(grant: Grant, given: string | null): string {
+/** The id in the request, or else the token's. A token for one task accepts no other id. */
+function requestedId(grant: Grant, given: string | null): string {
   const id = given ?? grant.id;
   if (id === undefined) {
     throw new FeedRefusal(400, "The token is for a tag, so pass the task's id, as in { id }.");
@@ -191,9 +207,9 @@ function idOf(grant: Grant, given: string | null): string {
 }
 
 function requireCovered(grant: Grant, id: string, found: Located<StoredTask | undefined>): Grant {
-  const exact = found.value && grantFor(grant, { ...found, value: found.value });
-  if (!exact) throw new TaskNotFoundError(id);
-  return exact;
+  const narrowedGrant = found.value && grantFor(grant, { ...found, value: found.value });
+  if (!narrowedGrant) throw new TaskNotFoundError(id);
+  return narrowedGrant;
 }
 
 /**

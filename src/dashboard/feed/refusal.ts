@@ -1,4 +1,7 @@
-/** Why the feed refuses a request, in words that any holder of a token may read. */
+/**
+ * The errors that the task feed and the chat handler report to browsers, with their HTTP statuses.
+ * Their messages are safe to show to any holder of a token.
+ */
 
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { UnsupportedBodyError } from "../../base/text/body.ts";
@@ -29,7 +32,9 @@ export function readPageBody(request: Request): Promise<unknown> {
   });
 }
 
-/** The error as the reader of a stream is to get it. */
+/**
+ * Translates an error from reading a stream into a refusal. Other errors are returned unchanged.
+ */
 export function streamRefusalOf(error: unknown): unknown {
   const code = isEtaskError(error) && error.code;
   if (code === "DECODE_FAILED")
@@ -44,6 +49,6 @@ export function feedRefusalOf(error: unknown): NotFollowed | undefined {
   if (error instanceof UnsupportedBodyError) return { status: 415, message: error.message };
   if (error instanceof InvalidOptionsError) return { status: 400, message: error.message };
   if (!(error instanceof TaskNotFoundError)) return undefined;
-  // The same for another tenant's task, whose existence is a secret too.
+  // Another tenant's task gets the same response, so that its existence stays secret.
   return { status: 404, message: "The task no longer exists, or the token is not for it." };
 }

@@ -1,13 +1,16 @@
 /**
- * What a page follows over one connection. Its `Authorization` header lists subscriptions, each a
- * token and, after another dot, an optional query such as `id=…`, `list=1&limit=20` or
- * `stream=answer&after=…`. With `poll`, a subscription ends once it has sent what is stored now.
- * With `seen`, the page has already received something of the task, so the end of a task that has
- * been removed since is read from the store's history.
+ * Multiplexes everything that a browser follows through the task feed over one connection.
  *
- * An event names its subscription by position, `of`, beside `task`, `list`, `stream` or `refused`.
- * A poll that has nothing to report sends `of` alone, because an empty response means a failure.
- * A single token without a query gets bare tasks instead, and its refusal as the HTTP status.
+ * The `Authorization` header lists subscriptions, separated by spaces. Each is a token and, after
+ * another dot, an optional query such as `id=…`, `list=1&limit=20` or `stream=answer&after=…`. With
+ * `poll`, a subscription ends once it has sent what is stored now. With `seen`, the browser has
+ * already received something of the task; if the task has been removed since, its end is read from
+ * the store's history.
+ *
+ * Each event has the index of its subscription in `of`, and one of `task`, `list`, `stream` or
+ * `refused`, as in `{"of":0,"task":{…}}`. A poll with nothing to report sends only `of`, because an
+ * empty response means a failure. As a special case, a single token without a query gets tasks
+ * without this envelope, and a refusal as the HTTP status.
  */
 
 import type { App } from "../../app/app.ts";
@@ -43,15 +46,15 @@ export async function openSubscriptions(feed: FeedServices, bearer: string): Pro
   const all = bearer.split(" ", SUBSCRIPTIONS_MAX);
   if (all.length === 1 && queryIn(bearer) === undefined) return (await open(feed, bearer)).source;
   return async function* (signal) {
-    const over = new AbortController();
-    const until = AbortSignal.any([signal, over.signal]);
+    const finished = new AbortController();
+    const until = AbortSignal.any([signal, finished.signal]);
     try {
       yield* merged(all.map((each, of) => eventsOf(feed, each, of, until)));
     } catch (error) {
       if (!signal.aborted) publish("etask:loop:failed", { loop: "task feed", error });
       throw error;
     } finally {
-      over.abort();
+      finished.abort();
     }
   };
 }
@@ -60,6 +63,7 @@ function queryIn(subscription: string): string | undefined {
   return /^[^.]*\.[^.]*\.(.*)$/.exec(subscription)?.[1];
 }
 
+/** Verifies one subscription's token, and opens the task, list or stream that its query names. */
 async function open(feed: FeedServices, subscription: string) {
   const { clock, watch } = feed;
   const grant = requireGrant(feed, subscription);
@@ -73,7 +77,7 @@ async function open(feed: FeedServices, subscription: string) {
   return { kind, isPoll: query.has("poll"), source: distinct(whileValid(values, grant, clock)) };
 }
 
-/** Each new value as JSON. */
+/** Serializes each value as JSON, and drops consecutive duplicates. */
 function distinct(values: LiveSource<object>): LiveSource {
   return async function* (signal) {
     let last: string | undefined;
@@ -85,7 +89,7 @@ function distinct(values: LiveSource<object>): LiveSource {
   };
 }
 
-/** The same source, which throws once the token has expired. */
+/** Wraps a source so that it stops and throws a 401 refusal when the token expires. */
 export function whileValid<Value>(
   values: LiveSource<Value>,
   { until }: Grant,
@@ -128,27 +132,30 @@ async function* eventsOf(
   }
 }
 
-/** Merges sources. `Promise.race` would leak every value for as long as one source is silent. */
+/**
+ * Yields the values of all iterators as they arrive. It avoids `Promise.race`, which would retain
+ * every value for as long as one iterator stays silent.
+ */
 async function* merged(all: readonly AsyncIterator<string>[]): AsyncGenerator<string, void> {
   const settled: [AsyncIterator<string>, Promise<IteratorResult<string>>][] = [];
   const wakeup = new Wakeup();
-  const ask = (each: AsyncIterator<string>) => {
-    const coming = each.next();
+  const pullNext = (each: AsyncIterator<string>) => {
+    const nextResult = each.next();
     const note = () => {
-      settled.push([each, coming]);
+      settled.push([each, nextResult]);
       wakeup.wake();
     };
-    coming.then(note, note);
+    nextResult.then(note, note);
   };
-  for (const each of all) ask(each);
+  for (const each of all) pullNext(each);
   for (let left = all.length; left > 0; ) {
     await wakeup.wait();
-    for (const [each, coming] of settled.splice(0)) {
-      const { done, value } = await coming;
+    for (const [each, nextResult] of settled.splice(0)) {
+      const { done, value } = await nextResult;
       if (done) left -= 1;
       else {
         yield value;
-        ask(each);
+        pullNext(each);
       }
     }
   }

@@ -1,7 +1,10 @@
 /**
- * One page of a tag's tasks, kept up to date. The tag is watched before its index is read, and a
- * task before its row is read, so no change is missed. A page without changes reads nothing,
- * unless a task may be over its budget.
+ * A live, paginated list of the tasks with one tag, which the task feed sends to a browser. `pages`
+ * lists the ids, reads each task, yields the page, waits for a change, and repeats.
+ *
+ * The tag is watched before its index is read, and each task before it is read, so no change is
+ * missed. While nothing changes, nothing is read, with one exception: whether a task's cost fits
+ * its budget (its "fit") is polled, because the watch does not report that.
  */
 
 import type { App } from "../../app/app.ts";
@@ -34,11 +37,11 @@ export class TagList implements ListListener {
   readonly #wakeup = new Wakeup();
   /** By id, in the page's order; `undefined` if the task has not been read, or is gone. */
   #rows = new Map<string, ListedTask | undefined>();
-  readonly #changed = new Set<string>();
-  /** The rows whose status depends on a budget. */
-  readonly #fits = new Map<string, readonly [StoredTask, BudgetFit]>();
+  readonly #changedIds = new Set<string>();
+  /** The tasks whose status depends on a budget, each with the result of its last check. */
+  readonly #budgetFits = new Map<string, readonly [StoredTask, BudgetFit]>();
   #cursor: string | undefined;
-  #isListed = false;
+  #areIdsCurrent = false;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(app: App, watch: ListWatch, grant: Grant, query: URLSearchParams) {
@@ -56,12 +59,16 @@ export class TagList implements ListListener {
     this.#filter = { tag, limit, ...(cursor !== null && { cursor }) };
   }
 
+  /**
+   * Called by the watch: the task `id` has changed or, without an id, the tag may have a new task.
+   */
   changed(id?: string): void {
-    if (id === undefined) this.#isListed = false;
-    else this.#changed.add(id);
+    if (id === undefined) this.#areIdsCurrent = false;
+    else this.#changedIds.add(id);
     this.#wakeup.wake();
   }
 
+  /** Called by the watch when it has failed. `pages` then throws the error. */
   failed(error: unknown): void {
     this.#failure = { error };
     this.#wakeup.wake();
@@ -69,15 +76,16 @@ export class TagList implements ListListener {
 
   /** The page now and after changes, until `signal` aborts. */
   async *pages(clock: Clock, signal: AbortSignal): AsyncGenerator<FollowedTasks, void> {
-    // A reader that has gone does not resume this generator.
+    // Also clean up on abort: `finally` never runs if the reader stops pulling.
     const leave = () => this.#watch.leave(this);
     signal.addEventListener("abort", leave);
     try {
       await this.#listen();
       while (!signal.aborted) {
         if (this.#failure) throw this.#failure.error;
-        if (!this.#isListed) await this.#list();
+        if (!this.#areIdsCurrent) await this.#list();
         if (!(await this.#readRows())) {
+          // A task has disappeared, so list again to fill the page.
           await this.#list();
           if (!(await this.#readRows())) this.changed();
         }
@@ -93,16 +101,18 @@ export class TagList implements ListListener {
     }
   }
 
+  /** Waits for the watch to report a change, or for a task's budget check to give a new result. */
   async #untilChange(clock: Clock, signal: AbortSignal): Promise<void> {
-    const isDirty = () => signal.aborted || this.#failure || !this.#isListed || this.#changed.size;
-    for (const id of this.#fits.keys()) if (!this.#rows.has(id)) this.#fits.delete(id);
-    if (this.#fits.size === 0) return this.#wakeup.wait(signal);
+    const isDirty = () =>
+      signal.aborted || this.#failure || !this.#areIdsCurrent || this.#changedIds.size;
+    for (const id of this.#budgetFits.keys()) if (!this.#rows.has(id)) this.#budgetFits.delete(id);
+    if (this.#budgetFits.size === 0) return this.#wakeup.wait(signal);
     while (!isDirty()) {
       await this.#wakeup.waitFor(RECHECK_MS, clock, signal);
       if (isDirty()) return;
-      await mapConcurrent([...this.#fits], async ([id, [task, before]]) => {
+      await mapConcurrent([...this.#budgetFits], async ([id, [task, before]]) => {
         const fit = await budgetFit(this.#app.services.store, task).catch(() => before);
-        if (fit !== before) this.#changed.add(id);
+        if (fit !== before) this.#changedIds.add(id);
       });
     }
   }
@@ -112,8 +122,11 @@ export class TagList implements ListListener {
     await this.#watch.listen(this.#app, this, this.#filter.tag, [...this.#rows.keys()]);
   }
 
+  /**
+   * Reads the page's ids, keeps the rows that are already known, and watches the new set of ids.
+   */
   async #list(): Promise<void> {
-    this.#isListed = true;
+    this.#areIdsCurrent = true;
     const { items, cursor } = await this.#app.tasks.list(this.#filter);
     this.#rows = new Map(items.map(({ id }) => [id, this.#rows.get(id)]));
     this.#cursor = cursor;
@@ -122,14 +135,14 @@ export class TagList implements ListListener {
 
   /** Reads the rows that are new or have changed. Returns false if a task has left the page. */
   async #readRows(): Promise<boolean> {
-    const stale = [...this.#rows].filter(([id, row]) => !row || this.#changed.has(id));
-    this.#changed.clear();
+    const stale = [...this.#rows].filter(([id, row]) => !row || this.#changedIds.has(id));
+    this.#changedIds.clear();
     await mapConcurrent(stale, async ([id]) => {
       const task = await readTask(this.#app.services.store, id);
       const isOwn = task && covers(this.#grant, viewOf(task));
       const fit = isOwn ? await budgetFit(this.#app.services.store, task) : "unaffected";
-      if (task && fit !== "unaffected") this.#fits.set(id, [task, fit]);
-      else this.#fits.delete(id);
+      if (task && fit !== "unaffected") this.#budgetFits.set(id, [task, fit]);
+      else this.#budgetFits.delete(id);
       this.#rows.set(id, isOwn ? listedTask(task, this.#grant, fit) : undefined);
     });
     return [...this.#rows.values()].every(Boolean);

@@ -1,4 +1,9 @@
-/** The findings, as the overview shows them. */
+/**
+ * Builds the list of problems on the dashboard's overview. It runs the health checks, and converts
+ * each warning or error (a `Finding`) into a `Concern`: the same content as whole sentences, with a
+ * link to the relevant dashboard page. If the query asks for a past moment (`at`), checks that
+ * apply only to the present are skipped.
+ */
 
 import type { HeldWork } from "../../broker/why/why-queue.ts";
 import type { Concern } from "../../client/overview-answer.ts";
@@ -46,9 +51,10 @@ function concernOf(finding: Finding): Concern {
   const { key = "", level, check, message, advice, since, reason, queue, task, dismiss } = finding;
   const text = sentenceOf(message, finding);
   const brief = sentenceOf(withErrorOnce(message, finding[FACTS]?.quotes), finding);
-  // No button retries from a given step.
+  // The dashboard has no button for a retry from a given step, so omit that fix.
   const remedy = finding.fix && "from" in finding.fix ? undefined : finding.fix;
-  const only = finding.subject?.count === 1 || finding.subject?.kind === "task" ? task : undefined;
+  const singleTask =
+    finding.subject?.count === 1 || finding.subject?.kind === "task" ? task : undefined;
   const subject = reason?.limit ? ["limit", reason.limit.name] : queue && ["queue", queue];
   const page = reason?.code === "expired" ? "tasks?tab=all&state=expired" : PAGES[check];
   const example = !reason && task !== undefined ? `task/${encodeURIComponent(task)}` : undefined;
@@ -64,7 +70,7 @@ function concernOf(finding: Finding): Concern {
     cause: finding.cause && withPeriod(finding.cause),
     details: finding.details?.map(withPeriod),
     hint: finding.hint,
-    task: only,
+    task: singleTask,
     advice,
     link,
     ...(finding.command && { command: finding.command }),

@@ -1,4 +1,11 @@
-/** The changes of a task, as far back as the store's history goes. */
+/**
+ * The dashboard's history of one task. It replays the task's records as far back as the store's
+ * history goes, and returns one row for each revision that changed a displayed field.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
 
 import { replayTask } from "../../backend/task-history.ts";
 import type { HistoryAnswer, HistoryRow } from "../../client/contract.ts";

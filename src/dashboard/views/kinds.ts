@@ -1,4 +1,12 @@
-/** The task types, with their statistics for a period and for the one before it. */
+/**
+ * The dashboard's table of task types (called `kinds` here). Each row has the statistics of the
+ * requested period and, for comparison, of the equally long period before it. Statistics are stored
+ * per minute for the recent past, and per hour for longer.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import type { KindList, KindRow, KindWork } from "../../client/contract.ts";
 import type { Store } from "../../store/store.ts";
@@ -67,7 +75,10 @@ function namesOf(
   return [...new Set([...work.map(({ name }) => name), ...known, ...app.registry.names])].sort();
 }
 
-/** The range in whole minutes, or in whole hours once the minutes before it are no longer kept. */
+/**
+ * The period to show, rounded to `unitMs`. The unit is a minute if per-minute statistics still
+ * exist for both this period and the one before it, and otherwise an hour.
+ */
 function periodOf({ query, now }: ViewDeps) {
   const range = rangeIn(query);
   const { sinceMs, untilMs } = resolveRange(range.since || range.until ? range : LAST_HOUR, now);

@@ -1,3 +1,12 @@
+/**
+ * The dashboard's list of limits, and the details of one limit with the first tasks that wait for
+ * it.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
+
 import { viewLimit, viewLimits } from "../../broker/limits/limit-view.ts";
 import { whyLimit } from "../../broker/why/why-limit.ts";
 import type { LimitAnswer, LimitList } from "../../client/contract.ts";

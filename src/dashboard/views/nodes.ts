@@ -1,3 +1,15 @@
+/**
+ * The dashboard's views of nodes, the machines on which agents run calls for tasks.
+ *
+ * The list gives each node a status, filters the nodes, groups them by one label (such as `rack`),
+ * and returns one page. In a large fleet, only the nodes that most need attention get a full row;
+ * beside those, a summary (`brief`) lists just names and statuses.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
+
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -35,9 +47,9 @@ const STATUSES: readonly NodeStatus[] = [
 ];
 const USUAL_LABELS = ["rack", "zone", "region"];
 const LABELS_MAX = 50;
-/** Most groups of a page, and most nodes that are all listed. */
+/** Most groups on a page. Also the most nodes for which every node gets a full row. */
 const PAGE_MAX = 100;
-/** With more nodes: the rows that the groups share, and the nodes that get a summary. */
+/** For a page with more nodes: the most full rows and the most summaries, over all groups. */
 const ROWS_MAX = 200;
 const SUMMARIES_MAX = 2_000;
 
@@ -84,7 +96,7 @@ export const NODES: View = {
 
 /** `GET api/node` */
 export const NODE_VIEW: View = {
-  // The agent of a task follows from its input.
+  // A task's node is derived from its input, so it is as confidential as a payload.
   right: "payloads",
   fresh: 1_000,
   read: async (deps) => {
@@ -146,7 +158,10 @@ function labelOf({ labels }: NodeView, name: string): string {
   return (Object.hasOwn(labels, name) && labels[name]) || "";
 }
 
-/** The best for grouping comes first: a usual one, or else the one with the fewest values. */
+/**
+ * The label names, best for grouping first: the usual ones, then by fewest distinct values. A label
+ * with only one value comes last.
+ */
 function labelsOf(nodes: readonly NodeView[]): string[] {
   const values = new Map<string, Set<string>>();
   for (const [name, value] of nodes.flatMap(({ labels }) => Object.entries(labels))) {
@@ -160,36 +175,38 @@ function labelsOf(nodes: readonly NodeView[]): string[] {
   return [...values.keys()].sort((a, b) => rank(a) - rank(b) || compare(a, b)).slice(0, LABELS_MAX);
 }
 
+/** Groups nodes by the value of the label `by`. Nodes without that label come last. */
 function groupsOf(nodes: readonly NodeState[], by: string): [value: string, nodes: NodeState[]][] {
   const groups = groupBy(nodes, ({ node }) => labelOf(node, by));
   return [...groups].sort(([a], [b]) => Number(!a) - Number(!b) || compare(a, b));
 }
 
-/** One group is paged by its nodes. Several are paged by group, and share the rows. */
+/** Builds one page. With a single group, `offset` counts nodes; with several, it counts groups. */
 async function pageOf(
   deps: ViewDeps,
   all: ReturnType<typeof groupsOf>,
   offset: number,
 ): Promise<Pick<NodeList, "groups" | "next">> {
-  const only = all.length === 1 ? all[0]?.[1] : undefined;
+  const onlyGroup = all.length === 1 ? all[0]?.[1] : undefined;
   const end = offset + PAGE_MAX;
-  const page = only ? all : all.slice(offset, end);
-  const fits = page.reduce((sum, [, nodes]) => sum + nodes.length, 0) <= PAGE_MAX;
+  const page = onlyGroup ? all : all.slice(offset, end);
+  const allFitOnPage = page.reduce((sum, [, nodes]) => sum + nodes.length, 0) <= PAGE_MAX;
   const groups: NodeList["groups"][number][] = [];
   let summariesLeft = SUMMARIES_MAX;
   for (const [value, nodes] of page) {
-    const listed = only?.slice(offset, end) ?? (fits ? nodes : urgent(nodes, page.length));
+    const listed =
+      onlyGroup?.slice(offset, end) ?? (allFitOnPage ? nodes : mostUrgent(nodes, page.length));
     const others = listed.length < nodes.length ? nodes.slice(0, summariesLeft) : [];
     summariesLeft -= others.length;
     const brief = others.map(({ node, status }) => ({ name: node.name, status }));
     const rows = await mapConcurrent(listed, (each) => rowOf(deps, each));
     groups.push({ value, counts: countsOf(nodes), rows, brief });
   }
-  return { groups, next: (only ?? all).length > end ? end : undefined };
+  return { groups, next: (onlyGroup ?? all).length > end ? end : undefined };
 }
 
 /** The nodes of a group that get a row when that many groups share the rows. */
-function urgent(nodes: readonly NodeState[], groups: number): NodeState[] {
+function mostUrgent(nodes: readonly NodeState[], groups: number): NodeState[] {
   const first = STATUSES.filter((status) => status !== "idle")
     .flatMap((status) => nodes.filter((each) => each.status === status))
     .slice(0, Math.floor(ROWS_MAX / groups));
@@ -202,7 +219,7 @@ async function rowOf({ store, redact }: ViewDeps, seen: NodeState): Promise<Node
   const row = { ...node, ...facts } as unknown as NodeRow;
   const [call] = calls;
   const stored = call && (await readTask(store, call.id));
-  // The task is shown only to users who may see its node.
+  // Probe `redact` with the node's name, and omit the task if it hides that name.
   const task = stored && redact({ ...viewOf(stored), agent: node.name, node: node.name });
   if (!call || task?.agent !== node.name || task.node !== node.name) return row;
   const since = new Date(call.at).toISOString();

@@ -1,4 +1,11 @@
-/** The work done, from the statistics that workers write once a minute. */
+/**
+ * The data of the dashboard's charts: counts of attempts, and waiting and running times in seconds,
+ * from the statistics that workers write once a minute.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import type { StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";

@@ -1,3 +1,12 @@
+/**
+ * The dashboard's views of one task: its details, full payloads, step results, stream names and
+ * log.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data. `pace` is the interval of live updates.
+ */
+
 import { readStepResult } from "../../backend/task-tree.ts";
 import { findWhy } from "../../broker/why/why.ts";
 import type { LogAnswer, TaskAnswer } from "../../client/contract.ts";
@@ -30,7 +39,10 @@ export const TASK: View = {
   },
 };
 
-/** Reads the task that the query's `id` means. */
+/**
+ * Reads the task named by the query's `id`. If a user's transaction has requested the task but it
+ * does not exist yet, this waits briefly, unless the query is about the past.
+ */
 export function findAsked<T>(
   deps: ViewDeps,
   read: (store: PlainStore, id: string) => Promise<T>,
@@ -55,13 +67,16 @@ function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer
   };
 }
 
-/** The part of a payload that is shown, and the number of bytes left out. */
+/**
+ * Returns the redacted payload `value` if it may be shown and is small enough. Otherwise `cut` is
+ * the number of bytes left out. `whole` is the payload before redaction.
+ */
 function shownOf(
   value: unknown,
   whole: unknown,
   { payloads }: ViewDeps,
 ): { readonly value: unknown; readonly cut: number } {
-  // Rounded, because exact sizes would tell `true` from `false`.
+  // Round the size up, because an exact size could reveal the value, such as `true` or `false`.
   if (!payloads) return { value: undefined, cut: Math.ceil(bytesOf(whole) / 1_024) * 1_024 };
   const bytes = bytesOf(value);
   return bytes <= SHOWN_BYTES_MAX ? { value, cut: 0 } : { value: undefined, cut: bytes };
@@ -117,7 +132,11 @@ export const LOG: View = {
   },
 };
 
-/** A restored store numbers new lines like those that it has lost. Then all lines are returned. */
+/**
+ * Reads the log lines after line number `after`. A store restored from a backup reuses line
+ * numbers, so the client also sends the time of its last line (`afterAt`). If that line now has
+ * another time, the whole log is returned with `reset`.
+ */
 async function readLogAfter(
   store: PlainStore,
   id: string,

@@ -1,6 +1,14 @@
 /**
- * Lists of tasks. Each tab has its own index, so a page costs the same however many tasks there
- * are.
+ * The dashboard's list of tasks, with its tabs, filters and text search. Each tab reads its own
+ * index, so a page costs the same however many tasks there are.
+ *
+ * Two parameters keep rows from jumping during live updates. `top` is a cursor that pins the first
+ * row of the tab `recent`, and `ids` names the exact rows to refresh. In both cases, `newer` in the
+ * response counts the new tasks that are not shown.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -33,7 +41,10 @@ import { momentOf, type View, type ViewDeps } from "./view.ts";
 /** Most steps within steps that are named. */
 const DEPTH_MAX = 5;
 
-/** For which step each workflow waits, and for what that step waits; by the id of the workflow. */
+/**
+ * Describes what each sleeping workflow waits for, by workflow id: the chain of nested steps and,
+ * if the last one is pending, what holds it up, joined by colons.
+ */
 async function stepsAwaited(
   { store, now }: ViewDeps,
   tasks: readonly TaskView[],
@@ -79,9 +90,9 @@ export const TASKS: View = {
     };
     const ids = requireIds(query.getAll("ids"));
     const isSearch = asked.text !== undefined;
-    const hasTop = tab === "recent" && !query.has("tag");
-    const isTop = hasTop && !isSearch && !asked.cursor && ids.length === 0;
-    const top = isTop ? text("top") : undefined;
+    const canPinTop = tab === "recent" && !query.has("tag");
+    const usesPinnedTop = canPinTop && !isSearch && !asked.cursor && ids.length === 0;
+    const top = usesPinnedTop ? text("top") : undefined;
     // With `ids`, the client already has the search's rows, so the search is not repeated.
     const found: TabPage & Partial<Found> =
       isSearch && ids.length > 0
@@ -101,7 +112,7 @@ export const TASKS: View = {
       }),
       cursor,
       complete: cursor === undefined ? !partial : tasks.length >= asked.limit / 2,
-      top: hasTop && first ? cursorFrom(first) : undefined,
+      top: canPinTop && first ? cursorFrom(first) : undefined,
       newer:
         ids.length === 0
           ? known === -1
@@ -121,7 +132,7 @@ function requireIds(ids: readonly string[]): readonly string[] {
   throw new InvalidOptionsError(`ids can list at most ${LIMIT_MAX} tasks; got ${ids.length}.`);
 }
 
-/** The tasks of an earlier page, in their order; most of them are usually in the list still. */
+/** Returns the tasks with these `ids`, in order. Only those missing from `listed` are read. */
 async function tasksById(
   { store }: ViewDeps,
   ids: readonly string[],
@@ -135,7 +146,10 @@ async function tasksById(
   return found.flat();
 }
 
-/** Counts the new tasks among the `ids` of a page. Those after a full page are on the next. */
+/**
+ * Counts the `listed` tasks that the client's page (`ids`) lacks. If that page is full, tasks after
+ * its last row belong to the next page, and do not count.
+ */
 function countNewAmong(
   listed: readonly TaskView[],
   ids: readonly string[],
@@ -176,7 +190,8 @@ function listTab(deps: ViewDeps, tab: TaskTab, asked: PageRequest): Promise<TabP
   const isOwn: Query["fits"] = (task, view) =>
     (inTab?.(task, view) ?? true) && (tab !== "failed" || isWithin(range, view.finishedAt));
   const selection = selectionOf(filterOf(deps), clock.now(), isOwn);
-  if (tab === "failed" && query.has("group")) return inGroup(deps, asked, range, selection.fits);
+  if (tab === "failed" && query.has("group"))
+    return listErrorGroup(deps, asked, range, selection.fits);
   const order = inTab ? "latest" : ORDERS[tab];
   return searchTasks({ store, clock, order, ...selection, ...asked, redact });
 }
@@ -194,7 +209,7 @@ function filterOf({ query, payloads }: ViewDeps): TaskFilter {
 }
 
 /** The tasks in a group of errors, newest failure first. */
-async function inGroup(
+async function listErrorGroup(
   deps: ViewDeps,
   { cursor, limit }: PageRequest,
   range: RangeMs,

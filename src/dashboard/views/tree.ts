@@ -1,3 +1,13 @@
+/**
+ * The dashboard's tree of a workflow: the task, its steps, and recursively the child tasks of those
+ * steps. The tree is redacted, bounded in size and converted to JSON. A "try" is one attempt of a
+ * task, or one call of a step's function.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
+
 import { whyOf } from "../../broker/why/why.ts";
 import type {
   TreeAnswer,
@@ -15,7 +25,7 @@ import { rowOf, shortError } from "./task-row.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** Most steps and tasks in an answer; the task's own steps are always included. */
-const PARTS_MAX = 2_000;
+const TREE_SIZE_MAX = 2_000;
 /** Most tasks shown for one step. */
 const EXAMPLES_MAX = 5;
 
@@ -27,9 +37,9 @@ export const TASK_TREE: View = {
     const id = requireId(deps.query.get("id") ?? "");
     const tree = await deps.app.tasks.tree(id, deps.past);
     if (!tree) throw new NotFound(`There is no task ${id}.`);
-    const { expanded, isAll } = nearest(tree);
-    const then = storeAsOf(deps.app.services.store, deps.clock, tree.revision);
-    const why = await whyOf(then, deps.clock, tree.task.id, deps.redact);
+    const { expanded, isAll } = chooseExpanded(tree);
+    const storeAtRevision = storeAsOf(deps.app.services.store, deps.clock, tree.revision);
+    const why = await whyOf(storeAtRevision, deps.clock, tree.task.id, deps.redact);
     return {
       ...branchOf(tree, expanded, deps),
       partial: tree.partial === true || !isAll,
@@ -39,14 +49,14 @@ export const TASK_TREE: View = {
   },
 };
 
-/** The tasks whose steps are included: those nearest to the root. */
-function nearest(root: TaskTree): { expanded: ReadonlySet<TaskTree>; isAll: boolean } {
+/** Chooses the tasks whose steps are included, breadth first, until the size limit is reached. */
+function chooseExpanded(root: TaskTree): { expanded: ReadonlySet<TaskTree>; isAll: boolean } {
   const [expanded, found] = [new Set<TaskTree>(), [root]];
-  let parts = 0;
+  let treeSize = 0;
   for (const tree of found) {
     const below = tree.steps.flatMap(({ kind, tasks }) => (kind === "tasks" ? [] : tasks));
-    parts += tree.steps.length + below.length;
-    if (expanded.size > 0 && parts > PARTS_MAX) return { expanded, isAll: false };
+    treeSize += tree.steps.length + below.length;
+    if (expanded.size > 0 && treeSize > TREE_SIZE_MAX) return { expanded, isAll: false };
     expanded.add(tree);
     found.push(...below);
   }
@@ -68,7 +78,10 @@ function branchOf(
   };
 }
 
-/** `isItem`: it is one of many, which only a node or an input tells apart. */
+/**
+ * Converts one task. `isItem` marks one of a step's many tasks, which is shown with its input
+ * unless a node identifies it.
+ */
 function taskOf(tree: TaskTree, deps: ViewDeps, isItem: boolean): TreeTask {
   const { task, queuedAt, startedAt } = tree;
   const { id, name, state, asleep, attempt, progress, error, ...row } = rowOf(task, deps);

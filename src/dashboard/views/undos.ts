@@ -1,3 +1,8 @@
+/**
+ * Tells the dashboard which undos (compensations of steps) of a workflow are still open. `right` is
+ * the permission that the route needs, and `momentOf` adds the revision and time of the data.
+ */
+
 import { readOpenUndos } from "../../backend/open-undos.ts";
 import type { UndosAnswer } from "../../client/tree-answer.ts";
 import { requireId } from "../../task/keys/names.ts";

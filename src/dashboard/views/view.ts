@@ -1,3 +1,9 @@
+/**
+ * Defines a view: one read-only route of the dashboard's API, such as `GET api/queues`. A view gets
+ * `ViewDeps`, and returns an object that is sent as JSON. With `?at=`, it reads the store as it was
+ * at that time or revision. Browsers that receive live updates of a view are its followers.
+ */
+
 import type { App } from "../../app/app.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { momentMs } from "../../base/time/moment.ts";
@@ -20,13 +26,14 @@ export interface ViewDeps extends Redaction {
   /** The time that is shown: now, unless the past was asked for. */
   readonly now: number;
   readonly query: URLSearchParams;
+  /** Whether the user has the right to see payloads. */
   readonly payloads: boolean;
 }
 
 /**
- * Opens the moment that a query asks for, all at one revision. The present is read without a fixed
- * revision: otherwise a busy embedded store would have to undo the latest writes for each read.
- * Nothing more is read of the store once `signal` has aborted.
+ * Prepares the reads of a view. A past moment is read at one fixed revision. The present is not
+ * pinned to a revision, because a busy embedded store would have to undo its latest writes for each
+ * read. Reading stops once `signal` aborts.
  */
 export async function viewDepsAt(
   app: App,

@@ -1,3 +1,11 @@
+/**
+ * The table of all views of the dashboard, and the small views that have no file of their own.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
+
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { hasNodes } from "../../broker/nodes/list.ts";
@@ -50,7 +58,9 @@ const OVERVIEW: View = {
   },
 };
 
-/** Fewer than `queues.list` counts, because every open page asks again and again. */
+/**
+ * Where counting a queue's tasks stops. It is lower than in `queues.list`, because browsers poll.
+ */
 const COUNTED_MAX = 1_000;
 
 /** `GET api/queues` */
@@ -102,7 +112,7 @@ const HEALTH: View = {
   },
 };
 
-/** `GET api/failed`: small enough for every page. */
+/** `GET api/failed`: the number of failed tasks. It is cheap enough for every page to request. */
 const FAILED: View = {
   right: "read",
   fresh: 5_000,

@@ -1,3 +1,12 @@
+/**
+ * The dashboard's list of workers: live workers with their recent throughput and longest-running
+ * tasks, lost workers with what became of their tasks, and the agents and nodes.
+ *
+ * A `View` is one read-only route of the dashboard: `right` is the permission that it needs,
+ * `fresh` is how many milliseconds its response may be cached, and `momentOf` adds the revision and
+ * time of the data.
+ */
+
 import { MINUTE_MS, minuteOf } from "../../base/time/minute.ts";
 import { listNodes } from "../../broker/nodes/list.ts";
 import { viewWorkersWork } from "../../broker/queues/work-view.ts";
@@ -12,7 +21,7 @@ import { readTask } from "../../task/read/task-reader.ts";
 import { paceOf } from "../worker-pace.ts";
 import { momentOf, type View } from "./view.ts";
 
-const MINUTES = 15;
+const STATISTICS_MINUTES = 15;
 /** Most running tasks that are named of a worker. */
 const TASKS_MAX = 5;
 /** Most lost workers that are shown, and most tasks of each. */
@@ -27,17 +36,17 @@ export const WORKERS: View = {
     const { app, store, now, past } = deps;
     const { workers, running } = await viewWorkersWork(store);
     const until = minuteOf(now);
-    const done = await readEachWorker(store, until - MINUTES * MINUTE_MS, until);
+    const done = await readEachWorker(store, until - STATISTICS_MINUTES * MINUTE_MS, until);
     const rows = await readBounded(
       store,
       await withSilence(store, workers),
       async (worker, store) => {
         const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
-        const held = running.tasks.filter((task) => task.worker === worker.id);
+        const runningTasks = running.tasks.filter((task) => task.worker === worker.id);
         return {
           ...worker,
-          pace: paceOf(done, worker.id, Math.min(Math.max(0, minutes), MINUTES)),
-          tasks: await namesOf(store, held),
+          pace: paceOf(done, worker.id, Math.min(Math.max(0, minutes), STATISTICS_MINUTES)),
+          tasks: await longestRunning(store, runningTasks),
         };
       },
     );
@@ -48,7 +57,7 @@ export const WORKERS: View = {
     return {
       rows: rows as unknown as readonly WorkerRow[],
       lost: await readBounded(store, lost.slice(0, LOST_MAX), (each, store) =>
-        becameOf(store, each),
+        withTaskStates(store, each),
       ),
       agents,
       nodes: (withNodes ? await listNodes(store) : []) as unknown as NonNullable<
@@ -60,19 +69,19 @@ export const WORKERS: View = {
 };
 
 /** A worker's longest-running tasks with their names, so that a task that hangs is shown. */
-function namesOf(
+function longestRunning(
   store: Store,
-  held: readonly { readonly id: string; readonly takenAt: Date | undefined }[],
+  runningTasks: readonly { readonly id: string; readonly takenAt: Date | undefined }[],
 ): Promise<readonly HeldTask[]> {
   const timeOf = ({ takenAt }: { readonly takenAt: Date | undefined }) => takenAt?.getTime() ?? 0;
-  const first = held.toSorted((a, b) => timeOf(a) - timeOf(b)).slice(0, TASKS_MAX);
+  const first = runningTasks.toSorted((a, b) => timeOf(a) - timeOf(b)).slice(0, TASKS_MAX);
   return readBounded(store, first, async ({ id, takenAt }, store) => {
     const task = await readTask(store, id);
     return { id, name: task?.spec.name ?? id, since: takenAt?.toISOString() };
   });
 }
 
-async function becameOf(store: Store, worker: LostWorkerView): Promise<LostWorkerRow> {
+async function withTaskStates(store: Store, worker: LostWorkerView): Promise<LostWorkerRow> {
   const became = await readBounded(
     store,
     worker.tasks.slice(0, LOST_TASKS_MAX),
